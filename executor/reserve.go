@@ -164,6 +164,7 @@ const (
 			COALESCE((` + dueInputSQL + ` AND (` + timerSQL + `
 				OR i.created_branch IS NOT NULL
 				OR i.source IN ('timer', 'call')
+				OR i.type = 'workflow.message'
 				OR instr(i.source, ?4) = 1
 				OR i.attributes ->> 'reply_to' IS NOT NULL
 			) ORDER BY i.due_us LIMIT 1), 0),

@@ -149,3 +149,25 @@ func TestLateStartsTakeTheirFirstStepsInOrder(t *testing.T) {
 		})
 	}
 }
+
+func TestLateTickWaitsForTheRunThatTheDowntimeHasInterrupted(t *testing.T) {
+	t.Parallel()
+	runInBubble(t, "", func(t *testing.T) {
+		o := Options{Schedules: []Schedule{startsAt(t, "@every 1m", "a", ingress.ModeStart)}}
+		n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			if s.Input.Type == "start" {
+				return agent.Effects{Commands: []agent.Command{{Type: "close", In: 10 * time.Second}}}, nil
+			}
+			return agent.Effects{Next: agent.Done}, nil
+		}), o)
+		stop := n.start(t)
+		advance(65 * time.Second)
+		stop()
+
+		advance(time.Hour)
+		n.restart(t, n.agents, o)
+		n.start(t)
+		advance(time.Second)
+		n.mustHaveStarted(2, 0)
+	})
+}

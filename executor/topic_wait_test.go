@@ -3,7 +3,9 @@ package executor
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,6 +19,10 @@ import (
 
 // obeying has the effects in its input's data, or in the payload of a message. It ignores ticks and timers.
 func obeying(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	if s.Input == nil { // the state has the effects
+		return agent.DecodeEffects(s.State)
+	}
+
 	in := *s.Input
 	if in.Source == "schedule" || in.Source == "timer" {
 		return agent.Effects{}, nil
@@ -96,7 +102,7 @@ func TestStoredRetainedMessageReachesNoWorkflow(t *testing.T) {
 	}
 }
 
-func TestMessageInTheReceiversBufferIsOlderThanANewWait(t *testing.T) {
+func TestMessageIsJudgedByItsArrivalAndNotByItsCommit(t *testing.T) {
 	t.Parallel()
 	runInBubble(t, "", func(t *testing.T) {
 		n := newNode(t, singleAgent(obeying), Options{})
@@ -104,13 +110,16 @@ func TestMessageInTheReceiversBufferIsOlderThanANewWait(t *testing.T) {
 		in[0].Arrived = time.Now()
 		advance(time.Millisecond)
 
-		n.send("a", "r", "", waitFor("w", "v/1", ""))
+		n.send("a", "r", "", waitFor("w", "v/1", `,"in":"100ms"`))
 		n.settle()
 		in[1].Arrived = time.Now()
 		advance(time.Second)
 
 		if out, err := n.Receive(t.Context(), in); fmt.Sprint(out) != "[unawaited stored]" {
 			t.Errorf("outcomes: %v, %v", out, err)
+		}
+		if last := n.value("SELECT type FROM inbox ORDER BY due_us DESC LIMIT 1"); last != "timeout" {
+			t.Error("the message has not passed the timeout")
 		}
 	})
 }
@@ -183,10 +192,38 @@ func TestRepeatedEventSatisfiesNoSecondWait(t *testing.T) {
 	event := cloudEventWith("1", waitFor("second", "v/1", ""))
 	n.publish("{listen}", "v/1", event, "stored")
 	n.settle()
+	n.send("a", "later", "", waitFor("w", "v/1", ""))
+	n.settle()
 	n.publish("{listen}", "v/1", event, "duplicate")
 	n.publish("{listen}", "v/1", cloudEventWith("", "1"), "dead")
 	n.publish("{listen}", "v/1", cloudEventWith("2", "{}"), "stored")
-	n.mustHaveAwaited(`r["first"] r["first","second"]`)
+	n.mustHaveAwaited(`r["first"] r["first","second"] later["w"]`)
+}
+
+func TestAnswerIsStoredDespiteAFullBacklog(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(obeying), Options{Limits: Limits{MaxBacklog: 1}})
+	n.send("a", "r", "", waitFor("w", "v/1", ""))
+	n.settle()
+
+	n.publish("{listen}", "v/1", "{}", "stored")
+	if _, err := Receive(t.Context(), n.store, decodeFor("{start}", "v/1", "{}", false)); !errors.Is(err, ErrRefused) {
+		t.Errorf("a start: %v", err)
+	}
+}
+
+func TestMessagesForAPausedRunDoNotPileUp(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(obeying), Options{})
+	for _, run := range []string{"busy", "paused"} {
+		n.send("a", run, "", waitFor("w", "v/1", ""))
+	}
+	n.send("a", "paused", "", `{"pause":"stuck"}`)
+	n.settle()
+
+	n.receive(slices.Repeat(decodeFor("{listen}", "v/1", "{}", false), 150)...)
+	n.wantCount(150, "inbox WHERE type = 'workflow.message' AND run_name = 'busy'")
+	n.wantCount(100, "inbox WHERE type = 'workflow.message' AND run_name = 'paused'")
 }
 
 func TestInvalidWaitIsRefused(t *testing.T) {
@@ -213,6 +250,10 @@ func TestStartingNodeCreatesNoWaitBeforeTheQueueHasArrived(t *testing.T) {
 					Rules:   []setup.Rule{{Kind: setup.Subscribe, Agent: "a", Run: ingress.ModeListen}},
 				}, nil
 			}})
+			n.send("a", "without-input", "", `{"next":"continue","pause":"p","state":`+waitFor("w", "v/1", "")+`}`)
+			n.settle()
+			n.exec("UPDATE run SET status = 'ready', wake_us = 0")
+
 			n.start(t)
 			advance(time.Second)
 			n.send("a", "r", "", waitFor("w", "v/1", ""))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -212,6 +213,11 @@ func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit 
 
 // planStep validates the effects of a step, and encodes its state.
 func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects) (*stepPlan, error) {
+	if slices.ContainsFunc(effects.Commands, func(cmd agent.Command) bool { return cmd.Topic != "" }) {
+		if err := c.catchUp.AwaitTopics(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := e.markDecision(ctx, c, &effects); err != nil {
 		return nil, err
 	}

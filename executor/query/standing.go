@@ -30,6 +30,9 @@ const standingSQL = `SELECT
 		r.live,
 		CASE
 			WHEN r.status = 'done' OR r.status = 'failed' OR r.status = 'paused' OR r.status = 'unhosted' THEN r.status
+			WHEN r.cancel_input IS NULL AND (SELECT hosted = 0 FROM agent WHERE name = r.agent)
+				AND (r.status = 'waiting' OR r.status = 'idle')
+				AND NOT EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0) THEN 'unhosted'
 			WHEN r.last_error LIKE 'agent says broken:%' AND r.cancel_input IS NULL THEN 'broken'
 			ELSE ''
 		END,

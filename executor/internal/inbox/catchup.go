@@ -34,7 +34,6 @@ const (
 )
 
 // CatchUp makes the timers from before the node's start wait for the messages that the brokers have queued meanwhile.
-// A workflow that listens takes no step at all until then, or an old message could satisfy its new wait.
 // It is safe for concurrent use. A nil CatchUp holds nothing.
 type CatchUp struct {
 	store     *sqlite.Store
@@ -44,7 +43,7 @@ type CatchUp struct {
 	lastInput int64             // the highest inbox.id at the start
 	fed       map[string]uint32 // the feeds of the agents that have rules
 	ruleFeeds uint32            // the union of those
-	listening map[string]uint32 // the feeds of the workflows that may wait for a topic
+	topicFeed uint32            // the feed of the waits for topics; 0: no workflow listens
 
 	awaited atomic.Uint32 // the feeds that have not caught up; see release
 	mu      sync.Mutex
@@ -56,13 +55,12 @@ func NewCatchUp(
 	ctx context.Context, store *sqlite.Store, node string, relay func(context.Context) (setup.Relay, error),
 ) (*CatchUp, error) {
 	c := &CatchUp{
-		store:     store,
-		relay:     relay,
-		node:      node,
-		deadline:  time.Now().Add(catchUpTimeout),
-		fed:       map[string]uint32{},
-		listening: map[string]uint32{},
-		held:      map[int64]uint32{},
+		store:    store,
+		relay:    relay,
+		node:     node,
+		deadline: time.Now().Add(catchUpTimeout),
+		fed:      map[string]uint32{},
+		held:     map[int64]uint32{},
 	}
 	report, err := relay(ctx)
 	if err != nil {
@@ -80,11 +78,11 @@ func NewCatchUp(
 			c.fed[r.Agent] |= feedOf(report.Brokers[len(report.Brokers)-1])
 		}
 		if r.Run == ingress.ModeListen {
-			c.listening[r.Agent] = feedOf(report.Brokers[len(report.Brokers)-1])
+			c.topicFeed = feedOf(report.Brokers[len(report.Brokers)-1])
 		}
 		c.ruleFeeds |= c.fed[r.Agent]
 	}
-	if c.lastInput == 0 && len(c.listening) == 0 {
+	if c.lastInput == 0 && c.topicFeed == 0 {
 		return c, nil
 	}
 
@@ -227,21 +225,25 @@ func (c *CatchUp) Forwards(agent string) bool {
 	return c != nil && c.awaited.Load()&feedForwarded != 0 && c.fed[agent] != 0
 }
 
+// AwaitTopics returns when a step may commit a wait for a topic. Earlier, an old message from the broker's queue could
+// satisfy the wait, and a device's answer could precede the subscription.
+func (c *CatchUp) AwaitTopics(ctx context.Context) error {
+	for c != nil && c.awaited.Load()&c.topicFeed != 0 && time.Now().Before(c.deadline) {
+		if !retry.Sleep(ctx, catchUpPoll) {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
 // Hold returns the longest time for which the input that a run is about to claim must wait, or 0.
-func (c *CatchUp) Hold(ctx context.Context, tx *sqlite.Tx, agent string, run, row int64) (time.Duration, error) {
-	if c == nil || c.awaited.Load() == 0 {
+func (c *CatchUp) Hold(ctx context.Context, tx *sqlite.Tx, run, row int64) (time.Duration, error) {
+	if c == nil || row > c.lastInput || c.awaited.Load() == 0 {
 		return 0, nil
 	}
-
-	feeds := c.listening[agent]
-	if row <= c.lastInput {
-		more, err := c.feedsOfTimer(ctx, tx, run, row)
-		if err != nil {
-			return 0, fmt.Errorf("check whether input %d waits for queued messages: %w", row, err)
-		}
-		feeds |= more
-	} else if feeds == 0 {
-		return 0, nil
+	feeds, err := c.feedsOfTimer(ctx, tx, run, row)
+	if err != nil {
+		return 0, fmt.Errorf("check whether input %d waits for queued messages: %w", row, err)
 	}
 
 	c.mu.Lock()

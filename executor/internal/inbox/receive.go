@@ -25,10 +25,11 @@ import (
 func Receive(
 	ctx context.Context, store *sqlite.Store, write WriteFunc, rules *SkipRules, in []ingress.Inbound,
 ) ([]record.Outcome, error) {
-	if noneAwaited(ctx, store, in) {
+	onlyForWaits := len(in) > 0 && !slices.ContainsFunc(in, func(m ingress.Inbound) bool { return m.Mode != ingress.ModeListen })
+	if onlyForWaits && noneAwaited(ctx, store, in) {
 		return slices.Repeat([]record.Outcome{record.Unawaited}, len(in)), nil
 	}
-	if _, err := Intake(ctx, store, ""); err != nil {
+	if _, err := Intake(ctx, store, ""); err != nil && (!onlyForWaits || !hasRoomForAnswers(ctx, store)) {
 		return nil, err
 	}
 

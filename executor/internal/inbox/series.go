@@ -59,8 +59,8 @@ func StartRun(
 
 // latestRun returns the last run of a series, or "". The length excludes children that are named after their parent. A
 // run whose start became a dead letter or was skipped will never end, so it does not count as unfinished.
-func latestRun(ctx context.Context, tx *sqlite.Tx, key Arrival) (name string, unfinished bool, err error) {
-	err = tx.Get(ctx, `SELECT r.name, r.status NOT IN ('done', 'failed') AND (
+func latestRun(ctx context.Context, from getter, key Arrival) (name string, unfinished bool, err error) {
+	err = from.Get(ctx, `SELECT r.name, r.status NOT IN ('done', 'failed') AND (
 			(SELECT head_step > 0 FROM branch WHERE id = r.live)
 			OR EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND `+PendingSQL+`)
 		)
@@ -72,6 +72,27 @@ func latestRun(ctx context.Context, tx *sqlite.Tx, key Arrival) (name string, un
 		return "", false, fmt.Errorf("find the previous run of agent %s: %w", key.Agent, err)
 	}
 	return name, unfinished, nil
+}
+
+// SeriesIsBusy reports whether the latest run that a trigger has started has a step or a call to finish, or a timer
+// that it has set in this process, as for the confirmation of a command.
+func SeriesIsBusy(ctx context.Context, store *sqlite.Store, agent, trigger string) (busy bool, err error) {
+	key := seriesKey(Arrival{Tenant: record.DefaultTenant, Agent: agent}, trigger)
+	name, unfinished, err := latestRun(ctx, store, key)
+	if err != nil || !unfinished {
+		return false, err
+	}
+
+	err = store.Get(ctx, `SELECT r.status <> 'paused' AND (
+			r.status IN ('ready', 'running')
+			OR EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND i.due_us <= ? AND `+PendingSQL+`)
+			OR EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0)
+			OR EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND i.received_us > ? AND `+PendingSQL+`)
+		)
+		FROM run r
+		WHERE r.tenant = ? AND r.name = ?`,
+		[]any{store.SteadyUS(), store.FoundUS(), key.Tenant, name}, &busy)
+	return busy, err
 }
 
 // nextRunName returns a name after latest, even if the clock has been set back.

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 
+	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
@@ -38,37 +40,49 @@ func (a *Arrival) AwaitTopic(filter string) {
 
 // topicWait is a pending timer with a topic.
 type topicWait struct {
-	row, run          int64
+	row, run, dueUS   int64
 	tenant, name, key string
 	data              []byte
 }
 
-// findWaits returns the waits that a message satisfies, by run and in the order of their creation. An overdue timer counts
-// only for a message that may pass it.
+// findWaits returns the waits that a message satisfies, by run and in the order of their creation. A timer that was overdue
+// at its arrival counts only for a queued message. A run that cannot take steps gets no more than 100.
 func findWaits(ctx context.Context, from sqlite.Querier, in *ingress.Inbound, steadyUS int64) ([]topicWait, error) {
-	const waits = `SELECT i.id, r.id, r.tenant, r.name, i.command_id, i.data
+	const waits = `SELECT i.id, r.id, i.due_us, r.tenant, r.name, i.command_id, i.data
 		FROM inbox i INDEXED BY inbox_command
 		CROSS JOIN run r ON r.id = i.run
-		WHERE ` + PendingSQL + ` AND i.received_us <= ?3 AND (i.due_us > ?4 OR ?5) AND r.status NOT IN ('done', 'failed')`
+		WHERE ` + PendingSQL + ` AND i.received_us <= ?3 AND (i.due_us > ?4 OR ?5) AND r.status NOT IN ('done', 'failed')
+			AND (r.status <> 'paused' AND r.status <> 'unhosted' AND r.last_error IS NULL OR NOT EXISTS (
+				SELECT 1 FROM inbox i
+				WHERE i.run = r.id AND i.type = '` + ingress.TypeAwaited + `' AND ` + PendingSQL + `
+				LIMIT 1 OFFSET 99
+			))`
 
 	wildcards := wildcardKeys(in.Agent)
 	found, err := sqlite.All(ctx, from, "find the waits for a topic",
 		waits+" AND i.command_id = ?1 UNION ALL "+waits+" AND i.command_id > ?2 AND i.command_id < ?2 || char(0x10FFFF)",
-		[]any{waitKey(in.Agent, in.Topic), wildcards, cmp.Or(in.ArrivedUS, math.MaxInt64), steadyUS, in.CatchingUp},
-		func(w *topicWait) []any { return []any{&w.row, &w.run, &w.tenant, &w.name, &w.key, &w.data} })
+		[]any{
+			waitKey(in.Agent, in.Topic), wildcards,
+			cmp.Or(in.ArrivedUS, math.MaxInt64), cmp.Or(in.ArrivedUS, steadyUS), in.CatchingUp,
+		},
+		func(w *topicWait) []any { return []any{&w.row, &w.run, &w.dueUS, &w.tenant, &w.name, &w.key, &w.data} })
 
 	found = slices.DeleteFunc(found, func(w topicWait) bool { return !record.FilterMatches(w.key[len(wildcards):], in.Topic) })
 	slices.SortFunc(found, func(a, b topicWait) int { return cmp.Or(cmp.Compare(a.run, b.run), cmp.Compare(a.row, b.row)) })
 	return found, err
 }
 
-// noneAwaited reports whether all messages are only for waits, and no run has one. They then need no commit. A wait that this
-// read cannot see yet has not sent its command either.
+// hasRoomForAnswers replaces the node's limits for awaited messages. Like the results of calls, they finish work that the
+// node has started, and their timeouts would fire anyway.
+func hasRoomForAnswers(ctx context.Context, store *sqlite.Store) bool {
+	disk, err := Limits{}.MeasureDisk(ctx, store)
+	return err == nil && disk.Level < DiskNearlyFull
+}
+
+// noneAwaited reports whether no run waits for one of the messages, which then need no commit. A wait that this read cannot
+// see yet has not sent its command either.
 func noneAwaited(ctx context.Context, store *sqlite.Store, in []ingress.Inbound) bool {
-	if slices.ContainsFunc(in, func(m ingress.Inbound) bool { return m.Mode != ingress.ModeListen }) {
-		return false
-	}
-	return len(in) > 0 && !slices.ContainsFunc(in, func(m ingress.Inbound) bool {
+	return !slices.ContainsFunc(in, func(m ingress.Inbound) bool {
 		waits, err := findWaits(ctx, store, &m, store.SteadyUS())
 		return err != nil || len(waits) > 0 // the write reports the error
 	})
@@ -87,26 +101,27 @@ func receiveAwaited(ctx context.Context, tx *sqlite.Tx, a Arrival, in *ingress.I
 	}
 
 	a.complete(tx, in)
-	a.Topic = "" // the wait has its own timeout, so no rule skips the input
+	key := seriesKey(a, "\x00"+in.Topic) // a repeated CloudEvent must not confirm the command of a later run
+	if fresh, err := isNew(ctx, tx, key); !fresh && !errors.Is(err, validate.ErrConflict) {
+		return record.Duplicate, err
+	}
+	a.ExplicitID, a.Topic = false, "" // the wait has its own timeout, so no rule skips the input
 
-	outcome := record.Duplicate
 	var names [][]byte
 	for i, w := range waits {
-		if names = append(names, w.data); i+1 < len(waits) && waits[i+1].run == w.run {
+		names, a.Queued = append(names, w.data), a.Queued || w.dueUS <= tx.SteadyUS
+		if i+1 < len(waits) && waits[i+1].run == w.run {
 			continue
 		}
 
 		a.Tenant, a.Run = w.tenant, w.name
 		a.Data = fmt.Appendf(nil, `%s,"waits":[%s]}`, in.Data[:len(in.Data)-1], bytes.Join(names, []byte(",")))
-		row, err := AcceptOnce(ctx, tx, a)
-		if err != nil {
+		if _, _, err := accept(ctx, tx, a); err != nil {
 			return "", err
 		}
-		if names = nil; row != 0 {
-			outcome = record.Stored
-		}
+		names, a.Queued = nil, in.CatchingUp
 	}
-	return outcome, nil
+	return record.Stored, RememberID(ctx, tx, key, 0, "")
 }
 
 // CancelWaits is CancelCommands for the timers with a topic, by their input IDs.

@@ -34,6 +34,7 @@ type position struct {
 	next      int64 // the tick after latest
 	counting  bool  // more ticks are due than advance has counted
 	ahead     int64 // the stored position, while the schedule ticks by a clock that is far behind it; otherwise 0
+	triedUS   int64 // steady time of the first attempt to start a run for the due tick; 0: none
 }
 
 // Register deletes the positions of schedules that are no longer configured.

@@ -1,6 +1,7 @@
 package ticker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -15,8 +16,8 @@ import (
 const (
 	lateTick = 2 * time.Second
 
-	// maxStartOrderWait exceeds the time for which a starting node holds steps.
-	maxStartOrderWait = 15 * time.Second
+	// maxLateStartWait exceeds the time for which a starting node holds steps.
+	maxLateStartWait = 15 * time.Second
 )
 
 // accept stores a tick for the schedule's run, or as the start of a new one. It returns 0 if it has stored nothing.
@@ -33,11 +34,17 @@ func (p *position) accept(ctx context.Context, tx *sqlite.Tx, tick inbox.Arrival
 	return row, err
 }
 
-// followsLateStart reports whether a late tick should wait for the first step of a run that another has just started.
-// After downtime, the workflow of the morning then sends its command before that of the evening.
-func (t *Ticker) followsLateStart(ctx context.Context, p *position, now clocks) (follows bool, err error) {
+// startsOnTime reports whether the due tick starts a run and is not late. Such a tick waits for nothing.
+func (p *position) startsOnTime(now clocks) bool {
+	return ingress.IsMode(p.Run) && now.of(p)-p.latest < lateTick.Microseconds()
+}
+
+// lateStartWaits reports whether a tick that is late, as after downtime, should let other work go first. The run that the
+// downtime has interrupted can then end, and the workflow of the morning sends its command before that of the evening.
+func (t *Ticker) lateStartWaits(ctx context.Context, p *position, now clocks) (waits bool, err error) {
 	lateUS := now.of(p) - p.latest
-	if lateUS < lateTick.Microseconds() {
+	p.triedUS = cmp.Or(p.triedUS, now.steady)
+	if p.startsOnTime(now) || now.steady-p.triedUS > maxLateStartWait.Microseconds() {
 		return false, nil
 	}
 
@@ -45,10 +52,12 @@ func (t *Ticker) followsLateStart(ctx context.Context, p *position, now clocks) 
 			SELECT 1
 			FROM schedule s
 			JOIN inbox i ON i.id = s.input
-			WHERE s.run_name IN (?, ?) AND `+inbox.PendingSQL+` AND i.due_us < ?
-				AND i.arrived_us > (SELECT clock_us - steady_us FROM meta WHERE id = 1) + ?
+			JOIN run r ON r.id = i.run
+			WHERE s.run_name IN (?, ?) AND `+inbox.PendingSQL+` AND i.due_us < ? AND r.status <> 'paused'
 		)`,
-		[]any{ingress.ModeStart, ingress.ModeOverlap, now.steady - lateUS, now.steady - maxStartOrderWait.Microseconds()},
-		&follows)
-	return follows, err
+		[]any{ingress.ModeStart, ingress.ModeOverlap, now.steady - lateUS}, &waits)
+	if err != nil || waits {
+		return waits, err
+	}
+	return inbox.SeriesIsBusy(ctx, t.store, p.Agent, p.Spec.String())
 }

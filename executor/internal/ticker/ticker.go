@@ -100,7 +100,7 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 	slices.SortStableFunc(due, func(a, b *position) int { return cmp.Compare(now.wallTime(a), now.wallTime(b)) })
 	waiting := map[string]bool{} // runs with an earlier tick that is not stored yet
 	for _, p := range due {
-		if waiting[p.Run] {
+		if waiting[p.Run] && !p.startsOnTime(now) {
 			continue
 		}
 		ok, ferr := t.fire(ctx, p, now)
@@ -169,7 +169,7 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 		t.ticks.WithLabelValues("stored").Inc()
 		t.ticks.WithLabelValues("missed").Add(float64(p.due - 1))
 	}
-	p.due = 0
+	p.due, p.triedUS = 0, 0
 	return true, nil
 }
 
@@ -195,7 +195,7 @@ func (t *Ticker) mayFire(ctx context.Context, p *position, now clocks) (bool, er
 		WHERE s.run_name = ? AND s.agent = ? AND s.spec = ?`,
 		[]any{record.DefaultTenant, p.Run, p.Agent, p.Spec.String()}, &busy, &agent, &status)
 	if err == nil && ingress.IsMode(p.Run) {
-		busy, err = t.followsLateStart(ctx, p, now)
+		busy, err = t.lateStartWaits(ctx, p, now)
 	}
 
 	switch {

@@ -330,7 +330,7 @@ func (e *Exec) release(p *process, keep bool) {
 		return
 	}
 
-	e.noteStarted(&p.usage)
+	e.noteStarted(p)
 	p.usage.endStep(time.Now())
 	if p.outdated {
 		e.stopInBackground(p)

@@ -27,6 +27,7 @@ type spare struct {
 	functions map[string]int // the steps without input that are in flight, by agent; guarded by Exec.mu
 	used      bool           // there has been such a step; likewise
 	startTime time.Duration  // the shortest of a process, with its first step; likewise
+	version   int            // of the code that startTime describes
 }
 
 func (e *Exec) keepSpare(needed func() bool) {
@@ -108,7 +109,12 @@ func (e *Exec) hasProcess(matches func(*process) bool) bool {
 }
 
 // noteStarted records how long a process has taken for its start and its first step. The caller holds e.mu.
-func (e *Exec) noteStarted(u *usage) {
+func (e *Exec) noteStarted(p *process) {
+	if p.version > e.spare.version {
+		e.spare.version, e.spare.startTime = p.version, 0
+	}
+
+	u := &p.usage
 	if u.busy && !u.started {
 		took := time.Since(u.since)
 		e.spare.startTime = min(cmp.Or(e.spare.startTime, took), took)

@@ -73,7 +73,7 @@ func TestStepWaitsForAStartedProcessIfAStartIsSlow(t *testing.T) {
 			e.keepSpare(func() bool { return true })
 			e.live[p] = struct{}{}
 			p.usage.beginStep(time.Now().Add(-c.start))
-			e.noteStarted(&p.usage)
+			e.noteStarted(p)
 
 			begin := time.Now()
 			p.usage.beginStep(begin)

@@ -140,8 +140,10 @@ func TestSendersReadOnlySharedResults(t *testing.T) {
 	t.Parallel()
 	const agents = "/v1/tenants/default/agents/"
 	dir := t.TempDir()
-	startDev(t, dir, func(o *node.Options) { o.Agents["gone"] = agent.Func(step) }).stop()
-	d := startDev(t, dir, shareA, func(o *node.Options) { o.Routes = map[string]node.Route{"far": {Node: "n2"}} })
+	d := startDev(t, dir, func(o *node.Options) { o.Agents["gone"] = agent.Func(step) })
+	d.do(202, "POST", agents+"gone/runs/asleep/inputs?in=24h", "1")
+	d.stop()
+	d = startDev(t, dir, shareA, func(o *node.Options) { o.Routes = map[string]node.Route{"far": {Node: "n2"}} })
 
 	unknown := d.do(404, "GET", runs+"r/result?wait=5m", "", asSender)
 	d.send(node.Input{Agent: "b", Run: "r", Type: "done", Data: []byte(returned)})
@@ -151,6 +153,7 @@ func TestSendersReadOnlySharedResults(t *testing.T) {
 	contains(t, d.get(agents+"b/runs/r/result"), odd)
 
 	contains(t, d.do(404, "GET", agents+"far/runs/r/result", ""), "routed to node n2")
+	contains(t, d.get(agents+"gone/runs/asleep/result"), `"cause":"unhosted"`)
 	d.send(node.Input{Agent: "gone", Run: "g"})
 	contains(t, d.get(agents+"gone/runs/g/result?wait=5m"), `"cause":"unhosted"`)
 	for bad := range strings.FieldsSeq("wait=6m wait=1s&wait=2s until=done token=x") {

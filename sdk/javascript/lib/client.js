@@ -109,7 +109,7 @@ export class Client {
       await this.send(workflow, run, "start", data, { key: key ?? `start:${runName(checkText("run", run))}`, signal });
     } catch (error) {
       if (error instanceof ClientError && error.httpStatus === 409) {
-        error.message = `the run ${run} exists, and was not started with this workflow and data: ${error.message}`;
+        error.message = `the run ${run} exists, and was not started with this workflow, key and data: ${error.message}`;
       }
       throw error;
     }

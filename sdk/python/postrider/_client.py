@@ -103,7 +103,7 @@ class _Plans:
             yield from self._send(workflow, run, "start", data, f"start:{run_name(run)}" if key is None else key)
         except ClientError as error:
             if error.http_status == 409:
-                error.args = (f"the run {run} exists, and was not started with this workflow and data: {error}",)
+                error.args = (f"the run {run} exists, and was not started with this workflow, key and data: {error}",)
             raise
         return run
 
