@@ -9,16 +9,18 @@ import asyncio
 import contextlib
 import contextvars
 import functools
+import itertools
 import sys
 import threading
+import traceback
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any, Callable
 
-from . import _errors, _redirects, _time, _tool
+from . import _cleanup, _errors, _redirects, _time, _tool
 from ._errors import Cancelled, Failure, Stuck, Timeout, Uncertain
 from ._gathers import INTERRUPTED
 from ._scheduler import DEADLINE, OUTCOMES, Branch, Operation, package, settled
-from ._tasks import THREADS, Future, Task
+from ._tasks import THREADS, Future, Task, gathered
 
 if TYPE_CHECKING:
     from ._execution import Execution
@@ -31,6 +33,8 @@ _MAX_CALLBACKS = 250_000  # for one entry
 _DISCARD_ATTEMPTS = 100  # each leaves one block that awaits something at its end
 _FOREVER = 200 * 365 * 86400
 
+_REPEATED = "the same call may have acted before a timeout; retry only a wait_for directly around the call"
+_UNCAUGHT = "only a direct await or asyncio.gather gets a task's exception; catch it inside the task, or raise Failure"
 _IO = "a workflow cannot use asyncio's sockets, subprocesses or signals; move that code into ctx.run or a tool"
 _IO_METHODS = ("add_", "connect_", "create_", "getaddr", "getname", "remove_", "send", "sock_", "start_", "subprocess_")
 
@@ -49,7 +53,9 @@ class Loop(_Base):  # type: ignore[misc]
         self.used = self.expiring = False
         self._tasks: dict[Task, None] = {}  # the unfinished ones of create_task
         self._failed: list[Task] = []
-        self._timers: dict[int, tuple[float, str, Operation[None]]] = {}  # by the ID of the handle
+        self._timers: dict[int, tuple[float, str, Operation[None], Task | None]] = {}  # by the ID of the handle
+        self._calls: dict[tuple[str, str], int] = {}  # the step of each that has not failed, by tool and checksum
+        self._overdue: set[tuple[str, str]] = set()  # those that a timeout has followed
         self._interrupts: set[Task] = set()
         self._scopes: list[Callable[[], None]] = []  # see repeat_scopes
         self._idle: Operation[None] | None = None
@@ -60,6 +66,7 @@ class Loop(_Base):  # type: ignore[misc]
         self._ended = False  # the workflow's function has ended
         self._time = 0.0
         self._callbacks = 0
+        self.decisions = itertools.count()  # whether to defer a cancellation
 
     # The interface for asyncio.
 
@@ -142,17 +149,25 @@ class Loop(_Base):  # type: ignore[misc]
         is_sleep = getattr(callback, "__name__", "") == "_set_result_unless_cancelled"
         timer = self.execution.sleep(when - self.time(), name="" if is_sleep else DEADLINE)
         timer._observed = True
+        owner, step = None if is_sleep else self._current, self.execution.journal.entry["step"]
+        origin = owner and _cleanup.lines(frame for frame, _ in traceback.walk_stack(sys._getframe()))
 
         def fire() -> None:
             self._timers.pop(id(handle), None)
             if timer._error is None and not handle.cancelled():
                 self._time = max(self._time, when)  # anyio checks that, and the node rounds durations
                 self._timed_out = self._timed_out if is_sleep else self.execution.journal.entry
+                if owner is None:
+                    return handle._run()
+
+                self._overdue.update(call for call, created in self._calls.items() if created >= step)
+                owner.timeout_origin = origin
                 handle._run()
+                owner.timeout_origin = None
             elif is_sleep and not args[0].done():
                 args[0].set_exception(timer._error)
 
-        self._timers[id(handle)] = when, timer._source, timer
+        self._timers[id(handle)] = when, timer._source, timer, owner
         (self.scheduler.ready if timer._done else timer._waiters).append(fire)
         return handle
 
@@ -257,7 +272,7 @@ class Loop(_Base):  # type: ignore[misc]
         execution = self.execution
         while True:
             timers = sorted(self._timers.values(), key=lambda timer: timer[0])
-            due = (id for when, id, _ in timers if execution.journal.decide(f"expire {id}", when <= self._now()))
+            due = (id for when, id, *_ in timers if execution.journal.decide(f"expire {id}", when <= self._now()))
             if (id := next(due, None)) is None:
                 return
             execution.record(f"expire {id}")
@@ -265,6 +280,27 @@ class Loop(_Base):  # type: ignore[misc]
             self.expiring = True
             self.scheduler.run()
             self.expiring = False
+
+    def time_left(self, task: Any) -> float:
+        """Returns the seconds from the latest entry until a timeout cancels a task."""
+        ends = (
+            when for when, _, _, owner in self._timers.values() if owner and id(task) in map(id, self.below([owner]))
+        )
+        return min(ends, default=float("inf")) - self._now()
+
+    def watch_call(self, tool: str, checksum: str, operation: Operation[Any]) -> None:
+        """Warns if a call repeats one that may have acted before a timeout."""
+        call, execution = (tool, checksum), self.execution
+        if call in self._overdue and call in self._calls and not operation._done:
+            execution.warn("workflow.call_repeated", {"tool": tool, "line": execution.caller(), "remedy": _REPEATED})
+
+        def forget_failed() -> None:
+            if operation._error is not None and not isinstance(operation._error, Uncertain):
+                self._calls.pop(call, None)
+
+        self._overdue.discard(call)
+        self._calls[call] = execution.journal.entry["step"]
+        operation._waiters.append(forget_failed)
 
     async def idle(self) -> None:
         """Waits until all other code waits."""
@@ -277,7 +313,7 @@ class Loop(_Base):  # type: ignore[misc]
         if execution.stopped is not None and not execution.is_busy():  # until then, a result may be on its way
             tasks = map(self.task, reversed(self.scheduler.branches))
             if execution.stopped == INTERRUPTED:
-                tasks = reversed(self._below(execution.gathers.interrupted()))  # type: ignore[assignment]
+                tasks = reversed(self.below(execution.gathers.interrupted()))  # type: ignore[assignment]
             for task in tasks:
                 if isinstance(task, Task) and task._fut_waiter is not None and task.parts() is None:
                     task.stop(Cancelled(execution.stopped))
@@ -301,7 +337,7 @@ class Loop(_Base):  # type: ignore[misc]
             del fields["cancel_calls"]
             fields["withdraw"] = "unstarted"
 
-    def _below(self, roots: list[Any]) -> list[Any]:
+    def below(self, roots: list[Any]) -> list[Any]:
         """Returns some tasks or operations, followed by all that they wait for."""
         found, seen = list(roots), set(map(id, roots))
         for item in found:
@@ -343,7 +379,15 @@ class Loop(_Base):  # type: ignore[misc]
             return outcome if isinstance(outcome, OUTCOMES) else None
         if isinstance(error, (_errors.StepError, KeyboardInterrupt, SystemExit)):
             return None
-        return error if isinstance(outcome, OUTCOMES) or not task.of_application or _is_of_library(error) else None
+        if isinstance(outcome, OUTCOMES) or not task.of_application or _is_of_library(error):
+            return error
+
+        # Otherwise later steps would be committed before the bug pauses the run, and the fixed code would not replay.
+        if any(part is task for other in self.scheduler.branches for part in gathered(other.awaited)):
+            return error
+        print(_errors.detail(error), end="", file=sys.stderr)
+        self.scheduler.halt(Stuck(f"{_errors.summary(error)}: {_UNCAUGHT}"))
+        return None
 
     def protect(self) -> None:
         """Keeps cancellations from the main task, once the workflow's function has ended."""
@@ -365,7 +409,7 @@ class Loop(_Base):  # type: ignore[misc]
 
     def withdraw_new_calls(self) -> None:
         """Withdraws the calls that other tasks have created in the step in which the workflow fails."""
-        for item in self._below(list(self._tasks)):
+        for item in self.below(list(self._tasks)):
             if isinstance(item, Operation) and isinstance(item._source, str):
                 self.execution.withdraw(item._source, Cancelled(self.execution.stopped))
 

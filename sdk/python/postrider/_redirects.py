@@ -8,12 +8,14 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sys
+from collections import deque
 from collections.abc import Iterable, Iterator
 from types import FunctionType
 from typing import Any, Callable
 
 from . import _guard
-from ._tasks import FOREIGN
+from ._scheduler import package
+from ._tasks import FOREIGN, Task, gathered
 
 if sys.version_info >= (3, 11):
     Expired = TimeoutError
@@ -92,8 +94,14 @@ async def _wait_for(loop: Any, _: Any, /, fut: Any, timeout: float | None) -> An
 
 def _outside(loop: Any, original: Any, /, *args: Any, **kwargs: Any) -> Any:
     """Lets blocking code in a workflow run an event loop of its own."""
-    if any(asyncio.isfuture(argument) and argument.get_loop() is loop for argument in args):
-        raise loop.refuse_now("another event loop cannot run a workflow's tasks; move that code into ctx.run")
+    if args and (futures := [f for f in _awaited_by(args[-1]) if asyncio.isfuture(f) and f.get_loop() is loop]):
+        tasks = dict.fromkeys(task for future in futures for task in gathered(future) if not task.done())
+        coroutines = [type(task) is Task and task.get_coro() for task in tasks]
+        if not all(inspect.iscoroutine(c) and inspect.getcoroutinestate(c) == inspect.CORO_CREATED for c in coroutines):
+            raise loop.refuse_now("another event loop cannot run a workflow's tasks; move that code into ctx.run")
+        for future in futures:  # Python 3.9 waits only for those of the running loop
+            future.get_loop = asyncio.get_running_loop  # type: ignore[method-assign]
+        args = (*args[:-1], _adopt(loop.scheduler, tasks, args[-1]))
 
     loop.switch(None)
     asyncio._set_running_loop(None)
@@ -102,6 +110,55 @@ def _outside(loop: Any, original: Any, /, *args: Any, **kwargs: Any) -> Any:
     finally:
         asyncio._set_running_loop(loop)
         loop.switch(loop.scheduler.running)
+
+
+def _awaited_by(main: Any) -> Iterable[Any]:
+    """Returns the first argument of a call of asyncio.wait, or else the awaitable itself."""
+    if getattr(main, "cr_code", None) is _await.__code__:
+        for argument in inspect.getcoroutinelocals(main).get("args", ())[:1]:
+            return argument if isinstance(argument, (list, tuple, set)) else ()
+    return [main]
+
+
+async def _adopt(scheduler: Any, tasks: Iterable[Task], main: Any) -> Any:
+    """Runs new tasks of the workflow on the blocking loop for which they were meant, and returns the result of main."""
+
+    async def run(branch: Any) -> None:
+        try:
+            branch._end(await branch.coroutine, None)
+        except BaseException as error:
+            branch._end(None, error)
+        while scheduler.ready:
+            scheduler.ready.popleft()()
+
+    ready, scheduler.ready = scheduler.ready, deque()
+    adopted = [asyncio.create_task(run(task.branch)) for task in tasks]
+    try:
+        if not asyncio.isfuture(main):
+            return await main
+        if not main.done():
+            await asyncio.wait([main])
+        return main.result()
+    finally:
+        for task in adopted:
+            task.cancel()
+        await asyncio.gather(*adopted, return_exceptions=True)
+        scheduler.ready = ready
+
+
+def _hide_from_django(loop_class: type) -> None:
+    """Django refuses blocking queries on a running loop, and opens a connection for each context there."""
+    original = asyncio.get_running_loop
+
+    def get_running_loop() -> Any:
+        if type(loop := original()) is loop_class:
+            caller = sys._getframe(1)
+            if package(caller) in ("django", "asgiref") and not caller.f_code.co_flags & inspect.CO_COROUTINE:
+                raise RuntimeError("no running event loop")
+        return loop
+
+    for module in (asyncio, sys.modules.get("django.utils.asyncio", asyncio)):
+        vars(module)["get_running_loop"] = get_running_loop
 
 
 def _get_loop(loop: Any, original: Any, /, primitive: Any) -> Any:
@@ -136,6 +193,7 @@ def install(loop_class: type) -> None:
         function.__code__ = (_await if inspect.iscoroutinefunction(original) else _call).__code__
         vars(function)["__wrapped__"] = original
 
+    _hide_from_django(loop_class)
     redirect(asyncio.wait, _wait)
     redirect(asyncio.wait_for, _wait_for)
     redirect(asyncio.as_completed, _as_completed)

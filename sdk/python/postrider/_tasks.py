@@ -3,6 +3,7 @@
 A cancellation goes to the parts of what a task awaits: an operation, another task, or the members of a gather or a task
 group. The task continues when all parts have ended. It gets CancelledError only if a part was cancelled. Otherwise, as after
 a started call, it gets the result, and the cancellation stays pending until its next wait or the end of the timeout's block.
+It skips the waits with which the code cleans up.
 """
 
 from __future__ import annotations
@@ -10,8 +11,9 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+from . import _cleanup
 from ._errors import Cancelled, Uncertain
 from ._scheduler import Branch, Operation, package
 
@@ -20,6 +22,15 @@ if TYPE_CHECKING:
 
 THREADS = "a workflow cannot wait for a thread; move that code into ctx.run or a tool"
 FOREIGN = "a workflow cannot wait for an object of another event loop; create locks, queues and tasks in the workflow"
+
+_AROUND_OPERATION = ("_wrap_awaitable", "repeat")  # the coroutines that only stand for one
+
+
+class _Request(NamedTuple):
+    """A cancellation of a task."""
+
+    number: int
+    origin: _cleanup.Lines  # where the task has set the timeout, if it is one
 
 
 class Future(asyncio.Future[Any]):
@@ -35,7 +46,9 @@ class Task(Future):
     _name = "workflow"
     _message: Any = None
     _requests = 0  # as cancelling returns it
-    _pending = 0  # the requests that the coroutine has not seen, apart from those of anyio
+    _pending: tuple[_Request, ...] = ()  # those that the coroutine has not seen, apart from those of anyio
+    _deferred: tuple[_Request, ...] = ()  # those that are pending again after the current wait
+    timeout_origin: _cleanup.Lines | None = None  # while one of its timers fires
     _in_cancelled_scope = False  # anyio repeats its request at each wait, unless that is shielded
     _cancelled_parts: tuple[Any, ...] = ()
     _created: tuple[object, range] = None, range(0)  # an entry, and the operations created between its last two waits
@@ -55,7 +68,7 @@ class Task(Future):
 
     @property
     def _must_cancel(self) -> bool:  # anyio reads this and _fut_waiter
-        return self._pending > 0 or self._in_cancelled_scope
+        return bool(self._pending) or self._in_cancelled_scope
 
     @property
     def _fut_waiter(self) -> Any:
@@ -84,20 +97,29 @@ class Task(Future):
         if package(sys._getframe(1)) == "anyio":
             self._in_cancelled_scope = True
         else:
-            self._pending += 1
+            self._pending += (_Request(self._requests, self.timeout_origin or []),)
         self.loop.interrupt_soon(self)
         return True
 
     def uncancel(self) -> int:
         self._requests = max(0, self._requests - 1)
         if package(sys._getframe(1)) != "anyio":
-            self._pending = max(0, self._pending - 1)
+            if self._pending:
+                self._pending = self._pending[:-1]
+            elif self._deferred and self._deferred[-1].number > self._requests:
+                self._deferred = self._deferred[:-1]
         return self._requests
 
     def interrupt(self, again: bool = False) -> None:
         """Passes a cancellation on to what the task awaits. again says that an earlier wait has outlasted it."""
         awaited, execution = self.branch.awaited, self.loop.execution
         if not self._must_cancel or self.protected or self.branch.result._done:
+            return
+
+        if not self._cancelled_parts:
+            self._deferred += tuple(request for request in self._pending if self._defers(request, again))
+            self._pending = tuple(request for request in self._pending if request not in self._deferred)
+        if not self._must_cancel:
             return
 
         if (self._is_late or self.loop.expiring) and self._created[0] is execution.journal.entry:
@@ -117,6 +139,27 @@ class Task(Future):
                 for part in parts:
                     self._cancel_part(part)
 
+    def _defers(self, request: _Request, again: bool) -> bool:
+        """Decides whether a cancellation skips the current wait. That is recorded, because the source may change."""
+        execution, operation, wanted = self.loop.execution, f"skip cancellation {next(self.loop.decisions)}", False
+        if execution.journal.live:
+            blocks = _cleanup.around(_cleanup.lines(self.branch.frames())) - _cleanup.around(request.origin)
+            wanted = any((again and block.is_finally) or self._awaits_only_calls() for block in blocks)
+        return execution.journal.decide(operation, wanted) and execution.record(operation) is not None
+
+    def _awaits_only_calls(self) -> bool:
+        """A call that needs an approval does not count, because that may never come."""
+        parts = self.loop.below(self.parts() or [])
+        for part in parts:
+            if not isinstance(part, Operation):
+                if not isinstance(part, Task) or getattr(part.get_coro(), "__name__", "") not in _AROUND_OPERATION:
+                    return False
+            elif isinstance(part._source, str):
+                waiting = self.loop.execution.open[part._source]
+                if waiting.kind != "call" or not waiting.brief:
+                    return False
+        return bool(parts)
+
     def _cancel_part(self, part: Any) -> None:
         source = part._source if isinstance(part, Operation) else getattr(part, "_children", part)
         if isinstance(source, str):
@@ -133,7 +176,7 @@ class Task(Future):
         if isinstance(awaited, (Operation, Task)):
             return [awaited]
         if hasattr(awaited, "_children"):
-            return list(_gathered(awaited))
+            return list(gathered(awaited))
 
         if (group := self._group()) is None:
             return None
@@ -167,7 +210,7 @@ class Task(Future):
 
     def wake(self, _: object = None) -> None:
         branch, scheduler = self.branch, self.loop.scheduler
-        if scheduler.halted:
+        if scheduler.halted or self.done():
             return
 
         is_stopping = self.loop.execution.stopped is not None and self._fut_waiter is not None
@@ -181,12 +224,13 @@ class Task(Future):
             scheduler.cancelled = seen if isinstance(seen, Cancelled) else scheduler.cancelled
 
         in_scope = self.loop.repeat_scopes() and self._requests > 0
-        self._is_late, first = self._must_cancel or in_scope, scheduler.count + 1
+        self._is_late, first = self._must_cancel or in_scope or bool(self._deferred), scheduler.count + 1
         self._in_cancelled_scope, self._cancelled_parts, self._stop = False, (), None
         branch.resume(error)
 
         self._created = self.loop.execution.journal.entry, range(first, scheduler.count + 1)
         if self._is_late:
+            self._pending, self._deferred = self._deferred + self._pending, ()
             self.interrupt(again=True)
 
     def _cancellation(self) -> BaseException | None:
@@ -201,7 +245,7 @@ class Task(Future):
             if uncertain := [error for error in errors if isinstance(error, Uncertain)]:  # a timeout invites a retry
                 return uncertain[0]
 
-        self._pending, self._in_cancelled_scope = 0, False
+        self._pending, self._in_cancelled_scope = (), False
         return asyncio.CancelledError(*([] if self._message is None else [self._message]))
 
     def _settle(self) -> None:
@@ -215,9 +259,10 @@ class Task(Future):
         self.loop.forget(self)
 
 
-def _gathered(future: Any) -> Iterator[Any]:
-    for child in future._children:
-        yield from _gathered(child) if hasattr(child, "_children") else [child]
+def gathered(future: Any) -> Iterator[Any]:
+    """Yields the members of nested gathers, or else the future itself."""
+    for child in getattr(future, "_children", [future]):
+        yield from gathered(child) if hasattr(child, "_children") else [child]
 
 
 def _is_done(part: Any) -> bool:

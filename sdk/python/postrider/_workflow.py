@@ -188,10 +188,13 @@ class Workflow(Effects):
 
     def _call(self, request: Request, timeout: Duration | None, retry: int, backoff: Duration) -> Operation[Any]:
         hint = Any if request.tool is None else request.tool.result
-        brief = not getattr(self._tools.by_name.get(request.name), "approve", False)
+        declared = self._tools.by_name.get(request.name)
+        brief = not (declared and declared.approve)
         call, checksum = self._prepare(request, timeout, bool(retry))
         attempt = functools.partial(self._execution.call, call, checksum, hint=hint, brief=brief)
         operation = self._with_retries(f"call {request.name}", attempt, retry, backoff)
+        if (loop := self._execution.scheduler.loop) is not None and not (declared and declared.idempotent):
+            loop.watch_call(request.name, checksum, operation)
 
         previous, self._latest_calls[request.name] = self._latest_calls.get(request.name), operation
         if (

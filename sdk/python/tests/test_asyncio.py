@@ -209,6 +209,94 @@ def test_a_timeout_stops_what_follows_a_started_call(limit, first, later):
     assert (shop.log, causes(shop)) == (["lose", "refund"], ["timeout"])
 
 
+async def close_finally(ctx):
+    try:
+        await act(ctx, "lose")
+    finally:
+        with contextlib.suppress(TimeoutError):
+            await wait_for(ctx.receive("never"), 1)
+        await asyncio.gather(undoable(ctx, "close"))
+
+
+async def close_after_a_failure(ctx):
+    try:
+        raise Failure(await act(ctx, "lose"))
+    except Failure:
+        await asyncio.gather(act(ctx, "close", retry=1))
+        await act(ctx, "held")
+
+
+async def close_on_exit(ctx):
+    class Valve(contextlib.AbstractAsyncContextManager):
+        async def __aexit__(self, *_):
+            await act(ctx, "close")
+
+    async with Valve():
+        await act(ctx, "lose")
+
+
+@pytest.mark.parametrize("limit", ["wait_for", "timeout"], indirect=True)
+@pytest.mark.parametrize("start", [result, asyncio.create_task])
+@pytest.mark.parametrize("water", [close_finally, close_after_a_failure, close_on_exit])
+def test_a_pending_timeout_applies_after_the_cleanup(limit, start, water):
+    async def flow(ctx):
+        async def block():
+            await start(water(ctx))
+            await act(ctx, "late")
+
+        try:
+            raise Failure("a block around the timeout defers nothing")
+        except Failure:
+            with pytest.raises(TimeoutError):
+                await limit(block)
+        await act(ctx, "after")
+
+    shop = Shop(flow).start()
+    shop.sim.advance(6)
+    shop.sim.resolve("act", "open")
+    shop.sim.advance(1)
+    assert shop.log == ["lose", "close", "after"]
+
+
+@pytest.mark.parametrize("limit", ["wait_for", "timeout"], indirect=True)
+def test_a_timeout_during_the_cleanup_lapses(limit):
+    async def block(ctx, _):
+        try:
+            await act(ctx, "open")
+        finally:
+            await act(ctx, "lose")
+            await act(ctx, "close")
+
+    shop = retrying(limit, block)
+    shop.sim.resolve("act", None)
+    assert shop.log == ["open", "lose", "close", "after"]
+
+
+async def pay_and_wait(ctx):
+    await act(ctx, "pay")
+    await ctx.receive("never")
+
+
+async def abandon(call):
+    for task in (await asyncio.wait([call], timeout=4))[1]:
+        task.cancel()
+        raise TimeoutError
+
+
+@pytest.mark.parametrize(
+    ("block", "repeats"),
+    [
+        (pay_and_wait, 1),
+        (lambda ctx: asyncio.shield(act(ctx, "lose")), 1),
+        (lambda ctx: abandon(act(ctx, "lose")), 1),
+        (lambda ctx: act(ctx, "held"), 0),
+    ],
+)
+def test_a_call_that_is_repeated_after_a_timeout_is_reported(limit, block, repeats):
+    shop = retrying(limit, lambda ctx, _: block(ctx))
+    assert [event["tool"] for event in shop.events("call_repeated")] == ["act"] * repeats
+
+
 def test_a_child_that_may_still_act_is_uncertain(limit, join):
     def block(ctx, attempt):
         return join(ctx, asyncio.sleep(60), ctx.ask("child@far", f"c{attempt}", "start", "held"))

@@ -2,6 +2,7 @@
 
 import asyncio
 import concurrent.futures
+import contextlib
 import contextvars
 import gc
 import itertools
@@ -41,7 +42,7 @@ async def poll():
         (lambda: asyncio.gather(asyncio.Queue().get()), "nothing can end this wait"),
         (lambda: asyncio.wait({asyncio.sleep(1), asyncio.sleep(2)}), "pass a list"),
         (foreign, "another event loop"),
-        (lambda: asyncio.get_event_loop().run_until_complete(asyncio.gather(poll())), "into ctx.run"),
+        (lambda: asyncio.get_event_loop().run_until_complete(asyncio.current_task()), "into ctx.run"),
         (poll, "polls without waiting"),
     ],
 )
@@ -77,7 +78,7 @@ def test_a_bug_in_a_task_is_a_bug_of_the_workflow(start, unattended):
 
     shop = Shop(flow, unattended=unattended).start()
     if not unattended:
-        with pytest.raises(Paused, match=f"KeyError at {line_of('bug')}"):
+        with pytest.raises(Paused, match=f"KeyError at {line_of('bug')}.*catch it inside"):
             shop.sim.advance(1)
         shop.sim.cancel("r", "enough")
     shop.sim.advance(1)
@@ -97,6 +98,24 @@ def test_a_lock_from_outside_the_workflow_pauses_the_run():
 
     with pytest.raises(Paused, match=f"{line_of('shared')}: .* create locks"):
         Shop(flow).start()
+
+
+@pytest.mark.usefixtures("compared")
+def test_code_that_awaits_a_task_gets_its_exception():
+    async def parse(text):
+        return int(await asyncio.sleep(len(text), text))  # parse
+
+    async def flow(ctx):
+        with pytest.raises(ValueError):
+            await asyncio.create_task(parse("x"))
+        results = await asyncio.gather(parse("x"), parse("12"), return_exceptions=True)
+        await act(ctx, f"{type(results[0]).__name__} {results[1]}")
+        await asyncio.gather(parse("x"), act(ctx, "held"))
+
+    shop = Shop(flow).start()
+    with pytest.raises(Paused, match=f"ValueError at {line_of('parse')}"):
+        shop.sim.advance(9)
+    assert (shop.log, len(shop.sim.awaiting_approval)) == (["ValueError 12"], 1)
 
 
 def test_the_exception_of_a_library_passes_through_a_task():
@@ -215,6 +234,55 @@ def test_other_loops_run_around_and_within_a_workflow():
         return sim.result("r"), task is asyncio.current_task()
 
     assert asyncio.run(test()) == ([[1, 1, 1], True], True)
+
+
+@pytest.mark.usefixtures("compared")
+@pytest.mark.parametrize("get_loop", [asyncio.get_event_loop, asyncio.new_event_loop])
+def test_blocking_code_runs_its_own_tasks(get_loop):
+    def read_all(loop):
+        def read(text):
+            return asyncio.to_thread(int, text)
+
+        with pytest.raises(ValueError):
+            loop.run_until_complete(asyncio.gather(read("x")))
+        first, _ = loop.run_until_complete(asyncio.gather(read("1"), read("x"), return_exceptions=True))
+        loop.run_until_complete(asyncio.wait([second := asyncio.ensure_future(read("2"))]))
+        third = loop.run_until_complete(loop.create_task(read("3")))
+        return [first, second.result(), third, *loop.run_until_complete(asyncio.gather())]
+
+    async def flow(ctx):
+        task = asyncio.create_task(undoable(ctx, "pay"))
+        with contextlib.closing(get_loop()) as loop:
+            values = read_all(loop)
+        await task
+        return values
+
+    shop = Shop(flow).start()
+    assert (shop.log, shop.sim.result("r")) == (["pay"], [1, 2, 3])
+
+
+DJANGO = """
+import asyncio, sys, types
+from postrider import App, Sim
+app = App()
+django = sys.modules["django.utils.asyncio"] = types.ModuleType("django.utils.asyncio")
+exec("from asyncio import get_running_loop; check = lambda: get_running_loop()", vars(django))
+
+@app.workflow
+async def flow(ctx):
+    try:
+        django.check()
+    except RuntimeError:
+        return asyncio.get_running_loop().is_running()
+
+sim = Sim(app)
+sim.send("flow", "r", "start")
+assert sim.result("r")
+"""
+
+
+def test_django_sees_no_running_loop():
+    subprocess.run([sys.executable, "-c", DJANGO], cwd=Path(__file__).parents[1], check=True, timeout=60)
 
 
 LATE_IMPORT = """
