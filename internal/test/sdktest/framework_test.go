@@ -218,7 +218,7 @@ func (n *agentNode) checkCancellations() {
 	n.prompt("support", "asking", "pay a")
 	testkit.Receive(n.t, "the model request", arrived)
 	n.post(runPath("support", "asking")+"/cancel", nil)
-	close(release)
+	defer close(release) // the cancellation must not wait for the reply
 
 	for _, name := range []string{"waiting", "asking"} {
 		n.wantStatus(name, "failed")

@@ -18,7 +18,9 @@ import { checkOptions } from "./validate.js";
 
 /** @import { Fields } from "./json.js" */
 
-const RETRIES = 300; // about a day, which stays far below the limit of a journal
+const RETRIES = 300; // about a day
+const JOURNAL_SHARE = 0.9; // beyond this, nothing is retried, because a full journal would pause the run for good
+const REQUEST_MS = 14 * 60_000; // the node ends a step after 15 minutes
 
 /**
  * See ai.d.ts.
@@ -124,8 +126,8 @@ class AgentRun {
     return wrapLanguageModel({
       model: typeof model === "string" ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model) : model,
       middleware: {
-        wrapGenerate: async ({ doGenerate }) => {
-          const modelRequest = () => request(doGenerate);
+        wrapGenerate: async ({ model: inner, params }) => {
+          const modelRequest = () => request((abortSignal) => inner.doGenerate({ ...params, abortSignal }));
           const reply = await this.#ctx.with({ retry: RETRIES }).run(modelRequest);
           return { ...reply, response: { ...reply.response, timestamp: new Date(reply.response.timestamp) } };
         },
@@ -178,23 +180,33 @@ function checkOnly(original) {
 
 /**
  * Returns a model's reply as JSON, without the prompt and the HTTP headers.
- * @param {() => PromiseLike<Fields>} send
+ * @param {(signal: AbortSignal) => PromiseLike<Fields>} send
  * @returns {Promise<any>}
  */
 async function request(send) {
+  const signal = AbortSignal.timeout(REQUEST_MS);
   try {
-    const reply = await send();
+    const reply = await send(signal);
     const { id = generateId(), timestamp = new Date(), modelId } = reply.response ?? {};
     return json.encode({ ...reply, request: undefined, response: { id, timestamp, modelId } });
   } catch (error) {
     const { statusCode: status, isRetryable, message } = Object(error);
-    if (status === undefined && !isRetryable && !isTransient(error)) throw error;
+    if (status === undefined && /invalid header value/.test(message)) throw invalidHeader();
+    if (status === undefined && !signal.aborted && !isRetryable && !isTransient(error)) throw error;
 
     // The server's own words may quote the API key, so they are never stored.
     const retry = !(status >= 400 && status < 500) || [408, 409, 429].includes(status);
     const text = `the model request failed: ${status >= 400 ? `HTTP ${status}` : "no valid response"}`;
     const words = [401, 403].includes(status) ? "check the API key" : String(message).slice(0, 500);
     log(`${text}: ${words.replace(/(?=[\w-]*\d)[\w-]{20,}/g, "...")}`);
-    throw new Failure(text, { code: retry ? "model_unavailable" : "model_refused", data: { status }, retry });
+
+    const hasRoom = (currentScope()?.journalShare ?? 0) <= JOURNAL_SHARE;
+    const code = retry ? "model_unavailable" : "model_refused";
+    throw new Failure(text, { code, data: { status }, retry: retry && hasRoom });
   }
+}
+
+/** Replaces the error of fetch, which quotes the header. */
+function invalidHeader() {
+  return new TypeError("a header of the model request is invalid; check the API key");
 }

@@ -34,6 +34,29 @@ export function refusal(what, remedy) {
   return currentScope()?.workflow ? misuse(new Stuck(text)) : new TypeError(text);
 }
 
+/** @type {WeakMap<Function, Function>} The function behind each guard. */
+const originals = new WeakMap();
+
+/** @param {Fields} tool */
+const functionOf = ({ execute }) => originals.get(execute) ?? execute;
+
+/**
+ * Keeps other code in a tool or a step, such as an agent that is not durable, from running a tool without its approval.
+ * @param {string} name
+ * @param {Fields} tool
+ */
+function guard(name, tool) {
+  const guarded = new Proxy(functionOf(tool), {
+    apply(target, self, args) {
+      if (currentScope() === undefined) return Reflect.apply(target, self, args);
+      const remedy = "call it through a durable agent, in the workflow or in a tool that is named in replayed";
+      throw refusal(`the approval of ${name} inside other code`, remedy);
+    },
+  });
+  originals.set(guarded, functionOf(tool));
+  Reflect.set(tool, "execute", guarded); // which leaves a frozen tool as it is
+}
+
 /** The tools and the options of one durable agent. */
 export class Toolbox {
   #tools;
@@ -65,7 +88,7 @@ export class Toolbox {
       if (tool.execute && !replayed.includes(name) && !this.#declared(name, tool)) {
         this.#tools.add(new FrameworkTool(name, tool, this.#wanted(name, tool, settings)));
       }
-      this.find(name, tool, settings);
+      if (this.find(name, tool, settings) && this.#declared(name, tool)?.options.approve) guard(name, tool);
     }
   }
 
@@ -128,10 +151,11 @@ export class Toolbox {
    * @param {string} name
    * @param {Fields} tool
    */
-  #declared(name, { execute }) {
+  #declared(name, tool) {
+    const execute = functionOf(tool);
     if (this.#tools.has(execute)) return this.#tools.find(execute);
     const declared = this.#tools.byName.get(name);
-    return declared instanceof FrameworkTool && declared.source.execute === execute ? declared : undefined;
+    return declared instanceof FrameworkTool && functionOf(declared.source) === execute ? declared : undefined;
   }
 
   /**
@@ -162,7 +186,7 @@ class FrameworkTool extends Tool {
     const description = typeof source.description === "string" ? source.description : "";
     const inputSchema = { ...asSchema(source.inputSchema).jsonSchema, type: "object" };
     super(name, { ...options, description, inputSchema, params: ["input", "options"] }, (input, more) =>
-      source.execute(input, more),
+      functionOf(source).call(source, input, more),
     );
     this.source = source;
   }

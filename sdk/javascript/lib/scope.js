@@ -27,7 +27,7 @@ const { setImmediate } = globalThis; // a test may replace both with fakes
  * @property {(kind: Combinator, members: unknown[], combine: (members: unknown[]) => Promise<unknown>) => Promise<unknown>} combine
  */
 /** @typedef {"all" | "any" | "race"} Combinator */
-/** @typedef {{ workflow?: Observer, runOf?: object, step?: boolean, misuse?: Error,
+/** @typedef {{ workflow?: Observer, runOf?: object, journalShare?: number, step?: boolean, misuse?: Error,
  *   call?: import("./tool.js").Call }} Scope */
 
 /** @type {AsyncLocalStorage<Scope>} */

@@ -358,7 +358,7 @@ export class Step {
     this.execution.noteSite(`end of ${label}`, operation.origin);
 
     /** @type {import("./scope.js").Scope} */
-    const scope = { runOf: this.lifecycle.context };
+    const scope = { runOf: this.lifecycle.context, journalShare: this.journal.entries.length / MAX_ENTRIES };
     let value;
     const timer = setInterval(heartbeat, HEARTBEAT_MS);
     try {

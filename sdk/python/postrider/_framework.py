@@ -11,7 +11,7 @@ import sys
 from collections.abc import Awaitable
 from typing import Any, Callable, NoReturn, cast
 
-from . import _errors, _guard
+from . import _errors, _guard, _step
 from ._errors import Cancelled, Failure, Uncertain
 from ._frameworktools import RETRY, FrameworkTool, Options, without_reserved
 from ._json import Object
@@ -19,7 +19,9 @@ from ._scheduler import Operation, settled
 from ._tool import Tool
 from ._workflow import current
 
-_RETRIES = 300  # about a day, which stays far below the limit of a journal
+_RETRIES = 300  # about a day
+_JOURNAL_SHARE = 0.9  # beyond this, nothing is retried, because a full journal would pause the run for good
+_REQUEST_SECONDS = 14 * 60  # the node ends a step after 15 minutes
 _NO_REPLY = re.compile("(API|Model)(Connection|Timeout|EmptyResponse|InvalidResponse)Error|ModelRequestTimeout")
 
 _enclosing: contextvars.ContextVar[AgentRun | None] = contextvars.ContextVar("postrider.agent_run", default=None)
@@ -44,6 +46,7 @@ class AgentRun:
         self._root: AgentRun = outer._root if outer else self
         self._error: BaseException | None = None
         self._calls: list[Operation[Any]] = []
+        self._task, self._outer = asyncio.current_task(), outer
 
     async def complete(self, start: Callable[[], Awaitable[Any]], is_final: Callable[[Exception], bool]) -> Any:
         """Runs the framework. is_final selects its errors that recorded replies cause, so that no fix would help."""
@@ -84,13 +87,15 @@ class AgentRun:
 
         async def attempt() -> Any:
             try:
-                return dump(await resolved(function()))
+                return dump(await _within(self._time_left(), resolved(function())))
             except Failure as verdict:
                 verdict.retry = False
                 raise
             except Exception as error:
                 if (failure := _request_failure(name, error)) is None:
                     raise
+                if len(self.ctx._execution.journal.entries) > _JOURNAL_SHARE * _step.MAX_ENTRIES:
+                    failure.retry = False
                 raise failure from None
 
         attempt.__name__ = name
@@ -118,6 +123,11 @@ class AgentRun:
         except (Cancelled, Uncertain) as error:
             self.stop(error)
 
+    def _time_left(self) -> float:
+        """Returns how long a request may take. A timeout around the agent cannot fire until the request has ended."""
+        own: float = cast(Any, self._task).loop.time_left(self._task)
+        return min(own, self._outer._time_left() if self._outer else _REQUEST_SECONDS)
+
     async def _finish_calls(self) -> None:
         """Waits for started calls. The OpenAI Agents SDK leaves the tasks behind that it has cancelled."""
         while self._calls:
@@ -128,6 +138,13 @@ class AgentRun:
     def _check(self) -> None:
         if self._root._error is not None:
             raise _Stopped
+
+
+async def _within(seconds: float, request: Awaitable[Any]) -> Any:
+    try:
+        return await asyncio.wait_for(request, seconds)
+    except asyncio.TimeoutError as error:
+        raise TimeoutError(str(error) or f"no answer within {seconds:g} s") from None
 
 
 async def resolved(value: Any) -> Any:

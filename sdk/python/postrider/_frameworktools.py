@@ -6,6 +6,7 @@ import contextlib
 import functools
 import inspect
 import typing
+import weakref
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, Callable
@@ -23,12 +24,27 @@ CONTEXT = "postrider/context"  # beside the model's arguments; in a result, the 
 RESULT = "postrider/result"  # beside those fields
 RETRY = "postrider/retry"
 
+_toolsets: weakref.WeakSet[Tools] = weakref.WeakSet()  # of the apps with durable agents
+
 
 def refusal(what: str, remedy: str) -> BaseException:
     """Returns the error to raise. In a workflow, the run pauses even if the framework catches it."""
     text = f"{what} cannot be durable; {remedy}"
     _guard.misuse(Stuck(text))
     return TypeError(text)
+
+
+def check_approval(function: Callable[..., Any]) -> None:
+    """Keeps an agent that is not durable, inside a tool or a step, from running a function that needs an approval."""
+    if not _tool.in_step.get() and _tool._current.get(None) is None:
+        return
+
+    for tool in (tool for tools in _toolsets for tool in tools.by_name.values() if tool.approve):
+        if function in (tool.source.function if isinstance(tool, FrameworkTool) else tool.function, tool.guarded):
+            raise refusal(
+                f"the approval of {tool.name} in an inner agent",
+                "make that agent durable, and run it in the workflow or in a tool that is named in replayed",
+            )
 
 
 @dataclass
@@ -171,7 +187,7 @@ class Options:
         if unknown := {*self.approve, *self.idempotent} - {tool.name for tool in candidates}:
             raise ValueError(f"the agent has no function tool named {min(unknown)}")
 
-        tools = app._program.tools
+        _toolsets.add(tools := app._program.tools)
         for tool in candidates:
             if tool.name not in self.replayed and _declared(tools, tool.source) is None:
                 tool.agents = app._program.agents

@@ -22,7 +22,7 @@ from pydantic_core import to_jsonable_python
 from ._app import App
 from ._errors import Failure
 from ._framework import AgentRun, resolved
-from ._frameworktools import FrameworkTool, Options, Source, refusal
+from ._frameworktools import FrameworkTool, Options, Source, check_approval, refusal
 from ._json import Object
 from ._time import Duration
 from ._tool import Call
@@ -113,6 +113,17 @@ def _check(agent: Agent[Any], options: Options) -> list[Any]:
     return others
 
 
+def _check_plain(agent: Agent[Any]) -> None:
+    team: list[Any] = [agent]
+    for member in team:
+        for tool in member.tools:
+            if isinstance(tool, FunctionTool):
+                check_approval(getattr(tool, "__wrapped__", tool.on_invoke_tool))
+
+        targets = [t._agent_ref and t._agent_ref() if isinstance(t, Handoff) else t for t in member.handoffs]
+        team += [target for target in targets if target and not any(target is seen for seen in team)]
+
+
 @functools.lru_cache(maxsize=1024)
 def _schema(function: Any) -> Any:
     return function_schema(function, name_override="arguments", use_docstring_info=False, strict_json_schema=False)
@@ -162,6 +173,7 @@ class _Runner(AgentRunner):
 
     async def run(self, starting_agent: Any, input: Any, **kwargs: Any) -> Any:
         if current() is None and _DURABLE not in vars(starting_agent):
+            _check_plain(starting_agent)
             return await super().run(starting_agent, input, **kwargs)
 
         run = AgentRun(vars(starting_agent).get(_OPTIONS))
@@ -190,6 +202,7 @@ class _Runner(AgentRunner):
     def run_streamed(self, starting_agent: Any, input: Any, **kwargs: Any) -> Any:
         if current() is not None or _DURABLE in vars(starting_agent):
             raise refusal("streaming", "await Runner.run")
+        _check_plain(starting_agent)
         return super().run_streamed(starting_agent, input, **kwargs)
 
 

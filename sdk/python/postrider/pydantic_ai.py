@@ -16,6 +16,7 @@ from typing import Any, NoReturn, TypeVar, cast
 
 from pydantic import TypeAdapter
 from pydantic_ai import Agent, RunContext, RunUsage, Tool, ToolReturn, exceptions, toolsets
+from pydantic_ai._function_schema import FunctionSchema
 from pydantic_ai._utils import disable_threads
 from pydantic_ai.agent import AbstractAgent, WrapperAgent
 from pydantic_ai.capabilities import AbstractCapability
@@ -26,7 +27,7 @@ from pydantic_ai.models.wrapper import WrapperModel
 from ._app import App
 from ._errors import Failure
 from ._framework import AgentRun
-from ._frameworktools import FrameworkTool, Options, Source, refusal
+from ._frameworktools import FrameworkTool, Options, Source, check_approval, refusal
 from ._json import Object
 from ._time import Duration
 from ._tool import Call
@@ -74,7 +75,19 @@ def durable(
 
     options = Options(approve, idempotent, replayed, approval_timeout, shared)
     options.declare(app, [_Tool(agent, tool, options) for tool in _check(agent, options, {})])
+    _guard_plain_agents()
     return _Agent(agent, options)
+
+
+@functools.cache
+def _guard_plain_agents() -> None:
+    original = FunctionSchema.call
+
+    def call(self: FunctionSchema, *args: Any, **kwargs: Any) -> Any:
+        check_approval(self.function)
+        return original(self, *args, **kwargs)
+
+    cast(Any, FunctionSchema).call = call
 
 
 def _check(agent: Agent[Any, Any], options: Options, run: Object) -> list[Tool[Any]]:

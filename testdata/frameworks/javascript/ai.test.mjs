@@ -7,6 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { after, test } from "node:test";
+import { inspect } from "node:util";
 import { z } from "zod";
 import { durable } from "./postrider/ai.js";
 import { App, Failure, Sim } from "./postrider/index.js";
@@ -16,6 +17,7 @@ let replies, requests;
 const server = createServer(async (request, response) => {
   requests.push(await json(request));
   const reply = replies.shift() ?? requests.at(-1).messages.at(-1).content;
+  if (typeof reply === "function") return reply(); // and never answer
   if (typeof reply === "number") return response.writeHead(reply).end("{}");
 
   const call = ([name, args]) => ({ id: randomUUID(), function: { name, arguments: JSON.stringify(args) } });
@@ -23,7 +25,7 @@ const server = createServer(async (request, response) => {
   response.end(JSON.stringify({ choices: [{ message, finish_reason: message.content ? "stop" : "tool_calls" }] }));
 });
 await once(server.listen(0, "127.0.0.1"), "listening");
-after(() => server.close());
+after(() => server.close().closeAllConnections());
 
 const baseURL = `http://127.0.0.1:${server.address().port}`;
 globalThis.AI_SDK_DEFAULT_PROVIDER = createOpenAICompatible({
@@ -152,6 +154,33 @@ test("an outage of an hour only delays the run", async () => {
   assert.equal(requests.length, 1);
   await sim.advance("2h");
   assert.deepEqual([sim.result("r"), requests.length, requests[0].model], ["hello", 21, "other"]);
+});
+
+test("a request without an answer is abandoned", { timeout: 20_000 }, async (t) => {
+  const limit = new AbortController();
+  t.mock.method(AbortSignal, "timeout", () => limit.signal, { times: 1 });
+  const sim = await run({}, [() => limit.abort()]);
+  await sim.advance("1s");
+  assert.deepEqual([sim.result("r"), requests.length], ["hello", 2]);
+});
+
+test("the error for a malformed key does not quote it", async () => {
+  const app = new App();
+  const agent = agentOf(app, { model: createOpenAICompatible({ name: "local", baseURL, apiKey: "se\ncret" })("test") });
+  app.workflow("support", (_, prompt) => agent.generate({ prompt }));
+  const error = inspect(await start(app, []).catch((error) => error));
+  assert.match(error, /check the API key/);
+  assert.doesNotMatch(error, /cret/);
+});
+
+test("a plain agent inside a tool cannot skip an approval", async (t) => {
+  const execute = t.mock.fn();
+  const wire = { ...pay, execute };
+  const inner = new ToolLoopAgent({ model: "test", tools: { wire } });
+  const ask = { inputSchema: z.object({}), execute: async () => (await inner.generate({ prompt: "pay" })).text };
+  const sim = await run({ tools: { ask, wire } }, [{ ask: {} }, { wire: PAY.pay }], { approve: ["wire"] });
+  assert.equal(execute.mock.callCount(), 0);
+  assert.match(sim.result("r"), /approval of wire/);
 });
 
 test("generateText has a history and structured output, and its errors are failures", async () => {

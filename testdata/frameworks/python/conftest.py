@@ -58,6 +58,10 @@ class Handler(BaseHTTPRequestHandler):
         scene.clients.add(self.client_address)
         last = (request.get("messages") or request["input"])[-1]
         reply = scene.replies.pop(0) if scene.replies else str(last.get("content") or last["output"])
+        if reply is None:  # no answer, until the client gives up
+            self.connection.settimeout(20)
+            self.rfile.read()
+            return
 
         calls = [{"name": k, "arguments": json.dumps(v)} for k, v in reply.items()] if isinstance(reply, dict) else []
         fields = (chat_completion if "messages" in request else response)(None if calls else reply, calls)

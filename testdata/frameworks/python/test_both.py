@@ -13,7 +13,7 @@ import pydantic_ai
 import pytest
 from pydantic import BaseModel, Field, SecretStr, field_validator
 
-from postrider import Failure, Paused, Uncertain, openai_agents
+from postrider import Failure, Paused, Uncertain, _framework, _step, openai_agents
 from postrider.pydantic_ai import durable
 
 PAY = {"pay": {"euros": 1}}
@@ -30,6 +30,10 @@ class Pydantic:
         limits = pydantic_ai.UsageLimits(request_limit=turns)
         return (await self.agent.run("hello", deps=context, usage_limits=limits)).output
 
+    @staticmethod
+    def run_plain(function):
+        return pydantic_ai.Agent("openai:test", tools=[function]).run("hello")
+
     async def chat(self, prompt, history):
         return (await self.agent.run(prompt, message_history=history)).all_messages()
 
@@ -43,6 +47,11 @@ class OpenAI:
 
     async def ask(self, ctx, context=None, turns=10):
         return (await agents.Runner.run(self.agent, "hello", context=context, max_turns=turns)).final_output
+
+    @staticmethod
+    def run_plain(function):
+        inner = agents.Agent("c", tools=[agents.function_tool(function)])
+        return agents.Runner.run(agents.Agent("b", handoffs=[agents.handoff(inner)]), "hello")
 
     async def chat(self, prompt, history):
         return (await agents.Runner.run(self.agent, [*history, {"role": "user", "content": prompt}])).to_input_list()
@@ -192,6 +201,42 @@ def test_an_outage_of_an_hour_only_delays_the_run(scene, kind):
     assert len(scene.requests) == 1
     sim.advance("2h")
     assert (sim.result("r"), len(scene.requests)) == ("hello", 21)
+
+
+def test_an_outage_does_not_fill_the_journal(scene, kind, monkeypatch):
+    monkeypatch.setattr(_step, "MAX_ENTRIES", 20)
+    sim = scene.run(kind(scene.app).ask, *[503] * 20)
+    sim.advance("2h")
+    assert (sim.status("r"), sim.events[-1].data["code"]) == ("failed", "model_unavailable")
+
+
+@pytest.mark.parametrize("timeout", [None, 0.5])
+def test_a_request_without_an_answer_is_abandoned(scene, kind, timeout, monkeypatch, capsys):
+    if timeout is None:
+        monkeypatch.setattr(_framework, "_REQUEST_SECONDS", 0.5)
+    agent = kind(scene.app)
+    sim = scene.run(lambda ctx: asyncio.wait_for(agent.ask(ctx), timeout), None)
+    assert "no answer within 0.5 s" in capsys.readouterr().err
+
+    monkeypatch.undo()
+    scene.replies.clear()
+    sim.advance(1)
+    assert sim.status("r") == ("failed" if timeout else "done")
+
+
+@pytest.mark.parametrize("in_tool", [False, True])
+def test_a_plain_agent_cannot_skip_an_approval(scene, kind, in_tool):
+    def wire() -> None:
+        wired.append(1)
+
+    async def delegate() -> None:
+        with pytest.raises(TypeError, match="approval of wire"):
+            await kind.run_plain(wire)
+
+    wired, agent = [], kind(scene.app, delegate, wire, approve=["wire"])
+    body = agent.ask if in_tool else lambda ctx: ctx.run(delegate)
+    sim = scene.run(body, *[{"delegate": {}}] * in_tool, {"wire": {}} if kind is Pydantic else "ok", "ok")
+    assert (wired, sim.status("r")) == ([], "done")
 
 
 def test_a_final_error_keeps_its_class_and_fails_the_run(scene, kind):

@@ -74,6 +74,7 @@ export type Combinator = "all" | "any" | "race";
 export type Scope = {
     workflow?: Observer;
     runOf?: object;
+    journalShare?: number;
     step?: boolean;
     misuse?: Error;
     call?: import("./tool.js").Call;
