@@ -168,17 +168,18 @@ export class Client {
   }
 
   /**
-   * Requests a cancellation, which needs admin access. Use result to wait for the undo list.
+   * Requests a cancellation, which needs admin access. Use result to wait for the undo list, which force skips.
    * @param {Target} workflow
    * @param {string} run
    * @param {string} [reason]
-   * @param {{ key?: string, signal?: AbortSignal }} [options]
+   * @param {{ force?: boolean, key?: string, signal?: AbortSignal }} [options]
    */
   async cancel(workflow, run, reason = "", options = {}) {
-    const request = newRequest("cancel", workflow, run, checkOptions("client.cancel", options, ["key", "signal"]));
+    const { force = false, ...rest } = checkOptions("client.cancel", options, ["force", "key", "signal"]);
+    const request = newRequest("cancel", workflow, run, rest);
     for (let deadline = this.#node.now() + this.#timeout; ; ) {
       try {
-        await this.#retry({ ...request, body: json.stringify({ reason }) }, deadline);
+        await this.#retry({ ...request, body: json.stringify({ reason, force }) }, deadline);
         return;
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;

@@ -62,8 +62,13 @@ class SimRoutes {
     }
 
     const data = json.parse(body);
+    if (action === "cancel" && !data.force && !this.#sim.state(run)?.postrider_journal) {
+      return [409, { detail: `run ${run} handles no cancellation; use force` }];
+    }
     const acted =
-      action === "cancel" ? this.#sim.cancel(run, data.reason) : this.#sim.send(agent, run, query.type, data);
+      action === "cancel"
+        ? this.#sim.cancel(run, data.reason, { force: data.force })
+        : this.#sim.send(agent, run, query.type, data);
     await acted.catch(ignorePause);
     this.#accepted.set(runName(run), [...accepted, request]);
     return [202, {}];

@@ -166,7 +166,6 @@ export class SimNode {
   catchUp(downtime) {
     for (const delivery of this.#broker.connect(this.program.subscriptions())) this.#receive(delivery, downtime);
     this.#connect();
-    this.#triggers.releaseTicks();
   }
 
   /** Gives a connect input to the runs of each trigger, unless they have ended or have one pending. */
@@ -311,6 +310,8 @@ export class SimNode {
     if (this.starting) {
       this.starting = false;
       for (const run of this.runs.values()) this.wake(run);
+      await this.settle();
+      this.#triggers.releaseTicks(); // the interrupted runs have had their turn
       await this.settle();
     }
   }

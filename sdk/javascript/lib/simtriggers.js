@@ -52,11 +52,14 @@ export class Triggers {
       return;
     }
 
+    let fresh = false;
     for (const run of this.#node.runs.values()) {
       /** @type {Fields[]} */
       const open = (run.agent === agent && !run.ended && run.state?.open) || [];
       const waits = open.filter(({ kind, name }) => kind === "message" && overlap(name, topic)).map(({ id }) => id);
-      if (waits.length === 0 || this.#node.isDuplicate(run.name, input)) continue;
+      if (waits.length === 0) continue;
+      fresh ||= !this.#node.isDuplicate(`${agent} listen ${topic}`, input);
+      if (!fresh) return;
 
       const offer = { ...fields, type: MESSAGE, data: { ...data, waits } };
       this.#node.arrive({ agent: `${agent}@${run.node}`, run: run.name, fields: offer, topic }, beforeTimers);

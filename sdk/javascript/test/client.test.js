@@ -65,6 +65,17 @@ test("a redirect is not followed", async (t) => {
   await assert.rejects(new Client(url, { token: "secret" }).status("job", "r"), { httpStatus: 307 });
 });
 
+test("a run that pauses in its first step is cancelled by force", async () => {
+  const buggy = new App();
+  buggy.workflow("job", async () => JSON.parse(""));
+  const client = new Client(new Sim(buggy));
+  const run = await client.start("job");
+
+  await assert.rejects(client.cancel("job", run), { httpStatus: 409 });
+  await client.cancel("job", run, "", { force: true });
+  assert.equal((await client.status("job", run)).status, "cancelled");
+});
+
 test("cancel waits for the first step", async (t) => {
   const early = [409, { detail: "run r has not completed a step yet" }];
   const [url, requests] = await serve(t, early, [200, { status: "running" }], [200]);

@@ -134,8 +134,9 @@ class _Plans:
             if self._clock() >= deadline:
                 raise _error(ResultTimeout, f"the run {run} has not ended in time{why}", request, **fields)
 
-    def _cancel(self, workflow: Target, run: str, reason: str, key: str | None) -> Plan[None]:
-        request = _request("cancel", workflow, run)._replace(key=_key(key), body=_json.to_bytes({"reason": reason}))
+    def _cancel(self, workflow: Target, run: str, reason: str, force: bool, key: str | None) -> Plan[None]:
+        body = _json.to_bytes({"reason": reason, "force": force})
+        request = _request("cancel", workflow, run)._replace(key=_key(key), body=body)
         deadline = self._clock() + self._timeout
         while True:
             try:
@@ -204,9 +205,11 @@ class Client(_Plans):
         """Returns the run's status and progress, without waiting."""
         return self._perform(self._status(workflow, run))
 
-    def cancel(self, workflow: Target, run: str, reason: str = "", *, key: str | None = None) -> None:
-        """Requests a cancellation, which needs admin access. Use result to wait for the undo list."""
-        self._perform(self._cancel(workflow, run, reason, key))
+    def cancel(
+        self, workflow: Target, run: str, reason: str = "", *, force: bool = False, key: str | None = None
+    ) -> None:
+        """Requests a cancellation, which needs admin access. Use result to wait for the undo list, which force skips."""
+        self._perform(self._cancel(workflow, run, reason, force, key))
 
     def _perform(self, plan: Plan[T]) -> T:
         try:
@@ -240,8 +243,10 @@ class AsyncClient(_Plans):
     async def status(self, workflow: Target, run: str) -> Status:
         return await self._perform(self._status(workflow, run))
 
-    async def cancel(self, workflow: Target, run: str, reason: str = "", *, key: str | None = None) -> None:
-        await self._perform(self._cancel(workflow, run, reason, key))
+    async def cancel(
+        self, workflow: Target, run: str, reason: str = "", *, force: bool = False, key: str | None = None
+    ) -> None:
+        await self._perform(self._cancel(workflow, run, reason, force, key))
 
     async def _perform(self, plan: Plan[T]) -> T:
         try:

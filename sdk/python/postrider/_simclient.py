@@ -49,7 +49,9 @@ class SimRoutes:
             data = _json.loads(request.body.decode())
             with contextlib.suppress(Paused):
                 if action == "cancel":
-                    self._sim.cancel(run, data["reason"])
+                    if not data["force"] and not self._journal(run):
+                        return 409, {"detail": f"run {run} handles no cancellation; use force"}
+                    self._sim.cancel(run, data["reason"], force=data["force"])
                 else:
                     self._sim.send(agent, run, request.query["type"], data)
             accepted[request.key] = request

@@ -88,7 +88,6 @@ class Node:
     def start(self, downtime: timedelta) -> None:
         self.stopped, self._starting = None, True
         self.catch_up(downtime)
-        self._triggers.release_ticks()
 
     def advance(self, end: datetime) -> None:
         while self._timers and self._timers[0][0] <= end:
@@ -245,6 +244,8 @@ class Node:
         for _ in range(_MAX_STEPS_AT_ONCE):
             if self._starting and not self._active:
                 self._starting, self._active = False, dict(self.runs)
+            if not self._active and self.stopped is None:  # the interrupted runs have had their turn
+                self._triggers.release_ticks()
             if not self._active or self.stopped is not None:
                 break
             run = self._active.pop(next(iter(self._active)))

@@ -45,10 +45,11 @@ class Triggers:
                 self._start(agent, delivery.mode, topic, fields, node.now)
             return
 
+        fresh = False
         for run in node.runs.values():
             open = run.state.get("open", ()) if run.agent == agent and run.cancellable and not run.ended else ()
             waits = [w["id"] for w in open if w["kind"] == "message" and _topics.overlap(w["name"], topic)]
-            if waits and not node.is_duplicate(run.name, input):
+            if waits and (fresh := fresh or not node.is_duplicate(f"{agent} listen {topic}", input)):
                 offer = {**fields, "type": MESSAGE, "data": {**fields["data"], "waits": waits}}
                 node.arrive(Input(f"{agent}@{run.node}", run.name, offer, topic=topic), before_timers)
 

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import client as shared
 import pytest
 
-from postrider import AsyncClient, Client, ClientError, Sim, Unavailable
+from postrider import App, AsyncClient, Client, ClientError, Sim, Unavailable
 
 ROOT = Path(__file__).parents[3]
 OK = b"HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\n{}"
@@ -83,6 +83,21 @@ def test_a_redirect_is_not_followed():
     handle = answering([], b"HTTP/1.1 307 Temporary Redirect\r\nLocation: /other\r\n\r\n", OK)
     with pytest.raises(ClientError, match="307"):
         with_server(handle, lambda url: asyncio.to_thread(Client(url, token="secret").status, "job", "r"))
+
+
+def test_a_run_that_pauses_in_its_first_step_is_cancelled_by_force():
+    app = App()
+
+    @app.workflow
+    async def job(ctx):
+        raise KeyError
+
+    client = Client(Sim(app))
+    run = client.start(job)
+    with pytest.raises(ClientError, match="force"):
+        client.cancel(job, run)
+    client.cancel(job, run, force=True)
+    assert client.status(job, run).status == "cancelled"
 
 
 def test_cancel_waits_for_the_first_step():

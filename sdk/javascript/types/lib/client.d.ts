@@ -83,13 +83,14 @@ export class Client {
         signal?: AbortSignal;
     }): Promise<Status>;
     /**
-     * Requests a cancellation, which needs admin access. Use result to wait for the undo list.
+     * Requests a cancellation, which needs admin access. Use result to wait for the undo list, which force skips.
      * @param {Target} workflow
      * @param {string} run
      * @param {string} [reason]
-     * @param {{ key?: string, signal?: AbortSignal }} [options]
+     * @param {{ force?: boolean, key?: string, signal?: AbortSignal }} [options]
      */
     cancel(workflow: Target, run: string, reason?: string, options?: {
+        force?: boolean;
         key?: string;
         signal?: AbortSignal;
     }): Promise<void>;
