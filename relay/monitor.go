@@ -28,7 +28,7 @@ func (v *Receiver) reportDown(err error) {
 func (v *Receiver) reportIgnored(topic string) {
 	for _, filter := range v.ingress.Ignore {
 		if record.FilterMatches(filter, topic) {
-			v.monitor.Discard(setup.Rule{Kind: setup.Ignore, Filter: filter}.Key(), topic)
+			v.monitor.Discard(setup.Rule{Kind: setup.Ignore, Filter: filter}, topic)
 		}
 	}
 }

@@ -251,7 +251,7 @@ func (v *Receiver) count(inputs []ingress.Inbound, outcomes []record.Outcome) {
 			continue
 		}
 		for _, key := range inputs[i].Match.Keys {
-			v.monitor.Discard(key, inputs[i].Topic)
+			v.monitor.DiscardKey(key, inputs[i].Topic)
 		}
 	}
 }
@@ -309,7 +309,7 @@ func (v *Receiver) dropUnmatched(m mqtt.Message) {
 		return
 	}
 	v.unmatched.Inc()
-	v.monitor.Discard(setup.Rule{Kind: setup.Unmatched}.Key(), m.Topic)
+	v.monitor.Discard(setup.Rule{Kind: setup.Unmatched}, m.Topic)
 
 	topic := m.Topic
 	switch filter := v.ingress.DottedFilter(topic); {

@@ -202,7 +202,9 @@ postrider_inbound_messages_total{outcome="conflict"} 0
 postrider_inbound_messages_total{outcome="dead"} 0
 postrider_inbound_messages_total{outcome="duplicate"} 0
 postrider_inbound_messages_total{outcome="ignored"} 0
+postrider_inbound_messages_total{outcome="skipped"} 0
 postrider_inbound_messages_total{outcome="stored"} 2
+postrider_inbound_messages_total{outcome="unawaited"} 0
 postrider_inbound_messages_total{outcome="unmatched"} 2
 postrider_inbound_messages_total{outcome="waiting"} 0
 `

@@ -164,8 +164,11 @@ func (m *Monitor) forget(stored Counts) {
 	}
 }
 
-// Discard counts a message that becomes no input, under a Rule.Key.
-func (m *Monitor) Discard(key, topic string) {
+// Discard counts a message that becomes no input.
+func (m *Monitor) Discard(rule Rule, topic string) { m.DiscardKey(rule.Key(), topic) }
+
+// DiscardKey is Discard for a Rule.Key.
+func (m *Monitor) DiscardKey(key, topic string) {
 	if m == nil {
 		return
 	}

@@ -34,7 +34,7 @@ func TestRepeatedFailuresAndDiscardsCostFewCommits(t *testing.T) {
 		for i := range seconds {
 			m.Down(Connection{Role: Uplink}, errors.New("no route"), "")
 			m.Down(Connection{Role: Uplink, Inbound: true}, errors.New("not checked"), "")
-			m.Discard(rule.Key(), "noise")
+			m.Discard(rule, "noise")
 			if n := commits(t, store); i == 0 {
 				first = n
 			}
@@ -59,7 +59,7 @@ func TestStopStoresTheDiscardsOfTheLastMinute(t *testing.T) {
 		stop := m.Start(t.Context())
 
 		for range 3 {
-			m.Discard(rule.Key(), "noise")
+			m.Discard(rule, "noise")
 			synctest.Wait()
 		}
 		stop()
