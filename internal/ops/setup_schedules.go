@@ -108,8 +108,11 @@ func (r *setupReader) addSchedule(p *schedulePosition) {
 
 	if shown.Cause != "" {
 		shown.State = "waiting"
-		r.warn("The schedule %s of run %s is waiting: %s.", p.Spec,
-			cmp.Or(r.node.Report.OriginalNames[p.Run], p.blocker, p.Run), shown.Cause)
+		owner := "run " + cmp.Or(r.node.Report.OriginalNames[p.Run], p.Run)
+		if ingress.IsMode(p.Run) {
+			owner = "workflow " + p.Agent
+		}
+		r.warn("The schedule %s of %s is waiting: %s.", p.Spec, owner, shown.Cause)
 	}
 	r.Schedules = append(r.Schedules, shown)
 }
