@@ -11,6 +11,8 @@ export interface DurableOptions {
   replayed?: string[];
   /** How long a call waits for its approval, such as "1d". The model is then told that it timed out. */
   approvalTimeout?: string;
+  /** The retries of a request while the server is unavailable. The default is maxRetries if that is set, or else 300. */
+  modelRetries?: number;
 }
 
 /** Declares an agent's tools on the app, and returns an agent for workflows. Call it before app.main. */

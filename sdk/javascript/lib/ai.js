@@ -2,6 +2,7 @@
 
 import {
   AISDKError,
+  RetryError,
   ToolLoopAgent,
   asSchema,
   gateway,
@@ -10,7 +11,8 @@ import {
   jsonSchema,
   wrapLanguageModel,
 } from "ai";
-import { Toolbox, refusal } from "./aitools.js";
+import { contextOf, exclusive } from "./aicontext.js";
+import { CONTEXT_LOST, Toolbox, refusal } from "./aitools.js";
 import { Failure, Uncertain, isTransient, log } from "./errors.js";
 import * as json from "./json.js";
 import { currentScope } from "./scope.js";
@@ -21,6 +23,7 @@ import { checkOptions } from "./validate.js";
 const RETRIES = 300; // about a day
 const JOURNAL_SHARE = 0.9; // beyond this, nothing is retried, because a full journal would pause the run for good
 const REQUEST_MS = 14 * 60_000; // the node ends a step after 15 minutes
+const ORIGIN = "postrider/origin"; // in a Failure's data, the library's error that it replaces
 
 /**
  * See ai.d.ts.
@@ -29,7 +32,8 @@ const REQUEST_MS = 14 * 60_000; // the node ends a step after 15 minutes
  * @param {import("../ai.js").DurableOptions & { tools?: Fields }} [options]
  */
 export function durable(app, target, options = {}) {
-  const isAgent = target instanceof ToolLoopAgent && target.generate === ToolLoopAgent.prototype.generate;
+  const isAgent =
+    target instanceof ToolLoopAgent && [ToolLoopAgent.prototype.generate, guardedGenerate].includes(target.generate);
   if (!isAgent && target !== generateText) {
     throw new TypeError("durable takes a ToolLoopAgent or generateText; a workflow cannot stream");
   }
@@ -38,6 +42,7 @@ export function durable(app, target, options = {}) {
     "idempotent",
     "replayed",
     "approvalTimeout",
+    "modelRetries",
     ...(isAgent ? [] : ["tools"]),
   ]);
 
@@ -48,6 +53,7 @@ export function durable(app, target, options = {}) {
     return (/** @type {Fields} */ call) => new AgentRun(toolbox).complete((adapt) => generateText(adapt(call)));
   }
 
+  Reflect.set(target, "generate", guardedGenerate);
   return Object.assign(new ToolLoopAgent(settings), {
     generate: (/** @type {any} */ call) =>
       new AgentRun(toolbox).complete((adapt) => {
@@ -60,6 +66,15 @@ export function durable(app, target, options = {}) {
       throw refusal("streaming", "use generate");
     },
   });
+}
+
+/**
+ * @this {ToolLoopAgent}
+ * @param {any} call
+ */
+function guardedGenerate(call) {
+  if (currentScope()?.workflow) throw refusal("a run of the original agent", "run the agent that durable returned");
+  return ToolLoopAgent.prototype.generate.call(this, call);
 }
 
 /** One generation, with all its steps. */
@@ -92,6 +107,7 @@ class AgentRun {
       return result;
     } catch (error) {
       if (this.#stopped) throw this.#stopped;
+      if (error instanceof Failure) throw error;
       if (!AISDKError.isInstance(error) || /InvalidArgument|InvalidPrompt/.test(error.name)) throw error;
 
       // A recorded reply has caused it, so a pause would not help. The copied symbols keep isInstance working.
@@ -105,6 +121,7 @@ class AgentRun {
     const prepareStep = settings.prepareStep ?? settings.experimental_prepareStep;
     const tools = Object.entries(settings.tools ?? {}).map(([name, tool]) => [name, this.#tool(name, tool, settings)]);
     const denied = Object.entries(settings.toolApproval ?? {}).filter(([, rule]) => (rule?.type ?? rule) === "denied");
+    const retries = this.#toolbox.modelRetries ?? settings.maxRetries ?? RETRIES;
 
     return {
       ...settings,
@@ -116,19 +133,47 @@ class AgentRun {
       prepareStep: async (/** @type {Fields} */ step) => {
         if (this.#stopped) throw this.#stopped;
         const prepared = await prepareStep?.(step);
-        return { ...prepared, model: this.#model(prepared?.model ?? step.model) };
+        return { ...prepared, model: this.#model(prepared?.model ?? step.model, retries) };
       },
     };
   }
 
-  /** @param {any} model */
-  #model(model) {
+  /**
+   * @param {() => Promise<any>} modelRequest
+   * @param {number} retries
+   */
+  async #record(modelRequest, retries) {
+    try {
+      return await this.#ctx.run(modelRequest);
+    } catch (error) {
+      if (!(error instanceof Failure) || !error.retry || retries === 0) throw restored(error);
+      const status = error.data?.status ?? null;
+      log(`workflow.model_unavailable: status ${status}`);
+      this.#ctx.emit("workflow.model_unavailable", { status });
+    }
+
+    await this.#ctx.sleep("1s");
+    try {
+      return await this.#ctx.with({ retry: retries - 1, backoff: "2s" }).run(modelRequest);
+    } catch (error) {
+      if (!(error instanceof Failure) || error.code !== "model_unavailable") throw restored(error);
+      const { message, code, data } = error;
+      const exhausted = new RetryError({ message, reason: "maxRetriesExceeded", errors: [restored(error)] });
+      throw withFields(new Failure(message, { code, data }), exhausted);
+    }
+  }
+
+  /**
+   * @param {any} model
+   * @param {number} retries
+   */
+  #model(model, retries) {
     return wrapLanguageModel({
       model: typeof model === "string" ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model) : model,
       middleware: {
         wrapGenerate: async ({ model: inner, params }) => {
           const modelRequest = () => request((abortSignal) => inner.doGenerate({ ...params, abortSignal }));
-          const reply = await this.#ctx.with({ retry: RETRIES }).run(modelRequest);
+          const reply = await this.#record(modelRequest, retries);
           return { ...reply, response: { ...reply.response, timestamp: new Date(reply.response.timestamp) } };
         },
       },
@@ -150,14 +195,15 @@ class AgentRun {
         return await (call ? call(this.#ctx, input, options) : tool.execute(input, options));
       } catch (error) {
         // A replayed tool may have made calls before it failed.
-        if (!call || !(error instanceof Failure)) this.#stopped ??= error;
+        if (!call || !(error instanceof Failure) || error.code === CONTEXT_LOST) this.#stopped ??= error;
         if (error instanceof Uncertain) this.#abandon((this.#stopped = error));
         throw error;
       }
     };
     return {
       ...tool,
-      execute,
+      execute: (/** @type {unknown} */ input, /** @type {Fields} */ options) =>
+        exclusive(this.#ctx, call && contextOf(options), () => execute(input, options)),
       needsApproval: false,
       inputSchema: call ? checkOnly(tool.inputSchema) : tool.inputSchema,
     };
@@ -190,7 +236,7 @@ async function request(send) {
     const { id = generateId(), timestamp = new Date(), modelId } = reply.response ?? {};
     return json.encode({ ...reply, request: undefined, response: { id, timestamp, modelId } });
   } catch (error) {
-    const { statusCode: status, isRetryable, message } = Object(error);
+    const { statusCode: status, isRetryable, message, name } = Object(error);
     if (status === undefined && /invalid header value/.test(message)) throw invalidHeader();
     if (status === undefined && !signal.aborted && !isRetryable && !isTransient(error)) throw error;
 
@@ -202,8 +248,35 @@ async function request(send) {
 
     const hasRoom = (currentScope()?.journalShare ?? 0) <= JOURNAL_SHARE;
     const code = retry ? "model_unavailable" : "model_refused";
-    throw new Failure(text, { code, data: { status }, retry: retry && hasRoom });
+    const markers = Object.getOwnPropertySymbols(error).flatMap((symbol) => Symbol.keyFor(symbol) ?? []);
+    const origin = { markers, fields: { name, statusCode: status, isRetryable } };
+    throw new Failure(text, { code, data: { status, [ORIGIN]: origin }, retry: retry && hasRoom });
   }
+}
+
+/**
+ * Makes the failure of a request pass the isInstance of the error that it replaces.
+ * @param {any} error
+ */
+function restored(error) {
+  const origin = error?.data?.[ORIGIN];
+  if (origin === undefined) return error;
+
+  delete error.data[ORIGIN];
+  for (const marker of origin.markers) error[Symbol.for(marker)] = true;
+  return withFields(error, origin.fields);
+}
+
+/**
+ * Adds fields that are not enumerable, or the SDK would warn that they do not leave the workflow.
+ * @param {Failure} failure
+ * @param {any} fields
+ */
+function withFields(failure, fields) {
+  for (const key of Reflect.ownKeys(fields)) {
+    Object.defineProperty(failure, key, { value: fields[key], enumerable: false, writable: true });
+  }
+  return failure;
 }
 
 /** Replaces the error of fetch, which quotes the header. */

@@ -1,9 +1,11 @@
 // Declares the tools of Vercel's AI SDK on an app, and refuses what cannot be durable.
 
 import { asSchema } from "ai";
-import { Stuck, lastLine } from "./errors.js";
+import { applyChanges, contextOf, partsOf, watch } from "./aicontext.js";
+import { Failure, Stuck, lastLine } from "./errors.js";
+import { describe, restore } from "./failure.js";
 import * as json from "./json.js";
-import { attach } from "./notes.js";
+import { apply, attach, typeNotes } from "./notes.js";
 import { programs } from "./program.js";
 import { currentScope, misuse } from "./scope.js";
 import * as time from "./time.js";
@@ -13,7 +15,8 @@ import { isPlain } from "./verbatim.js";
 /** @import { Fields } from "./json.js" */
 /** @import { Workflow } from "./workflow.js" */
 
-const CONTEXT = "postrider/context"; // beside the model's arguments
+const CONTEXT = "postrider/context"; // beside the model's arguments; in a result or a Failure's data, the changes to it
+export const CONTEXT_LOST = "context_lost"; // the code of a Failure that stops the agent
 const CALLBACK = /^(experimental_)?on[A-Z]/;
 
 const REMEDIES = {
@@ -36,6 +39,9 @@ export function refusal(what, remedy) {
 
 /** @type {WeakMap<Function, Function>} The function behind each guard. */
 const originals = new WeakMap();
+
+/** The parts of the contexts in the settings of agents. A change would reach other runs, and every replay. */
+const sharedParts = new WeakSet();
 
 /** @param {Fields} tool */
 const functionOf = ({ execute }) => originals.get(execute) ?? execute;
@@ -67,7 +73,7 @@ export class Toolbox {
    * @param {Fields} settings
    * @param {import("../ai.js").DurableOptions} options
    */
-  constructor(app, settings, { approve = [], idempotent = [], replayed = [], approvalTimeout }) {
+  constructor(app, settings, { approve = [], idempotent = [], replayed = [], approvalTimeout, modelRetries }) {
     const program = programs.get(app);
     if (program === undefined) throw new TypeError("the first argument of durable must be the App");
     if (currentScope() || program.served)
@@ -76,13 +82,20 @@ export class Toolbox {
       throw new TypeError("approve, idempotent and replayed take lists of names");
     }
     if (approvalTimeout !== undefined) time.expiry(approvalTimeout);
+    if (modelRetries !== undefined && !(Number.isInteger(modelRetries) && modelRetries >= 0)) {
+      throw new TypeError(`modelRetries must be a number of retries, not ${modelRetries}`);
+    }
 
     const unknown = [...approve, ...idempotent].find((name) => !settings.tools?.[name]);
     if (unknown !== undefined) throw new TypeError(`the agent has no tool named ${unknown}`);
 
+    this.modelRetries = modelRetries;
     this.#tools = program.tools;
     this.#options = { approve, idempotent, replayed, approvalTimeout };
     this.checkSettings(settings);
+    for (const context of Object.values(settings.toolsContext ?? {})) {
+      if (isPlain(context)) for (const part of partsOf(context)) sharedParts.add(part);
+    }
 
     for (const [name, tool] of Object.entries(settings.tools ?? {})) {
       if (tool.execute && !replayed.includes(name) && !this.#declared(name, tool)) {
@@ -128,9 +141,13 @@ export class Toolbox {
       }
     }
 
+    if (declared instanceof FrameworkTool && currentScope() && !tool.contextSchema) {
+      declared.checkContext(settings.toolsContext?.[name]); // a schema may strip a field
+    }
+
     const timeout = declared.options.approve ? this.#options.approvalTimeout : undefined;
     return async (ctx, input, options) => {
-      if (declared instanceof FrameworkTool) return ctx.with({ timeout }).call(name, declared.pack(input, options));
+      if (declared instanceof FrameworkTool) return declared.call(ctx.with({ timeout }), input, contextOf(options));
       const args = declared.parameters.length > 0 ? [await parse(tool, input)] : [];
       return ctx.with({ timeout }).call(declared.fn, ...args);
     };
@@ -191,17 +208,39 @@ class FrameworkTool extends Tool {
     this.source = source;
   }
 
+  /** @param {any} context */
+  checkContext(context) {
+    if (context === undefined || isPlain(context)) return;
+    const field = Object.keys(context).find((key) => !isPlain(context[key], 1));
+    const what = `${field === undefined ? "" : `the field ${field} in `}the context of ${this.name}`;
+    throw refusal(what, "use plain JSON, and keep clients and secrets in the module");
+  }
+
   /**
-   * Returns the arguments of a call.
+   * Calls the tool, and repeats its changes to the context.
+   * @param {ReturnType<Workflow["with"]>} ctx
    * @param {unknown} input
-   * @param {Fields} options
+   * @param {unknown} context
    */
-  pack(input, { experimental_context, context = experimental_context }) {
+  async call(ctx, input, context) {
     if (!json.isObject(input)) throw refusal(`the tool ${this.name}`, "its inputSchema must describe an object");
-    if (context !== undefined && !isPlain(context)) {
-      throw refusal(`the context of ${this.name}`, "use plain JSON, and keep clients and secrets in the module");
+    this.checkContext(context);
+
+    const parts = partsOf(context);
+    const unpack = (/** @type {any} */ data) => {
+      if (!data?.[CONTEXT]) return data;
+      if (data[CONTEXT].some((/** @type {Fields} */ { part }) => sharedParts.has(parts[part]))) {
+        throw refusal(`a change by ${this.name} to the context of all runs`, "create toolsContext in prepareCall");
+      }
+      applyChanges(parts, data[CONTEXT]);
+      return apply(data.result, data.dates);
+    };
+    try {
+      return unpack(await ctx.call(this.name, { ...input, [CONTEXT]: context }));
+    } catch (error) {
+      if (error instanceof Failure && error.data) error.data = unpack(error.data);
+      throw error;
     }
-    return { ...input, [CONTEXT]: context };
   }
 
   /** @param {unknown} named */
@@ -216,17 +255,53 @@ class FrameworkTool extends Tool {
   /** @type {Tool["perform"]} */
   async perform(named, call, fn = this.fn, own = true) {
     const { [CONTEXT]: sent, ...raw } = Object(named);
-    const context = own ? sent : undefined;
-    const options = { toolCallId: call.key, messages: [], context, experimental_context: context };
+    const context = own ? json.copy(sent) : undefined;
+    const changes = watch(context);
+    const options = { toolCallId: call.key, context, experimental_context: context };
+    Object.defineProperty(options, "messages", {
+      get() {
+        throw new TypeError("a durable tool gets no messages; if it only reads them, name it in replayed");
+      },
+    });
 
     try {
       const input = await parse(this.source, raw);
-      const pack = (/** @type {unknown} */ result) => (own ? attach(json.encode(result), []) : json.encode(result));
-      return await attempt(call, () => lastValue(fn(input, options)), pack);
+      if (!own) return await attempt(call, () => lastValue(fn(input, options)));
+
+      const invoke = async () => {
+        try {
+          return await lastValue(fn(input, options));
+        } catch (error) {
+          throw error instanceof Failure ? failureWithChanges(error, changes()) : error;
+        }
+      };
+      return await attempt(call, invoke, (result) => attach(json.encode(withChanges(result, changes())), []));
     } catch (error) {
       return { status: "error", text: `invalid arguments: ${lastLine(error)}` };
     }
   }
+}
+
+/**
+ * @param {any} result
+ * @param {unknown[]} changes
+ */
+function withChanges(result, changes) {
+  const dates = typeNotes(result).filter(({ type }) => type === "Date");
+  return changes.length + dates.length > 0 || result?.[CONTEXT] ? { result, dates, [CONTEXT]: changes } : result;
+}
+
+/**
+ * @param {Failure} failure
+ * @param {unknown[]} changes
+ */
+function failureWithChanges(failure, changes) {
+  if (changes.length === 0 && !failure.data?.[CONTEXT]) return failure;
+
+  const description = describe(failure);
+  const changed = restore(failure.message, { ...description, data: withChanges(description.data ?? null, changes) });
+  if (describe(changed).data) return changed;
+  return new Failure("a failure can carry only 32 KiB of changes to the context", { code: CONTEXT_LOST });
 }
 
 /**

@@ -3,26 +3,29 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import inspect
-import typing
 import weakref
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, Callable
 
-from pydantic import TypeAdapter
+from pydantic_core import to_jsonable_python
 
-from . import _errors, _guard, _json, _notes, _time, _tool
+from . import _errors, _failure, _guard, _notes, _time, _tool
 from ._app import App
-from ._errors import Stuck
+from ._errors import Failure, Stuck
+from ._frameworkcontext import Snapshot, Unstorable
 from ._json import Object
 from ._time import Duration
 from ._tool import Call, Outcome, Tool, Tools
 
-CONTEXT = "postrider/context"  # beside the model's arguments; in a result, the fields that the tool has changed
-RESULT = "postrider/result"  # beside those fields
+CONTEXT = "postrider/context"  # beside the model's arguments; in a result or a Failure's data, the changes to it
+RESULT = "postrider/result"  # beside those changes
+USAGE = "postrider/usage"  # likewise, of the agents inside the tool
 RETRY = "postrider/retry"
+
+CONTEXT_LOST = "context_lost"  # the code of a Failure that stops the agent
+MODEL_RETRIES = 300  # about a day
 
 _toolsets: weakref.WeakSet[Tools] = weakref.WeakSet()  # of the apps with durable agents
 
@@ -57,6 +60,7 @@ class Source:
     schema: Object
     needs_approval: bool
     takes_context: bool
+    on_error: Callable[..., Any] | None = None  # turns the context and an exception into a result
 
 
 class FrameworkTool(Tool):
@@ -64,10 +68,11 @@ class FrameworkTool(Tool):
 
     def __init__(self, source: Source, options: Options) -> None:
         super().__init__(lambda: None, source.name, concurrency=None, **options.wanted(source))
-        self.source, self.shared = source, options.shared
+        self.source, self.shared = source, options.shared_objects()
+        self.needs_context = source.takes_context or source.on_error is not None
 
-    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[list[Any], Object]:
-        """Validates the arguments, and returns those of the function."""
+    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[Any, list[Any], Object]:
+        """Validates the arguments, and returns the framework's wrapper of the context, and those of the function."""
         raise NotImplementedError
 
     def dump(self, result: Any) -> Any:
@@ -83,76 +88,66 @@ class FrameworkTool(Tool):
     def check_names(self, arguments: Any) -> None:
         """Leaves the check to prepare."""
 
-    @functools.cached_property
-    def context_type(self) -> TypeAdapter[Any]:
-        """The T in the annotation RunContext[T] of the first parameter."""
-        function = self.source.function
-        hint = typing.get_type_hints(function).get(next(iter(inspect.signature(function).parameters)))
-        return TypeAdapter((*typing.get_args(hint), Any)[0])
-
-    def pack_context(self, context: Any) -> Object:
+    def pack_context(self, context: Any) -> tuple[Snapshot, Object]:
         """Returns the member of a call's arguments that carries the run's context to the tools' process."""
-        if not self.source.takes_context or context is self.shared:
-            return {}
-        with contextlib.suppress(Exception):
-            if self._load_context(data := self._dump_context(context)) == context:
-                return {CONTEXT: data}
-        raise refusal(
-            f"the {type(context).__name__} that the tool {self.name} gets",
-            "it must survive JSON as the type in the tool's annotation, or be the object given to durable as shared=",
-        )
-
-    def unpack_result(self, result: Any, context: Any) -> Any:
-        """Returns the function's result, and repeats its changes in the workflow's context."""
-        if not isinstance(result, dict) or CONTEXT not in result:
-            return result
-
-        if changes := result[CONTEXT]:
-            fields = {**self._dump_context(context), **changes["set"]}
-            changed = self._load_context({k: v for k, v in fields.items() if k not in changes["deleted"]})
-            if isinstance(context, dict):
-                context.clear()
-                context.update(changed)
-            else:
-                for name in changes["set"]:
-                    object.__setattr__(context, name, getattr(changed, name))
-        return result[RESULT]
+        snapshot = Snapshot(self.shared)
+        try:
+            return snapshot, {CONTEXT: snapshot.dump(context)} if self.needs_context and context is not None else {}
+        except Unstorable as error:
+            remedy = "make it data, or create it at module level and give it to durable in shared=[...]"
+            raise refusal(f"{error.what}, which the tool {self.name} gets,", remedy) from None
 
     def perform(self, arguments: Any, call: Call, fake: Callable[..., Any] | None = None) -> Outcome:
-        own = call.agent in self.agents
+        own, snapshot = call.agent in self.agents, Snapshot(self.shared)
         sent = arguments if own else {}
         try:
-            context = self._load_context(sent[CONTEXT]) if CONTEXT in sent else self.shared
-            args, kwargs = self.prepare(without_reserved(arguments), context, call, sent.get(RETRY, 0))
+            context = snapshot.load(sent.get(CONTEXT))
+        except Exception as error:
+            text = f"the tool {self.name} cannot read its context: {_errors.last_line(error)}"
+            return Outcome("error", text, Failure(text, code=CONTEXT_LOST))
+
+        snapshot.mark()
+        try:
+            ctx, args, kwargs = self.prepare(without_reserved(arguments), context, call, sent.get(RETRY, 0))
             if fake is not None:  # it may name its parameters differently
                 bound = inspect.signature(self.source.function).bind(*args, **kwargs)
                 args, kwargs = list(bound.args), bound.kwargs
         except Exception as error:
             return Outcome("error", f"invalid arguments: {_errors.last_line(error)}")
 
+        def usage() -> Object:
+            return {USAGE: to_jsonable_python(ctx.usage)} if own and ctx.usage != type(ctx.usage)() else {}
+
         def invoke() -> Any:
-            with self.failures():
-                return _tool.finish((fake or self.source.function)(*args, **kwargs))
+            try:
+                with self.failures():
+                    return _tool.finish((fake or self.source.function)(*args, **kwargs))
+            except Failure as failure:
+                raise failure_with_changes(failure, snapshot, usage()) if own else failure from None
+            except Exception as error:
+                if self.source.on_error is None or _errors.is_transient(error):  # a lost answer stays uncertain
+                    raise
+                return _tool.finish(self.source.on_error(ctx, error))
 
         def pack(result: Any) -> Any:
-            data, changes = self.dump(result), self._changes(sent.get(CONTEXT), context)
-            if changes or (own and isinstance(data, dict) and data.keys() & {CONTEXT, _notes.KEY}):
-                return {RESULT: data, CONTEXT: changes}
-            return data
+            return with_changes(self.dump(result), snapshot, usage()) if own else self.dump(result)
 
         return _tool.attempt(call, invoke, pack=pack)
 
-    def _changes(self, before: Any, context: Any) -> Object | None:
-        if not isinstance(before, dict) or (after := self._dump_context(context)) == before:
-            return None
-        changed = {name: value for name, value in after.items() if before.get(name, ...) != value}
-        return {"set": changed, "deleted": sorted(before.keys() - after.keys())}
 
-    def _dump_context(self, context: Any) -> Any:
-        return self.context_type.dump_python(context, mode="json", by_alias=False, warnings=False)
+def with_changes(data: Any, snapshot: Snapshot, usage: Object) -> Any:
+    if (changes := snapshot.changes()) or usage or (isinstance(data, dict) and data.keys() & {CONTEXT, _notes.KEY}):
+        return {RESULT: data, CONTEXT: changes, **usage}
+    return data
 
-    def _load_context(self, data: Any) -> Any:
-        return self.context_type.validate_json(_json.dumps(data), by_name=True)
+
+def failure_with_changes(failure: Failure, snapshot: Snapshot, usage: Object) -> Exception:
+    description = _failure.describe(failure)
+    if (data := with_changes(description.get("data"), snapshot, usage)) is description.get("data"):
+        return failure
+    if not _failure._is_portable(data):
+        return Failure("a failure can carry only 32 KiB of changes to the context", code=CONTEXT_LOST)
+    return _failure.rebuild(str(failure), {**description, "data": data})
 
 
 def without_reserved(arguments: Object) -> Object:
@@ -169,6 +164,7 @@ class Options:
     replayed: Collection[str] = ()
     approval_timeout: Duration | None = None
     shared: Any = None
+    model_retries: int = MODEL_RETRIES
 
     def __post_init__(self) -> None:
         for names in (self.approve, self.idempotent, self.replayed):
@@ -176,6 +172,12 @@ class Options:
                 raise TypeError("approve, idempotent and replayed take lists of names")
         if self.approval_timeout is not None:
             _time.expiry(self.approval_timeout)
+        if type(self.model_retries) is not int or self.model_retries < 0:
+            raise ValueError(f"model_retries must be a number of retries, not {self.model_retries!r}")
+
+    def shared_objects(self) -> list[Any]:
+        given = self.shared if type(self.shared) in (list, tuple) else [self.shared]
+        return [value for value in given if value is not None]
 
     def wanted(self, source: Source) -> dict[str, bool]:
         approve = source.needs_approval or source.name in self.approve

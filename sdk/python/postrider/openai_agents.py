@@ -7,7 +7,7 @@ import functools
 import inspect
 import json
 from collections.abc import Collection
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn, TypeVar, cast
 
 import agents
 from agents import Agent, FunctionTool, Handoff, Model, ModelResponse, RunConfig
@@ -22,7 +22,7 @@ from pydantic_core import to_jsonable_python
 from ._app import App
 from ._errors import Failure
 from ._framework import AgentRun, resolved
-from ._frameworktools import FrameworkTool, Options, Source, check_approval, refusal
+from ._frameworktools import MODEL_RETRIES, FrameworkTool, Options, Source, check_approval, refusal
 from ._json import Object
 from ._time import Duration
 from ._tool import Call
@@ -52,28 +52,49 @@ def durable(
     idempotent: Collection[str] = (),
     replayed: Collection[str] = (),
     approval_timeout: Duration | None = None,
-    shared: C | None = None,
+    shared: object = None,
+    model_retries: int = MODEL_RETRIES,
 ) -> Agent[C]:
     """Declares the tools of the agent and of those that it can reach, and returns an agent for Runner.run in workflows.
 
     It replaces the library's default runner, and turns its tracing off.
 
     replayed names the tools, hook classes and on_handoff functions that are workflow code, and may run in every replay.
-    shared is a context with clients or secrets. If a run gets it, the tools use their process's, and it is not stored.
+    shared lists the module-level clients and secrets in a context. A tool gets its process's, and they are not stored.
+    model_retries limits the retries of a request while the server is unavailable.
     """
     if not isinstance(agent, Agent):
         raise TypeError(f"durable takes an Agent of the OpenAI Agents SDK, not a {type(agent).__name__}")
 
-    options = Options(approve, idempotent, replayed, approval_timeout, shared)
-    team: list[Any] = [agent]
+    options = Options(approve, idempotent, replayed, approval_timeout, shared, model_retries)
+    team = _reachable(agent, options)
     for member in team:
-        team += [other for other in _check(member, options) if not any(other is seen for seen in team)]
         vars(member).setdefault(_OPTIONS, options)  # a later run may start with result.last_agent
     options.declare(app, [_Tool(tool, options) for member in team for tool in member.tools if not tool._is_agent_tool])
 
+    _extend_clone()
     agents.set_tracing_disabled(True)
     set_default_agent_runner(_Runner())
     return _changed(agent, **{_OPTIONS: options, _DURABLE: True})
+
+
+@functools.cache
+def _extend_clone() -> None:
+    original = Agent.clone
+
+    def clone(self: Agent[Any], **fields: Any) -> Agent[Any]:
+        cloned = original(self, **fields)
+        vars(cloned).update({name: vars(self)[name] for name in (_OPTIONS, _DURABLE) if name in vars(self)})
+        return cloned
+
+    cast(Any, Agent).clone = clone
+
+
+def _reachable(agent: Agent[Any], options: Options) -> list[Any]:
+    team: list[Any] = [agent]
+    for member in team:
+        team += [other for other in _check(member, options) if not any(other is seen for seen in team)]
+    return team
 
 
 def _changed(original: C, **fields: Any) -> C:
@@ -139,9 +160,20 @@ def _result_type(function: Any) -> TypeAdapter[Any]:
 def _source(tool: FunctionTool) -> Source:
     function = getattr(tool, "__wrapped__", tool.on_invoke_tool)
     takes_context = function is tool.on_invoke_tool or _schema(function).takes_context
+    on_error = None if tool._use_default_failure_error_function else tool._failure_error_function
     return Source(
-        tool.name, function, tool.description, tool.params_json_schema, bool(tool.needs_approval), takes_context
+        tool.name,
+        function,
+        tool.description,
+        tool.params_json_schema,
+        bool(tool.needs_approval),
+        takes_context,
+        on_error,
     )
+
+
+def _unwrapped(context: Any) -> Any:
+    return context.context if isinstance(context, agents.RunContextWrapper) else context
 
 
 def _validate(tool: FunctionTool, text: str) -> Any:
@@ -159,10 +191,10 @@ class _Tool(FrameworkTool):
         super().__init__(_source(tool), options)
         self._tool = tool
 
-    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[list[Any], Object]:
+    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[Any, list[Any], Object]:
         args, kwargs = _validate(self._tool, text := json.dumps(arguments))
         ctx = ToolContext(context, tool_name=self.name, tool_call_id=call.key, tool_arguments=text)
-        return [ctx, *args] if self.source.takes_context else args, kwargs
+        return ctx, [ctx, *args] if self.source.takes_context else args, kwargs
 
     def dump(self, result: Any) -> Any:
         return _to_json(result)
@@ -184,6 +216,9 @@ class _Runner(AgentRunner):
             raise refusal("a RunState", _HISTORY)
         if kwargs.get("hooks") is not None:
             run.options.check_replayed("hooks", type(kwargs["hooks"]).__name__)
+
+        tools = [tool for member in _reachable(starting_agent, run.options) for tool in member.tools]
+        run.check_context([_source(t) for t in tools if not t._is_agent_tool], _unwrapped(kwargs.get("context")))
 
         team = _Team(run, kwargs.get("run_config") or {})
         kwargs["run_config"] = team.config
@@ -235,7 +270,7 @@ class _Team(agents.ModelProvider):
 
     async def _instructions(self, ctx: Any, agent: Any) -> Any:
         original = vars(agent)[_ORIGINAL]
-        return await self._run.record("instructions", lambda: original.instructions(ctx, original))
+        return await self._run.callback("instructions", lambda: original.instructions(ctx, original), ctx.context)
 
     def _copy(self, original: Any, **fields: Any) -> Any:
         """Adapts the fields that an agent and a RunConfig have in common."""
@@ -257,9 +292,8 @@ class _Team(agents.ModelProvider):
     def _guardrails(self, guardrails: Any, verdict: Any) -> list[Any]:
         def recorded(guardrail: Any) -> Any:
             async def check(*args: Any) -> Any:
-                return verdict(
-                    **await self._run.record("guardrail", lambda: guardrail.guardrail_function(*args), _to_json)
-                )
+                function = functools.partial(guardrail.guardrail_function, *args)
+                return verdict(**await self._run.callback("guardrail", function, _unwrapped(args[0].context), _to_json))
 
             return _changed(guardrail, guardrail_function=check, name=guardrail.get_name(), run_in_parallel=False)
 
@@ -290,7 +324,7 @@ class _Team(agents.ModelProvider):
                 self._run.stop(error)
 
         try:
-            result = await self._run.call(declared, json.loads(text), ctx.context)
+            result = await self._run.call(declared, json.loads(text), ctx.context, ctx.usage)
         except Failure as failure:
             if tool._use_default_failure_error_function:
                 return f"error: {failure}"

@@ -27,10 +27,11 @@ from pydantic_ai.models.wrapper import WrapperModel
 from ._app import App
 from ._errors import Failure
 from ._framework import AgentRun
-from ._frameworktools import FrameworkTool, Options, Source, check_approval, refusal
+from ._frameworktools import MODEL_RETRIES, FrameworkTool, Options, Source, check_approval, refusal
 from ._json import Object
 from ._time import Duration
 from ._tool import Call
+from ._workflow import current
 
 __all__ = ["durable"]
 
@@ -40,6 +41,7 @@ T = TypeVar("T")
 _RESPONSE = TypeAdapter(ModelResponse)
 _RETURN = TypeAdapter(ToolReturn)
 _FULL_RETURN = "postrider/tool_return"
+_CONVERTED = "_postrider_converted"  # an attribute of an agent that was given to durable
 
 # These only shape a request.
 _HARMLESS = {
@@ -63,31 +65,40 @@ def durable(
     idempotent: Collection[str] = (),
     replayed: Collection[str] = (),
     approval_timeout: Duration | None = None,
-    shared: D | None = None,
+    shared: object = None,
+    model_retries: int = MODEL_RETRIES,
 ) -> AbstractAgent[D, T]:
     """Declares the agent's tools on the app, and returns an agent for workflows. Call it below the last tool.
 
     replayed names the tools, capabilities and output functions that are workflow code, and may run in every replay.
-    shared is a deps object with clients or secrets. If a run gets it, the tools use their process's, and it is not stored.
+    shared lists the module-level clients and secrets in deps. A tool gets its process's, and they are not stored.
+    model_retries limits the retries of a request while the server is unavailable.
     """
     if not isinstance(agent, Agent):
         raise TypeError(f"durable takes an Agent of Pydantic AI, not a {type(agent).__name__}")
 
-    options = Options(approve, idempotent, replayed, approval_timeout, shared)
+    options = Options(approve, idempotent, replayed, approval_timeout, shared, model_retries)
     options.declare(app, [_Tool(agent, tool, options) for tool in _check(agent, options, {})])
     _guard_plain_agents()
+    vars(agent)[_CONVERTED] = True
     return _Agent(agent, options)
 
 
 @functools.cache
 def _guard_plain_agents() -> None:
-    original = FunctionSchema.call
+    original, original_iter = FunctionSchema.call, Agent.iter
 
     def call(self: FunctionSchema, *args: Any, **kwargs: Any) -> Any:
         check_approval(self.function)
         return original(self, *args, **kwargs)
 
-    cast(Any, FunctionSchema).call = call
+    @functools.wraps(original_iter)
+    def iterate(self: Agent[Any, Any], *args: Any, **kwargs: Any) -> Any:
+        if _CONVERTED in vars(self) and current() is not None:
+            raise refusal("a run of the original agent", "run the agent that durable returned")
+        return original_iter(self, *args, **kwargs)
+
+    cast(Any, FunctionSchema).call, cast(Any, Agent).iter = call, iterate
 
 
 def _check(agent: Agent[Any, Any], options: Options, run: Object) -> list[Tool[Any]]:
@@ -134,23 +145,31 @@ def _source(tool: Tool[Any]) -> Source:
     return Source(tool.name, tool.function, tool.description or "", schema, tool.requires_approval, tool.takes_ctx)
 
 
+class _NoMessages:
+    def __len__(self, *_: Any) -> NoReturn:
+        raise TypeError("a durable tool gets no ctx.messages; if it only reads them, name it in replayed")
+
+    __getitem__ = __iter__ = __len__
+
+
 class _Tool(FrameworkTool):
     def __init__(self, agent: Any, tool: Tool[Any], options: Options) -> None:
         super().__init__(_source(tool), options)
         self._agent, self._schema = agent, tool.function_schema
         self._max_retries = agent._max_tool_retries if tool.max_retries is None else tool.max_retries
 
-    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[list[Any], Object]:
+    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[Any, list[Any], Object]:
         ctx = RunContext(
             deps=context, model=self._agent.model, usage=RunUsage(), retry=retry, max_retries=self._max_retries
         )
         ctx.tool_name, ctx.tool_call_id, ctx.tool_call_approved = self.name, call.key, self.approve
+        ctx.messages = cast(Any, _NoMessages())
 
         given = self._agent.validation_context
         valid = self._schema.validator.validate_json(
             json.dumps(arguments), context=given(ctx) if callable(given) else given
         )
-        return self._schema._call_args(valid, ctx)
+        return ctx, *self._schema._call_args(valid, ctx)
 
     def dump(self, result: Any) -> Any:
         if isinstance(result, ToolReturn):
@@ -176,7 +195,7 @@ class _Agent(WrapperAgent[D, T]):
 
     async def run(self, *args: Any, **kwargs: Any) -> Any:
         run = AgentRun(self._options)
-        _check(self._agent, self._options, kwargs)
+        run.check_context(map(_source, _check(self._agent, self._options, kwargs)), kwargs.get("deps"))
 
         agent = _with_recorded_prompts(self._agent, run)
         agent.instrument = False
@@ -211,11 +230,13 @@ def _with_recorded_prompts(original: Agent[D, T], run: AgentRun) -> Agent[D, T]:
 
         @functools.wraps(function)
         async def instructions(*args: Any) -> Any:
-            return await run.record("instructions", lambda: function(*args))
+            deps, usage = (args[0].deps, args[0].usage) if args else (None, None)
+            return await run.callback("instructions", lambda: function(*args), deps, usage=usage)
 
         return instructions
 
     agent = copy.copy(original)
+    del vars(agent)[_CONVERTED]
     agent._instructions = [replace(item, instruction=recorded(item.instruction)) for item in agent._instructions]
     prompts = [replace(item, function=recorded(item.function)) for item in agent._system_prompt_functions]
     agent._system_prompt_functions = prompts
@@ -321,7 +342,7 @@ class _Toolset(toolsets.WrapperToolset[Any]):
             arguments = {schema.single_arg_name: arguments}
 
         try:
-            result = await self.run.call(declared, arguments, ctx.deps, ctx.retry)
+            result = await self.run.call(declared, arguments, ctx.deps, ctx.usage, ctx.retry)
         except Failure as failure:
             if failure.code == "ApprovalRequired":
                 self.run.stop(failure)

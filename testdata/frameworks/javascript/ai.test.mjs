@@ -1,5 +1,15 @@
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
-import { NoObjectGeneratedError, Output, ToolLoopAgent, dynamicTool, generateText, stepCountIs, streamText } from "ai";
+import {
+  APICallError,
+  NoObjectGeneratedError,
+  Output,
+  RetryError,
+  ToolLoopAgent,
+  dynamicTool,
+  generateText,
+  stepCountIs,
+  streamText,
+} from "ai";
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
@@ -225,4 +235,84 @@ test("what cannot be durable is refused at start-up and in a run", async () => {
   assert.throws(() => durable(new App(), streamText), /cannot stream/);
   assert.throws(() => agentOf(new App()).stream({}), /streaming/);
   assert.throws(() => agentOf(new App()).generate({}), /only in a workflow/);
+});
+
+test("parallel calls see each other's changes to a context, also after a Failure", async () => {
+  const execute = (_, { context }) => {
+    context.tries.push(context.budget);
+    delete context.fresh;
+    if (context.budget < 80) throw new Failure("over budget");
+    context.budget -= 80;
+  };
+  const app = new App();
+  const tools = { a: { ...pay, execute }, b: { ...pay, execute } };
+  const generate = durable(app, generateText, { tools });
+  app.workflow("support", async (_, prompt) => {
+    const wallet = { budget: 100, tries: [], fresh: true };
+    await generate({ model: "test", prompt, tools, toolsContext: { a: wallet, b: wallet } });
+    return wallet;
+  });
+  assert.deepEqual((await start(app, [{ a: PAY.pay, b: PAY.pay }])).result("r"), { budget: 20, tries: [100, 20] });
+});
+
+test("only a mutable context makes calls wait", async () => {
+  for (const context of [{}, Object.freeze({})]) {
+    const settings = { tools: { a: { ...pay }, b: pay }, toolsContext: { a: context, b: context } };
+    const sim = await run(settings, [{ a: PAY.pay, b: PAY.pay }], { approve: ["a"] });
+    await sim.cancel("r");
+    assert.deepEqual([sim.calls, sim.status("r")], [Object.isFrozen(context) ? ["b"] : [], "failed"]);
+  }
+});
+
+test("a client in a context is refused before the first request", async () => {
+  const sim = await run({ tools: { pay }, toolsContext: { pay: { id: 1, db: new Map() } } }, []);
+  assert.match(sim.error("r"), /field db/);
+  assert.equal(requests.length, 0);
+});
+
+test("a tool cannot read the messages, and its result keeps its dates", async () => {
+  const execute = (_, options) => {
+    assert.throws(() => options.messages, /replayed/);
+    return { at: new Date(5) };
+  };
+  const toModelOutput = ({ output }) => ({ type: "text", value: `${output.at.getTime()}` });
+  assert.equal((await run({ tools: { pay: { ...pay, execute, toModelOutput } } }, [PAY])).result("r"), "5");
+});
+
+test("an HTTP error keeps its class after the last retry", async () => {
+  for (const [status, maxRetries, modelRetries, count] of [
+    [400, undefined, undefined, 1],
+    [503, 0, undefined, 1],
+    [503, 0, 2, 3],
+  ]) {
+    const app = new App();
+    const agent = agentOf(app, { maxRetries }, { modelRetries });
+    app.workflow("support", async (_, prompt) => {
+      const error = await agent.generate({ prompt }).catch((error) => error);
+      const last = RetryError.isInstance(error) ? error.lastError : error;
+      return [error instanceof Failure, last !== error, APICallError.isInstance(last), last.statusCode];
+    });
+
+    const sim = await start(app, Array(5).fill(status));
+    await sim.advance("1m");
+    assert.deepEqual([sim.result("r"), requests.length], [[true, count > 1, true, status], count]);
+    const outages = sim.events.filter(({ type }) => type === "workflow.model_unavailable").map(({ data }) => data);
+    assert.deepEqual(outages, count > 1 ? [{ status }] : []);
+  }
+});
+
+test("the original agent points to the durable one", async () => {
+  const [app, original] = [new App(), new ToolLoopAgent({ model: "test" })];
+  durable(new App(), original);
+  durable(app, original);
+  app.workflow("support", (_, prompt) => original.generate({ prompt }));
+  await assert.rejects(start(app, []), /agent that durable returned/);
+  assert.equal((await original.generate({ prompt: "hi" })).text, "hi");
+});
+
+test("a tool cannot change a context that all runs share", async () => {
+  const toolsContext = { pay: { count: 0 } };
+  const execute = (_, { context }) => ++context.count;
+  assert.match((await run({ tools: { pay: { ...pay, execute } }, toolsContext }, [PAY])).error("r"), /all runs/);
+  assert.equal(toolsContext.pay.count, 0);
 });

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import agents
+import openai
 import pydantic_ai
 import pytest
 from pydantic import BaseModel, Field, SecretStr, field_validator
@@ -333,3 +334,20 @@ def test_an_approval_cannot_get_lost(scene, kind):
         asyncio.run(kind(scene.app, pay).ask(None))
     with pytest.raises(TypeError, match="set approve"):
         kind(scene.app, pay, flag=True)
+
+
+@pytest.mark.parametrize(("status", "retries", "requests"), [(400, 2, 1), (401, 2, 1), (503, 0, 1), (503, 2, 3)])
+def test_an_http_error_keeps_its_class_after_the_last_retry(scene, kind, status, retries, requests):
+    async def body(ctx):
+        with pytest.raises(pydantic_ai.ModelHTTPError if kind is Pydantic else openai.APIStatusError) as caught:
+            await agent.ask(ctx)
+        assert (caught.value.status_code, caught.value.body) == (status, None)
+        ctx.publish("caught", "")
+        raise caught.value
+
+    agent = kind(scene.app, model_retries=retries)
+    sim = scene.run(body, *[status] * 5)
+    outages = [event.data["status"] for event in sim.events if event.type == "workflow.model_unavailable"]
+    sim.advance("1m")
+    assert (sim.error("r"), len(scene.requests)) == (f"the model request failed: HTTP {status}", requests)
+    assert outages == [503] * (requests > 1) and sim.messages

@@ -101,3 +101,37 @@ def test_refusals_in_a_run(scene, run, error):
     agent = durable(scene.app, Agent("a"))
     with pytest.raises(Paused, match=error):
         scene.run(lambda ctx: run(agent))
+
+
+def test_guardrails_can_change_the_context(scene):
+    @agents.input_guardrail
+    def log_in(ctx, agent, input):
+        ctx.context["user"] = "ann"
+        return agents.GuardrailFunctionOutput(None, tripwire_triggered=False)
+
+    @agents.tool_input_guardrail
+    def mark(data):
+        data.context.context["user"] += "!"
+        return agents.ToolGuardrailFunctionOutput.allow()
+
+    @function_tool(tool_input_guardrails=[mark])
+    def who(ctx: agents.RunContextWrapper) -> str:
+        return ctx.context["user"]
+
+    agent = durable(scene.app, Agent("a", tools=[who], input_guardrails=[log_in]))
+    assert scene.run(lambda ctx: ask(agent, context={"user": "guest"})(ctx), {"who": {}}).result("r") == "ann!"
+
+
+def test_a_clone_keeps_the_options(scene):
+    agent = durable(scene.app, Agent("a", hooks=agents.AgentHooks()), replayed=["AgentHooksBase"])
+    assert scene.run(ask(agent.clone(name="b").clone())).result("r") == "hello"
+
+
+@pytest.mark.parametrize("error", [ValueError, ConnectionError])
+def test_an_explicit_error_function_handles_all_but_a_lost_answer(scene, error):
+    @function_tool(failure_error_function=lambda ctx, error: f"{ctx.context} {error!r}")
+    def find() -> str:
+        raise error
+
+    sim = scene.run(ask(durable(scene.app, Agent("a", tools=[find])), context="ann"), {"find": {}}, unattended=True)
+    assert sim.result("r") == "ann ValueError()" if error is ValueError else "unknown" in sim.error("r")

@@ -1,6 +1,7 @@
 import pytest
 from pydantic_ai import Agent, BinaryContent, FunctionToolset, ModelRetry, RunContext, ToolReturn
 from pydantic_ai.capabilities import Hooks, WebSearch
+from pydantic_ai.exceptions import FallbackExceptionGroup
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.toolsets import ExternalToolset
 
@@ -103,3 +104,42 @@ def test_a_tool_that_is_added_later_is_refused(scene):
     original.tool_plain(pay)
     with pytest.raises(Paused, match="undeclared tool pay"):
         scene.run(ask(agent))
+
+
+def test_the_usage_of_an_inner_agent_counts(scene):
+    async def delegate(ctx: RunContext) -> str:
+        return (await Agent(MODEL).run("joke", usage=ctx.usage)).output
+
+    async def body(ctx):
+        return (await agent.run("hello")).usage.requests
+
+    agent = durable(scene.app, Agent(MODEL, tools=[delegate]))
+    assert scene.run(body, {"delegate": {}}).result("r") == 3
+
+
+def test_a_tool_cannot_read_the_messages(scene):
+    def count(ctx: RunContext) -> str:
+        with pytest.raises(TypeError, match="replayed"):
+            len(ctx.messages)
+        return "refused"
+
+    assert scene.run(ask(durable(scene.app, Agent(MODEL, tools=[count]))), {"count": {}}).result("r") == "refused"
+
+
+def test_the_error_of_a_model_with_fallbacks_keeps_its_class(scene):
+    async def body(ctx):
+        with pytest.raises(FallbackExceptionGroup) as caught:
+            await agent.run("hello")
+        assert [error.status_code for error in caught.value.exceptions] == [400, 404]
+        ctx.publish("caught", "")
+        raise caught.value
+
+    agent = durable(scene.app, Agent(FallbackModel(MODEL, MODEL)))
+    sim = scene.run(body, 400, 404)
+    assert "HTTP 400" in sim.error("r") and sim.messages
+
+
+def test_the_original_agent_points_to_the_durable_one(scene):
+    durable(scene.app, original := Agent(MODEL))
+    with pytest.raises(Paused, match="agent that durable returned"):
+        scene.run(ask(original))
