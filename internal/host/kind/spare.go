@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"postrider/agent"
@@ -22,7 +23,8 @@ const (
 // spare has the state of that rule. Its zero value turns it off.
 type spare struct {
 	needed    func() bool    // the app has several agents
-	slots     chan struct{}  // one token per step without input; fewer than the pool has
+	limit     int            // of the steps without input of one agent
+	slots     sync.Map       // by agent, a channel with one token per such step
 	turn      chan struct{}  // holds a token while a step uses the spare process
 	functions map[string]int // the steps without input that are in flight, by agent; guarded by Exec.mu
 	used      bool           // there has been such a step; likewise
@@ -37,7 +39,7 @@ func (e *Exec) keepSpare(needed func() bool) {
 	}
 	if slots > 0 {
 		e.spare = spare{
-			needed: needed, slots: make(chan struct{}, slots), turn: make(chan struct{}, 1), functions: map[string]int{},
+			needed: needed, limit: slots, turn: make(chan struct{}, 1), functions: map[string]int{},
 		}
 	}
 }
@@ -51,7 +53,8 @@ func (e *Exec) awaitSpareRule(ctx context.Context, s *agent.Step) (slow bool, do
 
 	if s.Input == nil && s.Replay == "" && e.spare.needed() {
 		e.countFunction(s.Agent, 1)
-		release := e.awaitToken(ctx, e.spare.slots, nil)
+		slots, _ := e.spare.slots.LoadOrStore(s.Agent, make(chan struct{}, e.spare.limit))
+		release := e.awaitToken(ctx, slots.(chan struct{}), nil)
 		e.awaitRelease(ctx, startLimit, func() bool { // the last started process has no replacement yet
 			return e.atLimit() && e.hasProcess(func(p *process) bool { return p.usage.busy && !p.usage.started && !p.usage.slow })
 		})
@@ -145,8 +148,8 @@ func (e *Exec) countFunction(name string, delta int) {
 	}
 }
 
-// hasIdle reports whether a step may have an idle process. A slow one gets the last only at the pool's limit, when other
-// steps are about to release theirs. The caller holds e.mu.
+// hasIdle reports whether a step may have an idle process. A slow one gets the last only at the pool's limit.
+// The caller holds e.mu.
 func (e *Exec) hasIdle(slow bool) bool {
 	return len(e.idle) > 1 || len(e.idle) == 1 && (!slow || e.atLimit())
 }

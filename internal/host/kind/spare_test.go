@@ -58,6 +58,11 @@ func TestWaitingFunctionsLeaveAStartedProcessToOtherAgents(t *testing.T) {
 					return h.shrinkTimer == nil
 				})
 			}
+
+			other := request
+			other.Agent = "another workflow"
+			requests.Go(func() { _, _ = h.Step(t.Context(), other) })
+			h.waitLog("in flight", inFlight+1)
 		})
 	}
 }

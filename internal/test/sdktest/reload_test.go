@@ -183,17 +183,21 @@ func TestRefusedCodeTakesNoStep(t *testing.T) {
 }
 
 func TestHarmlessEditIsPickedUpWhenThePoolGrows(t *testing.T) {
-	inBothLanguages(t, func(_ *testing.T, p *project) {
-		n := p.serveValves("--agent-procs", "2")
+	inBothLanguages(t, func(t *testing.T, p *project) {
+		n := p.serveValves("--agent-procs", "3")
 		n.send("slow", "s", "start", nil)
 		n.awaitLogged("gate old")
 
 		p.editValves()
+		n.send("slow", "s2", "start", nil)
+		testkit.Eventually(t, "the spare process is busy too", func() bool { return len(p.log()) == 4 })
+
 		n.send("where", "x", "start", nil)
 		n.awaitLogged("pid new")
 		p.write("gate", "")
 		n.wantStatus("s", "done")
-		p.wantLog(0, "first old", "gate old", "where new", "pid new")
+		n.wantStatus("s2", "done")
+		p.wantLog(0, "first old", "gate old", "first old", "gate old", "where new", "pid new")
 	})
 }
 
