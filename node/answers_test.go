@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"postrider/agent"
 	"postrider/internal/record/ingress"
@@ -43,9 +44,10 @@ func TestCommandWaitsForTheReceiverOfItsAnswer(t *testing.T) {
 			})}
 			n := open(t, newPath(t), o)
 			start(t, n.Run)
-			must(t, wait(t, n, send(t, n, Input{Agent: "a", Run: "r", Type: "hello", Data: []byte("1")})))
+			testkit.Eventually(t, "both connect", func() bool {
+				return connections(log, devices) == 1 && log.Count(`msg="subscribed to inputs" broker=`+devices.URL()) == 1
+			})
 
-			testkit.Eventually(t, "the publisher connects", func() bool { return connections(log, devices) == 1 })
 			refused.Store(true)
 			subscribed.Store(false)
 			devices.Cut()
@@ -54,8 +56,9 @@ func TestCommandWaitsForTheReceiverOfItsAnswer(t *testing.T) {
 			})
 
 			refused.Store(layout == "receiver stays down")
+			limit := time.Now().Add(5 * time.Second) // from then on, the command may leave without the receiver
 			send(t, n, Input{Agent: "a", Run: "r", Type: "set", Data: []byte("1")})
-			if !testkit.Receive(t, "the command", commanded) && !refused.Load() {
+			if !testkit.Receive(t, "the command", commanded) && time.Now().Before(limit) {
 				t.Error("the command was published before the subscription")
 			}
 		})

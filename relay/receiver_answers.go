@@ -16,6 +16,7 @@ import (
 const (
 	maxReceiverWait = 5 * time.Second // the device still gets its command if the receiver cannot subscribe
 	receiverPoll    = 5 * time.Millisecond
+	pollsPerAttempt = 100 // the receiver then retries, whatever its backoff
 )
 
 // awaitReceiver delays a message for the devices until the receiver has subscribed. Once the wait has timed out, further
@@ -35,7 +36,10 @@ func (s *session) awaitReceiver(ctx context.Context, it *outbox.Item) {
 
 	ctx, cancel := context.WithTimeout(ctx, maxReceiverWait)
 	defer cancel()
-	for v.needed.Signal(); !v.receiving() && !s.receiverLate; {
+	for i := 0; !v.receiving() && !s.receiverLate; i++ {
+		if i%pollsPerAttempt == 0 {
+			v.needed.Signal()
+		}
 		s.receiverLate = !retry.Sleep(ctx, receiverPoll)
 	}
 }
