@@ -148,6 +148,11 @@ func TestDevReloadsImportsAndSurvivesABrokenEdit(t *testing.T) {
 		t.Errorf("the agent has version %s", version)
 	}
 
+	// A step in flight could start a process from the broken edit, and would then use an attempt.
+	testkit.Eventually(t, "both runs have consumed their results", func() bool {
+		return len(h.state("r1").Results) == 1 && len(h.state("r2").Results) == 1
+	})
+
 	// The error is in a file that no process has reported, so only a retry finds the fix.
 	h.write("lib/new.json", syntaxError)
 	h.write("lib/deep/b.json", `{"import":"lib/new.json"}`)
