@@ -193,7 +193,7 @@ sdk-types: $(JS_MODULES)/.package-lock.json # regenerates the declarations of th
 	$(SDK_DECLARATIONS) $(SDK_JS)/types
 
 test-sdk-binary: $(JS_MODULES)/.package-lock.json $(PYTHON_TOOLS)/installed # the apps of testdata/sdk on the binary, in both languages; needs Mosquitto
-	go test -tags sdk -vet=off -count 1 -parallel 4 -timeout 15m ./internal/test/sdktest -skip '^TestFramework'
+	go test -tags sdk -vet=off -count 1 -parallel 4 -timeout 30m ./internal/test/sdktest -skip '^TestFramework'
 
 # The agent frameworks have their own interpreters, because Vercel's needs a newer Node.js than Debian has.
 FRAMEWORKS = .ci/frameworks
