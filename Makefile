@@ -31,6 +31,7 @@ VENDOR_DIR = internal/web/console/assets/vendor
 	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript test-sdk-versions sdk-types test-apps-python test-apps-javascript \
 	frameworks test-frameworks test-frameworks-binary test-frameworks-python test-frameworks-javascript test-sdk-asyncio \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
+	mosquitto test-mosquitto \
 	test-brokers test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-small-disk \
 	test-models fuzz release-check
 
@@ -120,7 +121,7 @@ lint-python: $(MCP_PYTHON)/installed
 
 lint-packaging: # the shell scripts, the GitHub workflow and the alert rules
 	$(ACTIONLINT) .github/workflows/*.yml
-	shellcheck .ci/run .ci/race-exec $(filter-out %.yaml,$(wildcard packaging/deb/*))
+	shellcheck .ci/run .ci/race-exec .ci/mosquitto/unstable $(filter-out %.yaml,$(wildcard packaging/deb/*))
 	promtool check rules packaging/prometheus/alerts.yml
 	promtool test rules packaging/prometheus/alerts_test.yml
 
@@ -248,6 +249,13 @@ mcp-servers: $(MCP_PYTHON)/installed # installs the Python MCP SDK and the refer
 
 schemathesis: .ci/api/venv/installed # installs it for TestAPIMatchesItsDocument, which would too, but within a time limit
 
+.ci/mosquitto/venv/installed: .ci/mosquitto/packages.txt
+	rm -rf $(@D)
+	micromamba create --quiet --yes --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge --file $<
+	touch $@
+
+mosquitto: .ci/mosquitto/venv/installed # a newer version than Debian's, for the test of examples/mosquitto
+
 # One package at a time, so that they do not disturb each other. A missed target is reported but does not fail the run.
 bench: # lists the ratios and their targets at the end; also measures Mosquitto if it is installed
 	@go test -run '^$$' -bench . -skip '^BenchmarkReport' -benchmem -p 1 -timeout 30m ./... | awk '{ print } /^ok/ { ok = 1 } /^(--- )?FAIL/ { failed = 1 } \
@@ -278,7 +286,7 @@ MEASURING = ^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|La
 test-faults: test-faults-parallel
 	$(MAKE) test-faults-measuring
 
-test-faults-parallel: # the slowest packages come first; the others use the time in which they wait
+test-faults-parallel: mosquitto # the slowest packages come first; the others use the time in which they wait
 	@test -n "$(FAULTS)"
 	$(TEST_FAULTS) -p 3 -skip '$(MEASURING)' -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
 		./internal/test/e2e ./internal/test/compat ./internal/sqlite $(sort $(dir $(FAULTS)))
@@ -289,10 +297,14 @@ test-faults-measuring:
 test-dist: dist # installs the release files outside the checkout and uses them
 	go test -tags dist -vet=off -count 1 -parallel 4 -timeout 15m ./packaging -run '^TestDist'
 
-# The contract suite on the brokers other than Mosquitto, which test-faults covers. Not part of ci.
+# The contract suite on the brokers that test-faults does not cover. Not part of ci.
 E2E = go test -tags faults -count 1 -parallel 4 -timeout 15m ./internal/test/e2e -run
 
-test-brokers: test-nats test-rabbitmq test-cloud
+test-brokers: test-mosquitto test-nats test-rabbitmq test-cloud
+
+test-mosquitto: # downloads the version in Debian unstable; also tests examples/mosquitto with it
+	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && .ci/mosquitto/unstable $$dir && \
+		PATH=$$dir/sbin:$$PATH POSTRIDER_TEST_MOSQUITTO=$$dir $(E2E) '^Test(Contract|MosquittoSettingsKeepQueuedInputs)$$'
 
 # A prefix for a command that needs nats-server in its PATH.
 WITH_NATS = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && PATH=$$dir:$$PATH

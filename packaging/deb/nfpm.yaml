@@ -22,6 +22,7 @@ contents:
   - {src: completions/postrider.zsh, dst: /usr/share/zsh/vendor-completions/_postrider}
   - {src: completions/postrider.fish, dst: /usr/share/fish/vendor_completions.d/postrider.fish}
   - {src: doc/packaging/prometheus/alerts.yml, dst: /usr/share/postrider/prometheus/alerts.yml}
+  - {src: doc/examples/mosquitto, dst: /usr/share/postrider/mosquitto, type: tree}
   - {src: doc/packaging/grafana/dashboard.json, dst: /usr/share/postrider/grafana/dashboard.json}
   - {src: doc/packaging/systemd/postrider.service, dst: /lib/systemd/system/postrider.service}
   - {src: doc/packaging/systemd/postrider-fold.service, dst: /lib/systemd/system/postrider-fold.service}
