@@ -90,7 +90,7 @@ func (a *app) printCall(c *query.CallInfo) error {
 // warnOfSurvivors prints the result of ops.SurvivorWarning.
 func (a *app) warnOfSurvivors(warning string) {
 	if warning != "" {
-		fmt.Fprintln(a.Stderr, "warning:", warning)
+		fmt.Fprintln(a.warningOutput(), "warning:", warning)
 	}
 }
 

@@ -25,6 +25,7 @@ import (
 	"postrider/internal/host/subprocess"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/systemd"
 	"postrider/node"
 )
 
@@ -35,7 +36,7 @@ func Main(sdkSources fs.FS) int {
 	}
 	defer reapAsInit()()
 
-	a := &app{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, sdkSources: sdkSources}
+	a := &app{Stdin: os.Stdin, Stdout: systemd.Stream(os.Stdout), Stderr: systemd.Stream(os.Stderr), sdkSources: sdkSources}
 	err := a.execute(context.Background(), a.rootCommand())
 	if err == nil {
 		return 0

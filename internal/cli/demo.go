@@ -41,7 +41,7 @@ the final figures. Logs are shown only if --log-level is set or the demo fails.`
 		}
 		err := untilSignal(c.Context(), a, a.runDemo, d)
 		if stdout := (*os.PathError)(nil); err != nil && !(errors.As(err, &stdout) && stdout.Path == os.Stdout.Name()) {
-			_, _ = a.Stderr.Write(lines.b.Bytes())
+			_, _ = a.warningOutput().Write(lines.b.Bytes())
 		}
 		return err
 	}

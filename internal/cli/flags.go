@@ -11,6 +11,7 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	"postrider/internal/record"
+	"postrider/internal/systemd"
 )
 
 var errAllTenants = cmdkit.Usagef("--tenant: this command requires a single tenant, but '' selects all tenants")
@@ -52,14 +53,17 @@ func (a *app) prepare(c *cobra.Command) error {
 		return cmdkit.Usagef("--log-level: %q is not debug, info, warn or error", a.logLevel)
 	}
 	o.Level = level
+
+	var format func(io.Writer) slog.Handler
 	switch a.logFormat {
 	case "text":
-		a.Log = slog.New(slog.NewTextHandler(a.Stderr, &o))
+		format = func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, &o) }
 	case "json":
-		a.Log = slog.New(slog.NewJSONHandler(a.Stderr, &o))
+		format = func(w io.Writer) slog.Handler { return slog.NewJSONHandler(w, &o) }
 	default:
 		return cmdkit.Usagef("--log-format: %q is not text or json", a.logFormat)
 	}
+	a.Log = slog.New(systemd.NewHandler(a.Stderr, format))
 	return nil
 }
 

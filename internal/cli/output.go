@@ -2,12 +2,15 @@ package cli
 
 import (
 	"fmt"
+	"io"
+	"log/slog"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/rawjson"
+	"postrider/internal/systemd"
 )
 
 // table prints rows in aligned columns. It escapes every cell and prints "-" for an empty one.
@@ -139,10 +142,14 @@ func yesNo(b bool) string {
 	return "no"
 }
 
+// warningOutput returns stderr for warnings that do not go through the logger.
+func (a *app) warningOutput() io.Writer { return systemd.AtLevel(a.Stderr, slog.LevelWarn) }
+
 // printError writes the error of a failed command to stderr as one line, followed by a line with the hint, if any.
 func (a *app) printError(err error, hint string) {
-	fmt.Fprintf(a.Stderr, "postrider: %s\n", cmdkit.Escape(err.Error()))
+	out := systemd.AtLevel(a.Stderr, slog.LevelError)
+	fmt.Fprintf(out, "postrider: %s\n", cmdkit.Escape(err.Error()))
 	if hint != "" {
-		fmt.Fprintf(a.Stderr, "hint: %s\n", cmdkit.Escape(hint))
+		fmt.Fprintf(out, "hint: %s\n", cmdkit.Escape(hint))
 	}
 }

@@ -66,7 +66,7 @@ and under dev, the code is loaded anyway, and the log and postrider health name 
 
 func (a *app) printReloaded(reloaded ops.Reloaded) error {
 	for _, note := range reloaded.Restarts() {
-		defer fmt.Fprintln(a.Stderr, "warning:", cmdkit.Escape(note))
+		defer fmt.Fprintln(a.warningOutput(), "warning:", cmdkit.Escape(note))
 	}
 	if a.output != "table" {
 		return a.printJSON(ops.AppendJSON(nil, reloaded))

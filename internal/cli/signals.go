@@ -88,7 +88,7 @@ func (a *app) watchSignals(
 				return true
 			}
 		case <-timeout:
-			fmt.Fprintf(a.Stderr, "postrider: shutdown timed out after %s\n", limit)
+			a.printError(fmt.Errorf("shutdown timed out after %s", limit), "")
 			return true
 		}
 	}

@@ -1,5 +1,6 @@
 // Package systemd reports a process's readiness, status and progress to systemd, for units with Type=notify and WatchdogSec.
-// It does nothing unless the service manager has set NOTIFY_SOCKET.
+// It also gives log lines their priority in the journal. It does neither unless the service manager has set
+// NOTIFY_SOCKET or JOURNAL_STREAM, respectively.
 package systemd
 
 import (
