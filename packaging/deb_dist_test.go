@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 // isolatedTerminal returns a terminal in a mount namespace, where changes to the system's directories go to memory. systemctl is
@@ -67,22 +69,11 @@ func checkSandboxOverrides(t *testing.T, s *terminal) {
 func TestDistOnlyANewInstallationGetsADiskBudget(t *testing.T) {
 	t.Parallel()
 
-	// The old package has no budget, and a different node.env, which dpkg replaces unless it has been edited.
-	build := newTerminal(t)
-	build.run("dpkg-deb --raw-extract " + distFile(t, native(t).debArch+".deb") + ` new
-		rm -r new/usr # slow to unpack
-		dpkg-deb -Znone --build new new.deb
-		mv new old
-		sed -i 's/^Version: .*/Version: 0.0.1/' old/DEBIAN/control
-		sed -i '/MAX_DISK/d; /disk.env/d' old/etc/postrider/node.env old/lib/systemd/system/postrider.service
-		rm old/DEBIAN/postinst
-		dpkg-deb -Znone --build old old.deb`)
-	install := "dpkg --force-confold --install " + build.dir + "/new.deb\n"
-	old := "dpkg --install " + build.dir + "/old.deb\n"
+	install := installCommand(t, distFile(t, native(t).debArch+".deb"), "")
+	old := installCommand(t, released.V030.Deb(t), "")
 
 	const (
-		remove, purge = "dpkg --remove postrider\n", "dpkg --purge postrider; test ! -e /etc/postrider\n"
-		database      = "mkdir -p /var/lib/postrider; touch /var/lib/postrider/postrider.db\n"
+		database = "mkdir -p /var/lib/postrider; touch /var/lib/postrider/postrider.db\n"
 
 		// budget prints the value in the environment of a unit.
 		budget = `budget() (
@@ -150,13 +141,7 @@ func TestDistDeb(t *testing.T) {
 	const setting, checksums = "POSTRIDER_NODE=a", "sha256sum /var/lib/postrider/*"
 	data := s.run("echo " + setting + " >>/etc/postrider/node.env; " + checksums)
 
-	// The next version has another environment file, which must not replace the edited one.
-	s.run("dpkg-deb --raw-extract " + deb + ` next
-		sed -i 's/^Version: .*/&+next/' next/DEBIAN/control
-		echo '# changed' >>next/etc/postrider/node.env
-		dpkg-deb -Znone --build next next.deb
-		: >/run/systemctl.log
-		dpkg --force-confold --install next.deb`)
+	s.run(": >/run/systemctl.log; dpkg --install " + deb)
 	s.expect("cat /run/systemctl.log /etc/postrider/node.env", "daemon-reload\ntry-restart --no-block postrider-fold.service postrider.service\n", setting)
 	s.expect("dpkg --remove postrider; cat /run/systemctl.log /etc/postrider/node.env", "stop postrider.service postrider-fold.service\n", setting)
 	s.expect("dpkg --purge postrider; test ! -e /usr/bin/postrider", "keeping the data in /var/lib/postrider\n")

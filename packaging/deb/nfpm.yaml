@@ -26,9 +26,10 @@ contents:
   - {src: doc/packaging/grafana/dashboard.json, dst: /usr/share/postrider/grafana/dashboard.json}
   - {src: doc/packaging/systemd/postrider.service, dst: /lib/systemd/system/postrider.service}
   - {src: doc/packaging/systemd/postrider-fold.service, dst: /lib/systemd/system/postrider-fold.service}
-  # systemd reads these as root. They may hold passwords.
-  - {src: doc/packaging/systemd/node.env, dst: /etc/postrider/node.env, type: config, file_info: {mode: 0o600}}
-  - {src: doc/packaging/systemd/fold.env, dst: /etc/postrider/fold.env, type: config, file_info: {mode: 0o600}}
+  # postinst copies these to /etc/postrider. As conffiles, they would stop an upgrade with a question once edited.
+  - {src: doc/packaging/systemd/node.env, dst: /usr/share/postrider/systemd/node.env}
+  - {src: doc/packaging/systemd/fold.env, dst: /usr/share/postrider/systemd/fold.env}
+  - {dst: /etc/postrider, type: dir, file_info: {mode: 0o755}}
 scripts:
   postinstall: deb/postinst
   preremove: deb/prerm

@@ -75,7 +75,8 @@ func cacheDir(t testing.TB) string {
 func (r *Release) Extract(t testing.TB, paths ...string) string {
 	t.Helper()
 	archive, source := filepath.Join(t.TempDir(), "source.tar"), t.TempDir()
-	if err := runTool(repoRoot, "git", append([]string{"archive", "-o", archive, r.commit}, paths...)...); err != nil {
+	args := []string{"-c", `git -C "$(git rev-parse --show-toplevel)" archive -o "$@"`, "sh", archive, r.commit}
+	if err := runTool("", "sh", append(args, paths...)...); err != nil {
 		t.Fatalf("this test needs %s in the git history; in a shallow clone, run git fetch --unshallow\n%v", r.Version, err)
 	}
 	must(t, runTool(source, "tar", "-xf", archive))
