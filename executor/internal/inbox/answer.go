@@ -15,22 +15,18 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// The types of the answers to a question.
-const (
-	typeAnswer       = "reply"
-	typeFailedAnswer = "reply.failure"
-	typeCancelAnswer = "reply.cancel"
-)
+// typeCancelAnswer is the type of the node's answer to a cancelled question.
+const typeCancelAnswer = "reply.cancel"
 
 // unneededAnswer is the reason of a dropped answer that RestoreAnswers can make pending again.
 const unneededAnswer = "its run no longer waits for this answer"
 
 func (a *Arrival) isAnswer() bool {
-	if a.Type != typeAnswer && a.Type != typeFailedAnswer && a.Type != typeCancelAnswer {
+	if a.Type != ingress.TypeAnswer && a.Type != ingress.TypeFailedAnswer && a.Type != typeCancelAnswer {
 		return false
 	}
 	attributes, _ := ingress.ParseAttributes(a.Attributes) // invalid attributes have no reply_to
-	return IsQuestion(attributes.ReplyTo)
+	return ingress.IsQuestion(attributes.ReplyTo)
 }
 
 // fail answers the question with a failure.
@@ -44,7 +40,7 @@ func (q *question) fail(ctx context.Context, tx *sqlite.Tx, why string) error {
 
 func (q *question) failure(ctx context.Context, tx *sqlite.Tx, why string) (Arrival, error) {
 	text := record.Shorten(fmt.Sprintf("run %s of %s cannot answer: %s", q.Run, q.Agent, why), 700)
-	return q.answer(ctx, tx, typeFailedAnswer, append(rawjson.AppendField(nil, `{"error":`, text), '}'))
+	return q.answer(ctx, tx, ingress.TypeFailedAnswer, append(rawjson.AppendField(nil, `{"error":`, text), '}'))
 }
 
 // answer builds the node's answer in the name of the question's receiver. The same answer always has the same ID.
@@ -99,7 +95,7 @@ func dropIfLate(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err e
 		return 0, err
 	}
 
-	if a.Type == typeAnswer && status != runstate.Done {
+	if a.Type == ingress.TypeAnswer && status != runstate.Done {
 		tx.Warn("a question was carried out, but the run that asked it has failed or is gone",
 			"tenant", a.Tenant, "run", a.Run, "agent", a.Agent, "source", record.Truncate(a.Source, 256))
 	}

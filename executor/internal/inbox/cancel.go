@@ -84,8 +84,8 @@ func parseChildCancel(a Arrival) *childCancel {
 	}
 
 	var data cancelData
-	if json.Unmarshal(a.Data, &data) != nil || !IsQuestion(data.ID) || validate.ID(data.ID) != nil {
-		data.ID = questionPrefix
+	if json.Unmarshal(a.Data, &data) != nil || !ingress.IsQuestion(data.ID) || validate.ID(data.ID) != nil {
+		data.ID = ingress.QuestionPrefix
 	}
 	c := &childCancel{question{Arrival: a, asker: *attributes.From}, record.Truncate(data.Reason, 1024)}
 	c.asker.ID, c.ReplayUS = data.ID, max(a.ReplayUS, attributes.ReplayUS)
@@ -99,7 +99,7 @@ func (q *question) inputID(id string) string {
 
 // cancelID returns the ID that the asker gives to the cancellation of its question.
 func (q *question) cancelID() string {
-	return "cancel:" + strings.TrimPrefix(q.asker.ID, questionPrefix)
+	return "cancel:" + strings.TrimPrefix(q.asker.ID, ingress.QuestionPrefix)
 }
 
 // cancellation builds the command with which the asker would cancel the question.

@@ -27,24 +27,19 @@ import (
 //
 // The asker may compensate after that answer, so an answered question is never delivered.
 
-const questionPrefix = "ask:" // of the ID that the asker gives the command
-
 // answeredNote ends the reason of a dead letter that the node has answered.
 const answeredNote = "; its sender was told that it has failed"
 
 // Answered reports whether the reason of a dead letter, in the inbox or the outbox, says that the node has answered it.
 func Answered(reason string) bool { return strings.HasSuffix(reason, answeredNote) }
 
-// IsQuestion reports whether the ID that an agent has given to a command makes it a question.
-func IsQuestion(commandID string) bool { return strings.HasPrefix(commandID, questionPrefix) }
-
 // NodeAnswers reports whether the sender of a step's command gets an answer even if the receiving agent is unknown.
 func NodeAnswers(commandID, inputType string) bool {
-	return IsQuestion(commandID) && inputType == journal.Start || inputType == TypeCancelChild
+	return ingress.IsQuestion(commandID) && inputType == journal.Start || inputType == TypeCancelChild
 }
 
 // questionSQL is true if inbox row i may be a question. It saves parsing the attributes of other inputs.
-const questionSQL = `instr(i.attributes, '"` + questionPrefix + `')`
+const questionSQL = `instr(i.attributes, '"` + ingress.QuestionPrefix + `')`
 
 // UnansweredSQL is true if dead letter i may be a question whose asker still waits at steady time ?1.
 const UnansweredSQL = "COALESCE(" + questionSQL + " AND COALESCE(i.expires_us > ?1, 1) AND i.reason NOT LIKE '%" +
@@ -61,7 +56,7 @@ type question struct {
 func openQuestion(tx *sqlite.Tx, a Arrival, reason string) *question {
 	attributes, _ := ingress.ParseAttributes(a.Attributes) // invalid attributes name no sender
 	expired := a.Expires != 0 && a.Expires <= tx.SteadyUS
-	if attributes.From == nil || !IsQuestion(attributes.From.ID) || expired || Answered(reason) {
+	if attributes.From == nil || !ingress.IsQuestion(attributes.From.ID) || expired || Answered(reason) {
 		return nil
 	}
 
@@ -146,7 +141,7 @@ func RunEnded(ctx context.Context, tx *sqlite.Tx, run int64, unattended bool) er
 }
 
 // RunAborted answers all who wait for a run that an operator has ended by force, or is about to remove. That includes the
-// asker of its workflow.
+// askers in its state.
 func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	var q question
 	var why string
@@ -173,11 +168,10 @@ func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
 		}
 	}
 
-	j, err := readJournal(ctx, tx, run)
-	if err != nil || j == nil || j.Ended() || j.Asker() == nil {
+	askers, err := readAskers(ctx, tx, run)
+	if err != nil || len(askers) == 0 {
 		return err
 	}
-	q.asker = ingress.Sender(*j.Asker())
 
 	restored, err := ReadRestoredRun(ctx, tx, run)
 	if err != nil {
@@ -186,7 +180,21 @@ func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	if tx.NowUS < restored.AtUS+redoPeriod.Microseconds() { // the operator may be repeating lost work
 		q.ReplayUS = restored.MarkUS
 	}
-	return q.fail(ctx, tx, why)
+	for _, q.asker = range askers {
+		if err := q.fail(ctx, tx, why); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readAskers returns the senders of the questions that a workflow or an LLM agent has consumed and not yet answered.
+func readAskers(ctx context.Context, tx *sqlite.Tx, run int64) ([]ingress.Sender, error) {
+	state, _, err := readHeadState(ctx, tx, run)
+	if j, ok := journal.Parse(state); ok && !j.Ended() && j.Asker() != nil {
+		return []ingress.Sender{ingress.Sender(*j.Asker())}, err
+	}
+	return ingress.ConversationAskers(state), err
 }
 
 // settleQueue answers the pending questions of an ended run, and drops its pending answers and awaited messages.

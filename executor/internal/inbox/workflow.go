@@ -32,20 +32,25 @@ func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string
 // readJournal returns a run's journal, which is empty before its first step. It returns nil if the run is no workflow, or
 // its state is damaged.
 func readJournal(ctx context.Context, tx *sqlite.Tx, run int64) (*journal.Journal, error) {
-	var head, step int64
-	err := tx.Get(ctx, "SELECT b.head_id, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
-		[]any{run}, &head, &step)
-	if err != nil {
-		return nil, fmt.Errorf("read the head of run %d: %w", run, err)
-	}
-	state, _, err := history.ReadState(ctx, tx, head)
-	if err != nil && !sqlite.IsDamage(err) && !errors.Is(err, history.ErrPruned) {
+	state, step, err := readHeadState(ctx, tx, run)
+	j, ok := journal.Parse(state)
+	if err != nil || !ok && step > 0 {
 		return nil, err
 	}
-
-	j, ok := journal.Parse(state)
-	if !ok && step > 0 {
-		return nil, nil
-	}
 	return &j, nil
+}
+
+// readHeadState returns a run's state and the number of its last step. A damaged or pruned state is no error.
+func readHeadState(ctx context.Context, tx *sqlite.Tx, run int64) (state []byte, step int64, err error) {
+	var head int64
+	err = tx.Get(ctx, "SELECT b.head_id, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
+		[]any{run}, &head, &step)
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the head of run %d: %w", run, err)
+	}
+	state, _, err = history.ReadState(ctx, tx, head)
+	if err != nil && !sqlite.IsDamage(err) && !errors.Is(err, history.ErrPruned) {
+		return nil, 0, err
+	}
+	return state, step, nil
 }

@@ -15,7 +15,8 @@ import (
 	"postrider/internal/retry"
 )
 
-// Types of the events that end an input. Their data is {"text": …}, and their subject is the input's ID.
+// Types of the events that end an input. Their data is {"text": …}, and their subject is the input's ID. A structured answer
+// also has the field data.
 const (
 	TypeAnswer = "answer"
 	TypeError  = "error"

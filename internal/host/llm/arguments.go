@@ -1,15 +1,16 @@
 package llm
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 )
 
-// parseArguments returns a call's arguments as the text of a JSON object. It accepts an object, JSON in a string, JSON that
-// was encoded twice, and nothing. It refuses what a tool and a person who approves the call could read differently.
-func parseArguments(v any, limit int) (string, error) {
+// argumentText returns a call's arguments as text. It accepts an object, JSON in a string, JSON that was encoded twice, and
+// nothing.
+func argumentText(v any) string {
 	text, isString := v.(string)
 	if !isString {
 		text = string(encode(v))
@@ -18,9 +19,14 @@ func parseArguments(v any, limit int) (string, error) {
 	if json.Unmarshal([]byte(text), &inner) == nil { // true for null as well
 		text = inner
 	}
-	switch text = strings.TrimSpace(text); {
-	case text == "":
-		return "{}", nil
+	return cmp.Or(strings.TrimSpace(text), "{}")
+}
+
+// parseArguments returns a call's arguments as the text of a JSON object. It refuses what a tool and a person who approves the
+// call could read differently.
+func parseArguments(v any, limit int) (string, error) {
+	text := argumentText(v)
+	switch {
 	case len(text) > limit:
 		return "", fmt.Errorf("the arguments have %d bytes; at most %d are allowed", len(text), limit)
 	case !json.Valid([]byte(text)):
@@ -38,7 +44,7 @@ func parseArguments(v any, limit int) (string, error) {
 // checkValue reads one value. The decoder reports numbers that are out of range.
 func checkValue(d *json.Decoder, depth int) error {
 	if depth > maxDepth {
-		return errors.New("they are nested too deeply")
+		return errors.New("the JSON is nested too deeply")
 	}
 	token, err := nextToken(d)
 	if _, opens := token.(json.Delim); err != nil || !opens {

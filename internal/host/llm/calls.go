@@ -62,7 +62,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 			err = s.perform(&c, tool)
 		}
 		if err != nil {
-			c.Failed, c.Result = true, "Error: the call was not performed: "+oneLine(err.Error(), 1000)
+			c.Failed, c.Result = true, notPerformed+oneLine(err.Error(), 1000)
 			s.warn("call", "refused a tool call of the model", "run", s.run, "tool", c.Name)
 		}
 		ids[c.ID], capacity, extraSize = true, capacity-len(c.Args), extraSize+len(encode(c.Extra))
@@ -86,11 +86,9 @@ func (s *step) addCalls(r *reply, tools toolset) {
 
 // perform checks a call's arguments and adds its effect to the step.
 func (s *step) perform(c *call, tool *offer) error {
-	if tool.validator != nil {
-		if err := validate(tool.validator, c.Args); err != nil {
-			// The validator reports only the first problem, which need not name any valid argument.
-			return fmt.Errorf("the arguments do not match the schema: %w; the schema is %s", err, encode(tool.parameters))
-		}
+	if err := tool.check(c.Args); err != nil {
+		// The validator reports only the first problem, which need not name any valid argument.
+		return fmt.Errorf("the arguments do not match the schema: %w; the schema is %s", err, encode(tool.parameters))
 	}
 	if !s.isPublish(tool) {
 		c.Awaits = tool.name
@@ -99,7 +97,7 @@ func (s *step) perform(c *call, tool *offer) error {
 	}
 	m, err := s.message(c.Args)
 	if err == nil {
-		c.Result = "The message is queued for delivery."
+		c.Result, s.Current.Acted = "The message is queued for delivery.", true
 		s.effects.Messages = append(s.effects.Messages, m)
 	}
 	return err
@@ -130,6 +128,7 @@ func (s *step) takeResult(data []byte) {
 			limit := max(min(s.file.maxResult, s.file.maxHistory/2/len(calls)), minResult)
 			key, _ := s.file.key() // the next request reports an unreadable key
 			c.Awaits, c.Failed, c.Result = "", r.Status != agent.CallOK, truncate(s.file.redactor(key).text(resultText(r)), limit)
+			s.Current.Acted = s.Current.Acted || r.Status == agent.CallOK || r.Status == agent.CallUncertain
 			return
 		}
 	}

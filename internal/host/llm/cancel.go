@@ -23,8 +23,8 @@ func (s *step) windDown() {
 	if s.Current != nil {
 		s.fail(reason, nil)
 	}
-	for _, in := range s.Held[:min(len(s.Held), maxHeld/2)] { // a step can emit only so many events
-		s.emitError(in.ID, reason)
+	for _, in := range s.Held[:min(len(s.Held), maxHeld/4)] { // a step can have only so many events and commands
+		s.emitError(in.start(), reason)
 		s.Held = s.Held[1:]
 	}
 

@@ -28,9 +28,10 @@ type client struct {
 	throttle  retry.Throttle
 	expanding chan struct{} // has one slot; see readResponse
 
-	learned     atomic.Uint32 // the dialect that the server has asked for
-	hasReplied  atomic.Bool   // a request has worked
-	hasStreamed atomic.Bool   // a request for a stream has worked
+	learned      atomic.Uint32 // the dialect that the server has asked for
+	hasReplied   atomic.Bool   // a request has worked
+	hasStreamed  atomic.Bool   // a request for a stream has worked
+	hasFormatted atomic.Bool   // a request with response_format has worked
 }
 
 func (c *client) dialect() dialect {
@@ -42,23 +43,29 @@ func (c *client) dialect() dialect {
 
 // learn adds d to the dialect of all later requests.
 func (c *client) learn(d dialect, refusal *failure) {
-	if before := dialect(c.learned.Or(uint32(d))); d.has(noStream) && !before.has(noStream) {
+	switch d &^ dialect(c.learned.Or(uint32(d))) {
+	case noFormat:
+		c.log.Warn("the model server refuses response_format, so only the prompt has the output schema", "err", refusal)
+	case noStream:
 		c.log.Warn("the model server refuses to stream, so slow replies may time out at a proxy", "err", refusal)
 	}
 }
 
 // untriedDialects returns the deviations that might cure a refusal that names no field.
-func (c *client) untriedDialects() []dialect {
-	if c.hasStreamed.Load() {
-		return nil
+func (c *client) untriedDialects() (untried []dialect) {
+	if !c.hasStreamed.Load() && !c.dialect().has(noStream) {
+		untried = append(untried, noStreamUsage, noStream)
 	}
-	return slices.DeleteFunc([]dialect{noStreamUsage, noStream}, func(d dialect) bool { return c.dialect()&(d|noStream) != 0 })
+	if !c.hasFormatted.Load() && c.file.output != nil {
+		untried = append(untried, noFormat)
+	}
+	return slices.DeleteFunc(untried, c.dialect().has)
 }
 
 // send makes one request, and records it in the metrics. The usage of its reply is always filled in.
 func (c *client) send(ctx context.Context, req request, d dialect) (*reply, *failure) {
 	body := req.body(c.file, d)
-	r, f := c.post(ctx, body, !d.has(noStream))
+	r, f := c.post(ctx, req, body, !d.has(noStream))
 	if f != nil {
 		if !errors.Is(ctx.Err(), context.Canceled) {
 			c.metrics.requests.WithLabelValues(outcomes[f.cause]).Inc()
@@ -68,6 +75,9 @@ func (c *client) send(ctx context.Context, req request, d dialect) (*reply, *fai
 	c.hasReplied.Store(true)
 	if !d.has(noStream) {
 		c.hasStreamed.Store(true)
+	}
+	if req.hasFormat(c.file, d) {
+		c.hasFormatted.Store(true)
 	}
 
 	switch estimate := estimateTokens(len(body)); {
@@ -89,7 +99,7 @@ func (c *client) send(ctx context.Context, req request, d dialect) (*reply, *fai
 }
 
 // post makes one HTTP request. It does not follow redirects, which would carry the key elsewhere.
-func (c *client) post(ctx context.Context, request []byte, streams bool) (*reply, *failure) {
+func (c *client) post(ctx context.Context, asked request, request []byte, streams bool) (*reply, *failure) {
 	key, err := c.file.key()
 	if err != nil {
 		return nil, &failure{cause: misconfigured, text: err.Error()}
@@ -150,6 +160,9 @@ func (c *client) post(ctx context.Context, request []byte, streams bool) (*reply
 			f.cause = faulty // the server is not busy, and may have generated a reply
 		}
 		return nil, f
+	}
+	if events != nil {
+		r.noteStream(events, asked, streams)
 	}
 	redact.reply(r)
 	return r, nil

@@ -10,6 +10,7 @@ const (
 	noStreamUsage                       // no stream_options
 	noStream
 	needsReasoning // see reasoningField
+	noFormat       // no response_format
 )
 
 func (d dialect) has(other dialect) bool { return d&other == other }
@@ -24,6 +25,7 @@ var dialectRequests = []struct {
 	{noStreamUsage, regexp.MustCompile(`stream_options|include_usage`)},
 	{noStream, regexp.MustCompile(`(?i)(support\w*|tools with|verified to|(unknown|unrecognized)[\w ]*)\W+stream(ing)?\b|` +
 		`\bstream(ing)?\b[^.]{0,60}(not (\w+ )?(support|allow|implement|available|permit)|unsupported|disabled)`)},
+	{noFormat, regexp.MustCompile(`(?i)response.format|json.(schema|mode)|structured.output|grammar`)},
 }
 
 // askedFor returns the deviation that a failure asks for and d lacks, or 0.

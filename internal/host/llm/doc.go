@@ -9,11 +9,12 @@
 //
 // A step passes through these files in order:
 //
-//	step.go          takes the input, checks the budgets and emits the events
+//	step.go          takes the input and checks the budgets
 //	toolset.go       lists the tools to offer; schema.go prepares their schemas
 //	recovery.go      gets a reply despite failures, within a budget of requests
 //	                 history.go simplifies the conversation; toolsearch.go finds a refused tool
 //	client.go        sends the request that request.go builds in the server's dialect.go; failure.go classifies errors
-//	reply.go         parses the reply; stream.go assembles one that was streamed
+//	reply.go         parses the reply; stream.go assembles one that was streamed; doubt.go decides whether to ask again
 //	calls.go         turns the model's calls into effects, and results into messages
+//	answer.go        ends the input with its event and its reply; output.go checks a structured answer
 package llm

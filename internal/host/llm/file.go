@@ -40,6 +40,7 @@ type File struct {
 	tools      []toolEntry
 	topics     []string // filters for the built-in tool
 	topicsLine int
+	output     *output // nil: answers are text
 
 	maxTurns     int
 	maxRunTokens int64 // 0: no limit
@@ -114,8 +115,14 @@ func parseFile(path string, b []byte) (*File, error) {
 		return nil, errors.New("base_url is missing from the front matter; for a local Ollama it is http://127.0.0.1:11434/v1")
 	case f.KeyEnv != "" && f.keyFile != "":
 		return nil, errors.New("api_key_env and api_key_file cannot both be set")
+	case f.output != nil && f.options["response_format"] != nil:
+		return nil, errors.New("output sets response_format, so remove that from options")
 	case f.keyFile != "" && !filepath.IsAbs(f.keyFile):
 		f.keyFile = filepath.Join(filepath.Dir(path), f.keyFile)
+	}
+
+	if f.output != nil {
+		f.prompt = strings.TrimSpace(f.prompt + "\n\n" + f.output.instruction())
 	}
 	return f, nil
 }

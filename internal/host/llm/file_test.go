@@ -117,6 +117,8 @@ func TestMistakesInTheFileAreNamedWithTheirLine(t *testing.T) {
 
 func FuzzFile(f *testing.F) {
 	f.Add([]byte(fullFile))
+	f.Add([]byte(minimalFile + verdict + "---"))
+	f.Add([]byte(minimalFile + "output: {title: &enum x-a, *enum : 1, enum: [1], <<: {items: {}}}\n---"))
 	f.Add([]byte(minimalFile + "options: &a {b: *a, <<: {c: .inf}}\n---"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if file, err := parseFile("f", text); err == nil {

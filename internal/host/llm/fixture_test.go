@@ -71,6 +71,7 @@ type chat struct {
 	events   []agent.Event
 	calls    []agent.Call // without a result
 	messages []agent.Message
+	commands []agent.Command
 	paused   string
 	outages  int
 	last     agent.Effects // of the last step
@@ -152,6 +153,7 @@ func (c *chat) run(in *agent.Input) {
 		c.steps++
 		c.state, c.paused, c.last = e.State, e.Pause, e
 		c.events, c.calls, c.messages = append(c.events, e.Events...), append(c.calls, e.Calls...), append(c.messages, e.Messages...)
+		c.commands = append(c.commands, e.Commands...)
 		if e.Pause != "" && e.Next != agent.Continue {
 			c.t.Fatalf("the run pauses with %q, and would not continue after a resume", e.Pause)
 		}
@@ -183,7 +185,7 @@ func checkEffects(e agent.Effects) error {
 	for _, m := range e.Messages {
 		errs = append(errs, record.Topics{}.CheckTopic(m.Topic))
 	}
-	if len(e.Pause) > 1024 || len(e.Calls)+len(e.Messages) > 1000 {
+	if len(e.Pause) > 1024 || len(e.Calls)+len(e.Messages)+len(e.Events)+len(e.Commands) > 1000 {
 		errs = append(errs, errors.New("the pause is too long, or there are too many effects"))
 	}
 	return errors.Join(errs...)

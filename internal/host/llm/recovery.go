@@ -49,6 +49,10 @@ type attempt struct {
 	tools   toolset
 	usage   Usage // of all requests, including probes
 
+	hasCalled  bool // see request
+	doubted    bool // a reply was doubtful, so the next is final
+	unstreamed bool // because of that, requests do not stream
+
 	requests int       // counted against maxRequests
 	settled  int       // those before the last probe that worked; the others may turn out to have met an outage
 	faults   int       // of the conversation, while probes worked
@@ -123,12 +127,34 @@ func (t *attempt) failsAcrossOutages() bool {
 	return t.allFaults >= maxFaultsWithOutages || t.timeouts >= maxFaults
 }
 
-// ask sends a form of the conversation.
+// ask sends a form of the conversation. Once in a turn, it discards a doubtful reply and asks again without streaming.
 func (t *attempt) ask(ctx context.Context, h history, d dialect) (*reply, *failure) {
 	if t.note != "" {
 		h = h.withNote(t.note)
 	}
-	return t.send(ctx, request{h, t.tools, t.file.maxTokens}, d)
+	req := request{history: h, tools: t.tools, maxTokens: t.file.maxTokens, hasCalled: t.hasCalled}
+
+	if !t.doubted {
+		r, f := t.send(ctx, req, d)
+		if f != nil {
+			return nil, f
+		}
+		doubt := r.doubt(t.tools)
+		if doubt == "" {
+			return r, nil
+		}
+		t.warn("doubt", "discarded a doubtful reply of the model; asking again without streaming", "reason", doubt)
+		t.doubted, t.unstreamed = true, !t.client.dialect().has(noStream)
+	}
+
+	if t.unstreamed {
+		// Some models only stream, and some proxies do not wait for a whole reply.
+		r, f := t.send(ctx, req, noStream)
+		if t.unstreamed = !f.is(rejected) && !f.is(timedOut); !f.is(rejected) {
+			return r, f
+		}
+	}
+	return t.send(ctx, req, d)
 }
 
 // confirmRefusal takes the reply to a simplified conversation, and returns the reply to use. The refusal may have been
@@ -196,6 +222,9 @@ func (t *attempt) simplify() {
 func (t *attempt) send(ctx context.Context, req request, extra dialect) (*reply, *failure) {
 	for t.requests < maxRequests {
 		d := t.client.dialect() | extra
+		if !req.hasFormat(t.file, d) {
+			d |= noFormat // so that no error is blamed on that field
+		}
 		r, f := t.client.send(ctx, req, d)
 		if !f.is(unavailable) {
 			t.requests++
@@ -215,7 +244,8 @@ func (t *attempt) send(ctx context.Context, req request, extra dialect) (*reply,
 
 // probe sends a trivial conversation with the given tools, and discards the reply.
 func (t *attempt) probe(ctx context.Context, tools toolset, d dialect) *failure {
-	_, f := t.send(ctx, request{history{{User: "Reply with OK."}}, tools, cmp.Or(t.file.maxTokens, probeTokens)}, d)
+	req := request{history: history{{User: "Reply with OK."}}, tools: tools, maxTokens: cmp.Or(t.file.maxTokens, probeTokens)}
+	_, f := t.send(ctx, req, d)
 	return f
 }
 

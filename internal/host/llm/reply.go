@@ -19,6 +19,10 @@ type reply struct {
 	extra   extra
 	calls   []proposal
 	usage   Usage
+
+	streamed  bool
+	irregular bool   // see stream
+	ambiguity string // why the stream does not show which calls the model has made
 }
 
 // proposal is a tool call that has not been checked.
@@ -75,6 +79,7 @@ func parseResponse(request []byte, streams bool, status int, body []byte, events
 	for _, c := range calls {
 		r.calls = append(r.calls, parseProposal(asObject(c)))
 	}
+	r.calls = withoutRepeats(r.calls)
 	if len(calls) == 0 && m.text("tool_calls") != "" {
 		r.finish = "tool_calls" // the model meant to call a tool, so its text is no answer
 	}
@@ -107,13 +112,16 @@ func firstChoice(root object) object {
 	return nil
 }
 
+// argumentFields may hold a call's arguments. Ignoring the unusual ones would run the call without them.
+var argumentFields = []string{"arguments", "parameters", "args", "input"}
+
 func parseProposal(c object) proposal {
 	function := c.object("function")
 	if function == nil {
 		function = c
 	}
-	args := function["arguments"]
-	for _, key := range []string{"parameters", "args", "input"} { // ignoring these would run the call without its arguments
+	var args any
+	for _, key := range argumentFields {
 		if args == nil {
 			args = function[key]
 		}
@@ -177,14 +185,23 @@ func (r *reply) defect(tools toolset) string {
 		return "the reply was cut off at the token limit; raise max_tokens or the server's context size. It begins: " + oneLine(text, 1000)
 	case !r.isComplete() && !r.isCutOff():
 		return fmt.Sprintf("the server stopped the reply with the finish reason %q", oneLine(r.finish, 100))
+	case r.ambiguity != "":
+		return "the server's stream is ambiguous, so none of its calls was performed: " + r.ambiguity
 	case len(r.calls) > 0:
 		return ""
-	case isCallAsText(text, tools):
-		return "the model wrote a tool call as text, which is never performed; check the server's tool call parser or chat template"
 	case isResultAsText(text):
 		return "the model wrote a tool result itself instead of an answer: " + oneLine(text, 1000)
 	case text == noAnswer: // small models copy it from the history
 		return "the model gave no answer; it repeated the note that stands for an earlier error"
+	}
+	return r.absence(tools)
+}
+
+// absence explains why a reply without calls has no answer either. It returns "" if it has one. It never quotes the reply.
+func (r *reply) absence(tools toolset) string {
+	switch text := r.answer(); {
+	case isCallAsText(text, tools):
+		return "the model wrote a tool call as text, which is never performed; check the server's tool call parser or chat template"
 	case strings.HasPrefix(r.finish, "tool_") || r.finish == "function_call":
 		return "the server announced a tool call but sent none; check its tool call parser"
 	case r.content == "" && len(tools) > 0: // Ollama drops the call of an unknown tool, and one with invalid arguments

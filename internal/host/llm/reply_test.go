@@ -107,7 +107,8 @@ var laxCalls = []oddReply{
 	{"null", withArguments(`null`), `{}`},
 	{"encoded twice", withArguments(llmtest.Quote(llmtest.Quote(`{"amount":1}`))), `{"amount":1}`},
 	{"no ID, type or wrapper", withCalls(`{"name":"pay","parameters":{"amount":1}}`), `{"amount":1}`},
-	{"bad IDs", withCalls(`[{"id":"a","name":"pay"},{"id":"a","name":"pay"},{"id":7,"name":"pay"},{"id":"\n","name":"pay"}]`), `{} {} {} {}`},
+	{"bad IDs", withCalls(`[{"id":"a","name":"pay"},{"id":"a","name":"files_read_file"},{"id":7,"name":"pay"},{"id":"\n","name":"pay"}]`), `{} {} {} {}`},
+	{"listed twice", withCalls(`[{"id":"a","name":"pay"},{"id":"a","name":"pay","arguments":"{ }"}]`), `{}`},
 	{"the node's name", llmtest.Calls("files.read_file", "{}"), `{}`},
 	{"finish reason stop", llmtest.Assistant(`{"content":" ","tool_calls":[{"id":"","function":{"name":"pay"}}]}`, "stop"), `{}`},
 	{"function_call", llmtest.Assistant(`{"function_call":{"name":"pay","arguments":"{}"}}`, "function_call"), `{}`},
@@ -277,6 +278,9 @@ func FuzzReply(f *testing.F) {
 			f.Add([]byte(r.reply.Body))
 		}
 	}
+	for _, chunks := range damagedStreams {
+		f.Add([]byte(streamOf(chunks)))
+	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		r, failure := parseBody(bytes.NewReader(body))
 		if failure != nil {
@@ -285,6 +289,12 @@ func FuzzReply(f *testing.F) {
 		a := newAgent(t, "http://127.0.0.1:1", payTool+"publish: a/#", Options{Tools: testTools()})
 		tools, _ := a.catalog.current(context.Background())
 		s := &step{Agent: a, state: &state{Version: stateVersion, Current: &progress{}, History: history{{User: "go"}}}}
+		if _, events, _ := readBody(bytes.NewReader(body), unlimited); events != nil {
+			r.noteStream(events, request{tools: tools}, true)
+		}
+		if r.doubt(tools) == "" && r.ambiguity != "" && r.refusal == "" {
+			t.Errorf("no doubt although %s", r.ambiguity)
+		}
 		s.takeReply(r, tools)
 		for _, c := range s.effects.Calls {
 			s.takeResult(encode(agent.CallResult{ID: c.ID, Status: agent.CallOK}))

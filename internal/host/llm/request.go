@@ -9,8 +9,15 @@ import (
 // request is the variable part of a chat request.
 type request struct {
 	history   history
-	tools     []*offer
+	tools     toolset
 	maxTokens int64 // 0: the server's default
+	hasCalled bool  // a call was made for this input
+}
+
+// hasFormat reports whether the request has the file's output as its response_format. Together with tools, some servers
+// refuse that field, and in others it keeps the model from calling any.
+func (r request) hasFormat(f *File, d dialect) bool {
+	return f.output != nil && len(r.tools) == 0 && !d.has(noFormat)
 }
 
 // body returns the JSON of a request.
@@ -36,6 +43,13 @@ func (r request) body(f *File, d dialect) []byte {
 		body["stream_options"] = object{"include_usage": true}
 	}
 
+	if r.hasFormat(f, d) {
+		body["response_format"] = f.output.responseFormat()
+	}
+	if choice := body["tool_choice"]; choice != nil && r.hasCalled {
+		body["tool_choice"] = unforced(choice)
+	}
+
 	var tools []object
 	for _, t := range r.tools {
 		function := object{"name": t.alias, "parameters": t.parameters}
@@ -51,6 +65,18 @@ func (r request) body(f *File, d dialect) []byte {
 		delete(body, "parallel_tool_calls")
 	}
 	return encode(body)
+}
+
+// unforced returns a tool_choice that lets the model answer. Otherwise it would have to act again in every turn.
+func unforced(choice any) any {
+	if allowed := maps.Clone(asObject(choice).object("allowed_tools")); allowed != nil {
+		allowed["mode"] = "auto"
+		return object{"type": "allowed_tools", "allowed_tools": allowed}
+	}
+	if choice == "none" {
+		return choice
+	}
+	return "auto"
 }
 
 func (r request) messages(prompt string) (all []object) {

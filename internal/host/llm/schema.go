@@ -192,9 +192,6 @@ func keywordError(err error) error {
 
 // adjustSchema works around the validator, in s and its subschemas.
 func adjustSchema(s *jsonschema.Schema) (err error) {
-	if s == nil {
-		return nil
-	}
 	if s.Ref != "" || s.DynamicRef != "" { // under a keyword in unusual case, which the expander does not follow
 		return errors.New("it has a reference in an unknown keyword")
 	}
@@ -206,12 +203,7 @@ func adjustSchema(s *jsonschema.Schema) (err error) {
 			return fmt.Errorf("the type %q is not one of %s", oneLine(name, 40), strings.Join(jsonTypes, ", "))
 		}
 	}
-	children := slices.Concat(s.AllOf, s.AnyOf, s.OneOf, s.PrefixItems, s.ItemsArray, []*jsonschema.Schema{s.Items, s.AdditionalItems, s.UnevaluatedItems,
-		s.Contains, s.AdditionalProperties, s.UnevaluatedProperties, s.PropertyNames, s.Not, s.If, s.Then, s.Else, s.ContentSchema})
-	for _, m := range []map[string]*jsonschema.Schema{s.Properties, s.PatternProperties, s.DependentSchemas, s.DependencySchemas} {
-		children = slices.AppendSeq(children, maps.Values(m))
-	}
-	for _, child := range children {
+	for _, child := range subschemas(s) {
 		if err := adjustSchema(child); err != nil {
 			return err
 		}
@@ -219,9 +211,19 @@ func adjustSchema(s *jsonschema.Schema) (err error) {
 	return nil
 }
 
+func subschemas(s *jsonschema.Schema) []*jsonschema.Schema {
+	children := slices.Concat(s.AllOf, s.AnyOf, s.OneOf, s.PrefixItems, s.ItemsArray,
+		[]*jsonschema.Schema{s.Items, s.AdditionalItems, s.UnevaluatedItems,
+			s.Contains, s.AdditionalProperties, s.UnevaluatedProperties, s.PropertyNames, s.Not, s.If, s.Then, s.Else, s.ContentSchema})
+	for _, m := range []map[string]*jsonschema.Schema{s.Properties, s.PatternProperties, s.DependentSchemas, s.DependencySchemas} {
+		children = slices.AppendSeq(children, maps.Values(m))
+	}
+	return slices.DeleteFunc(children, func(child *jsonschema.Schema) bool { return child == nil })
+}
+
 var jsonTypes = []string{"string", "number", "integer", "boolean", "object", "array", "null"}
 
-// validate checks arguments, which must be valid JSON.
+// validate checks arguments or an answer, which must be valid JSON.
 func validate(validator *jsonschema.Resolved, args string) (err error) {
 	defer recoverAs(&err)
 	var v any

@@ -36,6 +36,7 @@ func (f *File) settings() map[string]setting {
 		"headers":        f.setHeaders,
 		"tools":          f.setTools,
 		"publish":        f.setTopics,
+		"output":         f.setOutput,
 		"max_turns":      integer(&f.maxTurns, 5000),
 		"max_run_tokens": integer(&f.maxRunTokens, math.MaxInt64),
 		"max_tokens":     integer(&f.maxTokens, math.MaxInt32),

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+
+	"postrider/internal/record/ingress"
 )
 
 const stateVersion = 1
@@ -29,7 +32,18 @@ type progress struct {
 	Input string `json:"input"`
 	Turns int    `json:"turns"` // taken from the current turn allowance
 
-	Invalid *invalidReplies `json:"invalid,omitempty"`
+	Asker  *ingress.Sender `json:"asker,omitempty"`  // also read by ingress.ConversationAskers
+	Called bool            `json:"called,omitempty"` // a call was made, whatever its outcome
+	Acted  bool            `json:"acted,omitempty"`  // a call has or may have had its effect
+
+	Invalid  *invalidReplies `json:"invalid,omitempty"`
+	Mismatch *mismatch       `json:"mismatch,omitempty"`
+}
+
+// mismatch describes the answers that did not match output. They are not in the history.
+type mismatch struct {
+	invalidReplies
+	Answer string `json:"answer"` // the last
 }
 
 // invalidReplies describes the last turns, if the server has rejected what the model wrote in them. They are not in the history.
@@ -39,7 +53,13 @@ type invalidReplies struct {
 }
 
 // note returns what the model is told. The count changes the prompt, so that a model without sampling may reply differently.
-func (r *invalidReplies) note() string {
+func (p *progress) note() string {
+	if m := p.Mismatch; m != nil {
+		return fmt.Sprintf("[Your answer %d was: %s\nIt does not match the schema: %s\nAnswer again, with only the JSON.]",
+			m.Count, m.Answer, m.Reason)
+	}
+
+	r := p.Invalid
 	if r == nil {
 		return ""
 	}
@@ -48,9 +68,12 @@ func (r *invalidReplies) note() string {
 }
 
 type heldInput struct {
-	ID   string `json:"id"`
-	Text string `json:"text"`
+	ID    string          `json:"id"`
+	Text  string          `json:"text"`
+	Asker *ingress.Sender `json:"asker,omitempty"`
 }
+
+func (in heldInput) start() *progress { return &progress{Input: in.ID, Asker: in.Asker} }
 
 // exchange is a user message and the model's turns in response. In a finished exchange, only the last turn has no calls.
 type exchange struct {
@@ -81,6 +104,11 @@ type call struct {
 	Failed bool   `json:"failed,omitempty"`
 	Result string `json:"result,omitempty"`
 }
+
+// notPerformed starts the result of a call that the agent itself has refused.
+const notPerformed = "Error: the call was not performed: "
+
+func (c call) wasMade() bool { return !c.Failed || !strings.HasPrefix(c.Result, notPerformed) }
 
 var errForeignState = errors.New("the state is not a conversation")
 

@@ -3,13 +3,14 @@ package llm
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/record/ingress"
 )
 
 // Limits of the inputs that a run holds while it waits for calls.
@@ -37,24 +38,33 @@ func (s *step) hasWork() bool {
 
 // hold queues a user's input.
 func (s *step) hold(in *agent.Input) {
-	text := userText(in.Data)
-	if textSize(text) > s.file.maxHistory {
+	held := heldInput{ID: in.ID, Text: userText(in.Data)}
+	if in.From != nil && ingress.IsQuestion(in.From.ID) {
+		held.Asker = (*ingress.Sender)(in.From)
+	}
+
+	if size := textSize(held.Text); size > s.file.maxHistory {
 		// An answer to a part of the input would pass for an answer to all of it.
-		s.emitError(in.ID, fmt.Sprintf("the input has %d bytes, but max_history allows %d", textSize(text), s.file.maxHistory))
+		s.emitError(held.start(), fmt.Sprintf("the input has %d bytes, but max_history allows %d", size, s.file.maxHistory))
 		return
 	}
 	if len(s.Held) >= maxHeld || len(encode(s.Held)) > maxHeldBytes {
-		s.emitError(in.ID, fmt.Sprintf("the input was not answered, because %d earlier inputs already wait for an unfinished call", len(s.Held)))
+		s.emitError(held.start(), fmt.Sprintf(
+			"the input was not answered, because %d earlier inputs already wait for an unfinished call", len(s.Held)))
 		return
 	}
-	s.Held = append(s.Held, heldInput{in.ID, text})
+	s.Held = append(s.Held, held)
 }
 
-// userText returns an input's text field, or else its JSON.
+// userText returns an input's JSON, or only its text if it is a string or has no other field than text.
 func userText(data []byte) string {
-	var fields map[string]json.RawMessage
-	var text string
-	if json.Unmarshal(data, &fields) != nil || json.Unmarshal(fields["text"], &text) != nil || strings.TrimSpace(text) == "" {
+	v, _ := decode(data)
+	if fields := asObject(v); len(fields) == 1 {
+		v = fields["text"]
+	}
+
+	text, _ := v.(string)
+	if strings.TrimSpace(text) == "" {
 		text = cmp.Or(string(data), "null")
 	}
 	return clean(text)
@@ -64,7 +74,7 @@ func userText(data []byte) string {
 func (s *step) advance(ctx context.Context, id string) error {
 	if s.Current == nil {
 		next := s.Held[0]
-		s.Held, s.Current, s.History = s.Held[1:], &progress{Input: next.ID}, append(s.History, exchange{User: next.Text})
+		s.Held, s.Current, s.History = s.Held[1:], next.start(), append(s.History, exchange{User: next.Text})
 	}
 	if s.unattended && s.Current.Turns >= s.file.maxTurns {
 		s.fail(fmt.Sprintf("no answer after %d turns (max_turns)", s.Current.Turns), nil)
@@ -79,6 +89,13 @@ func (s *step) advance(ctx context.Context, id string) error {
 		requestCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(commitMargin, time.Until(deadline)/10)))
 		defer cancel()
 	}
+	if s.file.output == nil { // a reload may have removed it
+		s.Current.Mismatch = nil
+	}
+	if s.Current.Mismatch != nil { // a correction gets no tools, so that it cannot act again
+		return s.takeTurn(ctx, requestCtx, id, nil)
+	}
+
 	tools, err := s.catalog.current(requestCtx)
 	if _, isOutage := errors.AsType[*agent.OutageError](err); isOutage || ctx.Err() != nil {
 		return cmp.Or(context.Cause(ctx), err)
@@ -91,7 +108,8 @@ func (s *step) advance(ctx context.Context, id string) error {
 // takeTurn asks the model. requestCtx ends before ctx does.
 func (s *step) takeTurn(ctx, requestCtx context.Context, id string, tools toolset) error {
 	whole := s.History.bounded(s.file.maxHistory)
-	t := &attempt{Agent: s.Agent, history: whole, note: s.Current.Invalid.note()}
+	s.Current.Called = s.Current.Called || slices.ContainsFunc(s.openCalls(), call.wasMade)
+	t := &attempt{Agent: s.Agent, history: whole, note: s.Current.note(), hasCalled: s.Current.Called}
 	if saved, ok := s.attempts.LoadAndDelete(id); ok {
 		t = saved.(savedAttempt).attempt
 	}
@@ -151,67 +169,28 @@ func (s *step) renewBudgets() string {
 	return strings.Join(reasons, "; ") + "; resume the run to grant the same amount again"
 }
 
-// takeReply records a turn. A reply without calls ends the input.
+// takeReply records a turn.
 func (s *step) takeReply(r *reply, tools toolset) {
 	s.Usage.Turns++
 	s.Current.Turns++
 	earlier := cmp.Or(s.Current.Invalid, &invalidReplies{})
-	if s.Current.Invalid = nil; invalidEnd.MatchString(r.finish) {
-		s.Current.Invalid = &invalidReplies{earlier.Count + 1, cmp.Or(r.problem, oneLine(r.finish, 100))}
-		s.warn("invalid", "the model server rejected a reply of the model; asking again", "run", s.run)
-		return
-	}
+	s.Current.Invalid = nil
 
-	defect, answer := r.defect(tools), r.answer()
-	data := encode(object{"text": answer})
-	switch {
+	isInvalid, problem := invalidEnd.MatchString(r.finish), cmp.Or(r.problem, oneLine(r.finish, 100))
+	mustAnswer := s.file.output != nil && len(tools) == 0
+	switch defect := r.defect(tools); {
+	case mustAnswer && isInvalid:
+		s.rejectAnswer(r, problem)
+	case mustAnswer && len(r.calls) > 0:
+		s.rejectAnswer(r, "it is a tool call, which was not performed")
+	case isInvalid:
+		s.Current.Invalid = &invalidReplies{earlier.Count + 1, problem}
+		s.warn("invalid", "the model server rejected a reply of the model; asking again", "run", s.run)
 	case defect != "":
 		s.fail(defect, r.extra)
 	case len(r.calls) > 0:
 		s.addCalls(r, tools)
-	case len(data) > s.maxRecord:
-		s.fail(fmt.Sprintf("the answer has %d bytes, but --max-record allows %d. It begins: %s", len(data), s.maxRecord,
-			oneLine(answer, 1000)), r.extra)
 	default:
-		s.effects.Events = append(s.effects.Events, agent.Event{Type: TypeAnswer, Data: data, Subject: s.Current.Input})
-		if len(encode(r.extra)) > s.file.maxHistory/4 { // long reasoning would push the conversation out of the history
-			r.extra = r.extra.reasoning(s.file.maxHistory / 8)
-		}
-		s.finish(turn{Text: truncate(answer, s.file.maxHistory/2), Extra: r.extra})
+		s.takeAnswer(r)
 	}
-}
-
-// abandon ends an input for which no request succeeds. An input that the model has not acted on leaves no trace.
-func (s *step) abandon(f *failure) {
-	reason := "the model server fails on this input: " + f.withHint()
-	if f.isFault() && len(s.History) > 1 {
-		reason += "; if the next inputs fail too, lower max_history or rewind the run"
-	}
-	if len(s.History.last().Turns) == 0 {
-		s.emitError(s.Current.Input, reason)
-		s.Current, s.History = nil, s.History[:len(s.History)-1]
-		return
-	}
-
-	s.fail(reason, nil)
-}
-
-// noAnswer stands for the model's answer in the history of an input that ended in an error.
-const noAnswer = "[No answer was given.]"
-
-// fail ends the current input without an answer. Servers require an assistant message before the next user message. fields
-// holds the unknown fields of the reply, if there was one.
-func (s *step) fail(reason string, fields extra) {
-	s.emitError(s.Current.Input, reason)
-	s.finish(turn{Text: noAnswer, Extra: fields.reasoning(minResult)})
-}
-
-func (s *step) finish(last turn) {
-	s.Current, s.History.last().Turns = nil, append(s.History.last().Turns, last)
-}
-
-func (s *step) emitError(input, reason string) {
-	s.warn("error", "an input ended without an answer; see the run's error event", "run", s.run)
-	data := encode(object{"text": truncate(reason, s.maxRecord-len(`{"text":""}`))})
-	s.effects.Events = append(s.effects.Events, agent.Event{Type: TypeError, Data: data, Subject: input})
 }

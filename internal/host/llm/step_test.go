@@ -43,7 +43,8 @@ func TestUserMessageIsTheTextOrElseTheJSON(t *testing.T) {
 	t.Parallel()
 	c := newChat(t, "", llmtest.Script(llmtest.Text("ok")))
 	for data, want := range map[string]string{
-		`{"text":"hi","n":1}`: "hi", `{"bar": 7.0}`: "", `{"text":7}`: "", `{"text":" "}`: "", `{"Text":"hi"}`: "", `null`: "", `""`: "",
+		`{"text":"hi"}`: "hi", `"hi"`: "hi", `{"text": "Bearing hot", "pump": "pump-73"}`: "", `{"topic":"alarms/p3","text":"hot"}`: "",
+		`{"bar": 7.0}`: "", `{"text":7}`: "", `{"text":" "}`: "", `{"Text":"hi"}`: "", `null`: "", `""`: "",
 		`{"text":"a\u0000\ud800"}`: "a\uFFFD\uFFFD",
 	} {
 		if c.send(data); want == "" {

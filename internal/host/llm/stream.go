@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -45,7 +46,7 @@ func readBody(r io.Reader, reserve func(held int) error) (plain []byte, _ *strea
 			line = bytes.TrimPrefix(line, []byte("\uFEFF"))
 		}
 		if s == nil && len(plain) == 0 && isEventField(line) {
-			s = &stream{message: map[string]any{}, byIndex: map[string]map[string]any{}}
+			s = &stream{message: map[string]any{}, byIndex: map[string]map[string]any{}, ids: map[string]bool{}}
 		}
 
 		if s != nil {
@@ -83,6 +84,7 @@ type stream struct {
 	message map[string]any
 	calls   []any
 	byIndex map[string]map[string]any // the newest call with each index
+	ids     map[string]bool           // of the calls
 	usage   any
 	size    int // bytes of message and calls
 
@@ -91,6 +93,9 @@ type stream struct {
 	done      bool   // the stream has ended with [DONE]
 	garbled   bool   // an event was not JSON, so a part of the reply may be missing
 	failed    object // the chunk that reported an error
+
+	irregular bool // the stream is not one sequence of deltas whose calls are numbered from 0, so its assembly is a guess
+	mixed     bool // the arguments of a call have parts that cannot belong to it
 }
 
 func (s *stream) ended() bool { return s.done || s.garbled || s.failed != nil }
@@ -171,7 +176,10 @@ func (s *stream) addChunk(chunk object) {
 	delta := choice.object("delta")
 	if delta == nil {
 		delta = choice.object("message")
+		s.irregular = s.irregular || delta != nil && len(s.message) > 0
 	}
+	s.irregular = s.irregular || len(chunk.list("choices")) > 1 || positiveInt(choice["index"]) > 0
+
 	content, calls := contentText(delta["content"]), delta.list("tool_calls")
 	if reason := finishReason(choice); reason == "" {
 		s.continued = s.continued || content != "" || len(calls) > 0
@@ -190,12 +198,18 @@ func (s *stream) addChunk(chunk object) {
 }
 
 func (s *stream) addCall(part object) {
-	index := fmt.Sprint(part["index"])
+	index, id := fmt.Sprint(part["index"]), part.text("id")
 	c := s.byIndex[index]
 	if c == nil || startsCall(part, c) {
-		c = map[string]any{}
+		s.irregular = s.irregular || part["index"] != nil && index != strconv.Itoa(len(s.calls))
+		c, s.ids[id] = map[string]any{}, id != ""
 		s.byIndex[index], s.calls, s.size = c, append(s.calls, c), s.size+len(index)+valueSize
-	} else if textOf(c["id"]) != "" {
+	} else if function := part.object("function"); function.text("name") != "" && isBlank(function["arguments"]) {
+		s.irregular = true // it may be the start of another call
+	}
+
+	if own := textOf(c["id"]); own != "" {
+		s.mixed = s.mixed || id != own && s.ids[id]
 		delete(part, "id")
 	}
 	s.merge(c, "", map[string]any(part))
@@ -225,6 +239,10 @@ var textFields = []string{"content", "refusal", "arguments", "text", "summary", 
 
 // merge adds the next part of the member key to what has arrived before, and returns the sum. Its strings are builders.
 func (s *stream) merge(sum any, key string, part any) any {
+	if slices.Contains(argumentFields, key) && !canAppend(sum, part) {
+		s.mixed = true
+	}
+
 	switch part := part.(type) {
 	case nil:
 		return sum
@@ -270,6 +288,13 @@ func (s *stream) merge(sum any, key string, part any) any {
 		s.size += len(part) - len(earlier)
 	}
 	return part
+}
+
+// canAppend reports whether part can continue a call's arguments. Only text arrives in pieces.
+func canAppend(sum, part any) bool {
+	text, isText := sum.(*strings.Builder)
+	_, addsText := part.(string)
+	return sum == nil || part == nil || part == "" || isText && (addsText || text.Len() == 0)
 }
 
 // continuesBlock reports whether an item of an array is the next piece of the last one. Reasoning arrives like that, and its

@@ -35,6 +35,23 @@ type offer struct {
 	validator   *jsonschema.Resolved // nil: any object is accepted
 }
 
+// check validates arguments, which must be valid JSON.
+func (o *offer) check(args string) error {
+	if o.validator == nil {
+		return nil
+	}
+	return validate(o.validator, args)
+}
+
+// takesArguments is false for nil.
+func (o *offer) takesArguments() bool {
+	if o == nil {
+		return false
+	}
+	others := o.parameters["additionalProperties"]
+	return len(o.parameters.object("properties")) > 0 || others != nil && others != false
+}
+
 // formLevels is the number of forms of a tool.
 const formLevels = 5
 

@@ -1,0 +1,119 @@
+package llm
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/google/jsonschema-go/jsonschema"
+	"go.yaml.in/yaml/v3"
+)
+
+// output describes the structured answers of an agent.
+type output struct {
+	schema    json.RawMessage // in the file's order, because servers make the model write the properties in that order
+	validator *jsonschema.Resolved
+}
+
+func (f *File) setOutput(n *yaml.Node) error {
+	schema, err := jsonObject(n)
+	if err != nil {
+		return fmt.Errorf("%w with a JSON Schema, such as {type: object, properties: {stop: {type: boolean}}}", err)
+	}
+	if schema["type"] == nil && (schema["properties"] != nil || schema["required"] != nil) {
+		schema["type"] = "object" // otherwise any string or number would match
+	}
+
+	f.output = &output{schema: appendInOrder(nil, map[string]any(schema), n)}
+	if len(f.output.schema) > maxSchema {
+		return fmt.Errorf("the schema has %d bytes; at most %d are allowed", len(f.output.schema), maxSchema)
+	}
+
+	x := expander{root: schema}
+	f.output.validator, err = compileSchema(asObject(x.expand(map[string]any(schema), []string{"#"})))
+	if err = cmp.Or(x.err, err); err != nil {
+		return fmt.Errorf("the schema cannot be used: %w", err)
+	}
+	return checkKeywords(f.output.validator.Schema())
+}
+
+// checkKeywords finds the mistakes that the validator would ignore.
+func checkKeywords(s *jsonschema.Schema) error {
+	for _, key := range slices.Sorted(maps.Keys(s.Extra)) {
+		if !strings.HasPrefix(key, "x-") && key != "discriminator" && key != "example" { // annotations of OpenAPI
+			return fmt.Errorf("%.40q is not a keyword of JSON Schema; check its spelling, or put it under properties", key)
+		}
+	}
+	if slices.Contains(s.Types, "") {
+		return errors.New(`write the type "null" in quotes`)
+	}
+
+	for _, child := range subschemas(s) {
+		if err := checkKeywords(child); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// appendInOrder encodes v with its keys in the order of n, from which it was decoded. Other keys follow.
+func appendInOrder(b []byte, v any, n *yaml.Node) []byte {
+	n = resolve(n)
+	switch v := v.(type) {
+	case []any:
+		if len(v) != len(n.Content) {
+			break // an alias as a key has led to the wrong node
+		}
+		items := make([]json.RawMessage, len(v))
+		for i, item := range v {
+			items[i] = appendInOrder(nil, item, n.Content[i])
+		}
+		return append(b, encode(items)...)
+	case map[string]any:
+		var members []string
+		rest := maps.Clone(v)
+		for pair := range slices.Chunk(n.Content, 2) {
+			key := pair[0].Value
+			if value, ok := rest[key]; ok && len(pair) == 2 {
+				members = append(members, string(appendInOrder(append(encode(key), ':'), value, pair[1])))
+				delete(rest, key)
+			}
+		}
+		if others := encode(rest); len(rest) > 0 {
+			members = append(members, string(others[1:len(others)-1]))
+		}
+		return append(b, "{"+strings.Join(members, ",")+"}"...)
+	}
+	return append(b, encode(v)...)
+}
+
+// instruction ends the system prompt. Local servers enforce response_format without showing it to the model.
+func (o *output) instruction() string {
+	return "Give your final answer as JSON that matches this JSON Schema, with no other text:\n" + string(o.schema)
+}
+
+func (o *output) responseFormat() object {
+	return object{"type": "json_schema", "json_schema": object{"name": "answer", "schema": o.schema}}
+}
+
+var codeFence = regexp.MustCompile("(?is)^```(?:json)?\\s*(.*?)\\s*```$")
+
+// parse returns the JSON of an answer, which may be in a code fence. It does not look for JSON in other text, where it could
+// be an example or a rejected alternative.
+func (o *output) parse(answer string) (json.RawMessage, error) {
+	answer = codeFence.ReplaceAllString(answer, "$1")
+
+	var data json.RawMessage
+	if err := json.Unmarshal([]byte(answer), &data); err != nil {
+		return nil, fmt.Errorf("it is not valid JSON: %w", err)
+	}
+	if err := checkValue(json.NewDecoder(strings.NewReader(answer)), 0); err != nil {
+		return nil, err
+	}
+	return data, validate(o.validator, answer)
+}

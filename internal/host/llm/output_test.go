@@ -1,0 +1,147 @@
+package llm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"postrider/agent"
+	"postrider/internal/test/llmtest"
+)
+
+const (
+	verdict = `output:
+  required: [stop]
+  properties:
+    why: {type: string}
+    stop: {$ref: "#/$defs/flag"}
+  $defs: {flag: {type: boolean}}
+`
+	verdictJSON = `{"required":["stop"],"properties":{"why":{"type":"string"},"stop":{"$ref":"#/$defs/flag"}},` +
+		`"$defs":{"flag":{"type":"boolean"}},"type":"object"}`
+	stop = `{"stop":true}`
+)
+
+func hasFormat(r llmtest.Request) bool { return strings.Contains(r.Body, `"response_format"`) }
+
+func TestStructuredAnswerHasItsData(t *testing.T) {
+	t.Parallel()
+	const data = `{"why":"<hot>","stop":true,"n":9007199254740993,"x":1.50}`
+	for _, text := range []string{data, "```json\n" + data + "\n```", "<think>{}</think>\n```" + data + "```\n"} {
+		c := newChat(t, verdict, llmtest.Script(llmtest.Text(text)))
+		c.say("go")
+		if want := `{"text":` + string(encode(data)) + `,"data":` + data + `}`; string(c.events[0].Data) != want {
+			t.Errorf("%s gives %s", text, c.events[0].Data)
+		}
+
+		r := c.lastRequest()
+		contains(t, "the request", r.Body, `"response_format":{"json_schema":{"name":"answer","schema":`+verdictJSON+`},"type":"json_schema"}`)
+		contains(t, "the prompt", r.Messages[0].Content, verdictJSON)
+	}
+}
+
+func TestOutputNeedNotBeAnObject(t *testing.T) {
+	t.Parallel()
+	for schema, data := range map[string]string{
+		"{enum: [yes, no]}": `"no"`, "{type: array, items: {type: integer}}": `[]`, `{type: [string, "null"]}`: `null`,
+	} {
+		c := newChat(t, "output: "+schema, llmtest.Script(llmtest.Text("{}"), llmtest.Text(data)))
+		c.say("go")
+		contains(t, "the event", string(c.events[0].Data), `"data":`+data+"}")
+	}
+}
+
+func TestMismatchedAnswerIsCorrectedOrAnError(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []oddReply{
+		{"prose", llmtest.Text("Stop it."), "not valid JSON"},
+		{"JSON in prose", llmtest.Text("I would not say " + stop), "not valid JSON"},
+		{"two answers", llmtest.Text("```\n" + stop + "\n```\n```\n" + stop + "\n```"), "not valid JSON"},
+		{"missing", llmtest.Text(`{}`), "stop"},
+		{"wrong type", llmtest.Text(`{"stop":"false"}`), "boolean"},
+		{"no object", llmtest.Text(`"stop"`), "object"},
+		{"contradiction", llmtest.Text(`{"stop":true,"stop":false}`), "occurs twice"},
+		{"a call", withArguments(`{}`), "tool call"},
+		{"rejected by the server", llmtest.Error(400, "json_validate_failed"), "json_validate_failed"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			c := newChat(t, verdict, llmtest.Script(tt.reply, tt.reply, llmtest.Text(stop), tt.reply))
+			c.expect(c.say("go") + " answer: " + stop)
+			contains(t, "the note", c.lastRequest().Last().Content, tt.want)
+
+			c.say("next")
+			contains(t, "the error", c.outcomes(), tt.want)
+			c.expect("in-2 error: the answer does not match")
+			if r := c.lastRequest(); len(c.server.Requests()) != 6 || r.Messages[1].Content != "go" || r.Messages[2].Content != stop {
+				t.Errorf("%d requests, the last: %s", len(c.server.Requests()), r.Body)
+			}
+
+			c = newChat(t, verdict+"max_turns: 1", llmtest.Script(tt.reply))
+			c.expect(c.say("go") + " error: the answer does not match")
+		})
+	}
+}
+
+// Like a real one, this server cannot call a tool while it enforces a format.
+func TestOutputLeavesToolsUsableAndACorrectionCannotAct(t *testing.T) {
+	t.Parallel()
+	formatted := llmtest.Script(withArguments(pay1), llmtest.Text(stop))
+	c := newChat(t, payTool+verdict, func(r llmtest.Request) llmtest.Reply {
+		switch {
+		case hasFormat(r) == (len(r.Tools) > 0):
+			t.Errorf("want either tools or a format: %s", r.Body)
+		case hasFormat(r):
+			return formatted(r)
+		case r.Last().Role == "user":
+			return llmtest.Calls("pay", pay1)
+		}
+		return llmtest.Text("I have paid.")
+	})
+
+	for range 2 {
+		id := c.say("go")
+		c.finishCall(0, agent.CallOK, "1")
+		c.expect(id + " answer: " + stop)
+		contains(t, "the note", c.lastRequest().Last().Content, "I have paid.")
+	}
+}
+
+func TestOutputWorksIfTheServerRefusesTheFormat(t *testing.T) {
+	t.Parallel()
+	for _, refusal := range []llmtest.Reply{
+		llmtest.Error(400, "This response_format type is unavailable now"),
+		llmtest.Error(400, "streaming is not supported with this option"),
+		llmtest.Error(500, "invalid JSON schema in format"),
+		llmtest.Error(422, "Bad request"),
+	} {
+		c := newChat(t, verdict, func(r llmtest.Request) llmtest.Reply {
+			if hasFormat(r) {
+				return refusal
+			}
+			return llmtest.Text(stop)
+		})
+		c.expect(c.say("go") + " answer: " + stop)
+		contains(t, "the log", c.log.String(), "refuses response_format")
+		if _, p := c.agent.Check(t.Context()); p == nil || p.Fatal {
+			t.Errorf("%s: the check reports %+v", refusal.Body, p)
+		}
+	}
+}
+
+func TestUnusableOutputIsRefused(t *testing.T) {
+	t.Parallel()
+	for settings, want := range map[string]string{
+		"output: schema.json":                                 "line 4: output: want a mapping with a JSON Schema",
+		"output: {severity: string}":                          `"severity" is not a keyword`,
+		"output: {properties: {a: {enun: [1]}}}":              `"enun" is not a keyword`,
+		"output: {properties: {a: string}}":                   "must be a mapping",
+		"output: {type: bool}":                                `"bool" is not one of`,
+		"output: {type: [string, null]}":                      "in quotes",
+		"output: {properties: {a: {$ref: '#'}}}":              "recursive",
+		"output: {title: " + strings.Repeat("x", 70000) + "}": "at most 65536",
+		verdict + "options: {response_format: {type: text}}":  "remove that from options",
+	} {
+		_, err := parseFile("a.md", []byte("---\nmodel: m\nbase_url: http://127.0.0.1:1\n"+settings+"\n---\n"))
+		contains(t, "the error", fmt.Sprint(err), want)
+	}
+}
