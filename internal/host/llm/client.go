@@ -52,14 +52,11 @@ func (c *client) learn(d dialect, refusal *failure) {
 }
 
 // untriedDialects returns the deviations that might cure a refusal that names no field.
-func (c *client) untriedDialects() (untried []dialect) {
-	if !c.hasStreamed.Load() && !c.dialect().has(noStream) {
-		untried = append(untried, noStreamUsage, noStream)
+func (c *client) untriedDialects() []dialect {
+	if c.hasStreamed.Load() {
+		return nil
 	}
-	if !c.hasFormatted.Load() && c.file.output != nil {
-		untried = append(untried, noFormat)
-	}
-	return slices.DeleteFunc(untried, c.dialect().has)
+	return slices.DeleteFunc([]dialect{noStreamUsage, noStream}, func(d dialect) bool { return c.dialect()&(d|noStream) != 0 })
 }
 
 // send makes one request, and records it in the metrics. The usage of its reply is always filled in.
@@ -152,7 +149,7 @@ func (c *client) post(ctx context.Context, asked request, request []byte, stream
 	}
 	r, f := parseResponse(request, streams, resp.StatusCode, body, events, hide)
 	if f != nil {
-		f.retryAfter = endpoint.RetryAfter(resp)
+		f.retryAfter, f.inStream = endpoint.RetryAfter(resp), events != nil
 		switch {
 		case f.retryAfter > 0 && (f.is(rejected) || f.status == http.StatusRequestEntityTooLarge && !tooLargeForRate.Match(body)):
 			f.cause = unavailable

@@ -11,6 +11,7 @@ const (
 	noStream
 	needsReasoning // see reasoningField
 	noFormat       // no response_format
+	callsNeedTools // a request without tools describes the earlier calls as text
 )
 
 func (d dialect) has(other dialect) bool { return d&other == other }
@@ -25,6 +26,7 @@ var dialectRequests = []struct {
 	{noStreamUsage, regexp.MustCompile(`stream_options|include_usage`)},
 	{noStream, regexp.MustCompile(`(?i)(support\w*|tools with|verified to|(unknown|unrecognized)[\w ]*)\W+stream(ing)?\b|` +
 		`\bstream(ing)?\b[^.]{0,60}(not (\w+ )?(support|allow|implement|available|permit)|unsupported|disabled)`)},
+	{callsNeedTools, regexp.MustCompile(`(?i)calling without .?tools|toolConfig field must be|must define .?tools`)},
 	{noFormat, regexp.MustCompile(`(?i)response.format|json.(schema|mode)|structured.output|grammar`)},
 }
 

@@ -65,7 +65,7 @@ func (r *reply) noteStream(s *stream, req request, requested bool) {
 
 func isBlank(args any) bool {
 	text, isString := args.(string)
-	return args == nil || isString && strings.TrimSpace(text) == ""
+	return args == nil || isString && slices.Contains([]string{"", "null"}, strings.TrimSpace(text))
 }
 
 // value returns the decoded arguments, or nil if they are not an object.

@@ -100,13 +100,16 @@ var damagedStreams = map[string][]string{
 	"a placeholder first":            chunksOf(part{0, "a", "pay", `{}`}, part{0, "", "", pay12}),
 	"one index and ID for two tools": chunksOf(part{0, "a", "pay", pay12}, part{0, "a", read, readA}),
 	"lost arguments":                 chunksOf(part{0, "a", "pay", ""}),
-	"lost name":                      chunksOf(part{0, "", "", pay12}),
-	"a second call without its end":  chunksOf(part{0, "a", "pay", pay1}, part{1, "b", "pay", `{"amount":1`}),
-	"an index for each piece":        chunksOf(part{0, "a", "pay", ""}, part{1, "", "", pay12}),
-	"an empty draft":                 chunksOf(part{0, "a", "pay", `{}`}, part{1, "a", "pay", pay12}),
-	"a draft with half a number":     chunksOf(part{0, "a", "pay", pay1}, part{1, "a", "pay", pay12}),
-	"a draft with half a list":       chunksOf(part{0, "a", read, `{"z":["a"]}`}, part{1, "a", read, `{"n":1,"z":["ab","c"]}`}),
-	"repeated without an ID":         chunksOf(part{0, "a", "pay", pay12}, part{1, "", "pay", pay12}),
+	"null as arguments":              chunksOf(part{0, "a", "pay", "null"}),
+	"alternative choices": {part{0, "a", "pay", pay5}.String(),
+		strings.Replace(part{0, "b", "pay", pay12}.String(), `"delta"`, `"index":1,"delta"`, 1)},
+	"lost name":                     chunksOf(part{0, "", "", pay12}),
+	"a second call without its end": chunksOf(part{0, "a", "pay", pay1}, part{1, "b", "pay", `{"amount":1`}),
+	"an index for each piece":       chunksOf(part{0, "a", "pay", ""}, part{1, "", "", pay12}),
+	"an empty draft":                chunksOf(part{0, "a", "pay", `{}`}, part{1, "a", "pay", pay12}),
+	"a draft with half a number":    chunksOf(part{0, "a", "pay", pay1}, part{1, "a", "pay", pay12}),
+	"a draft with half a list":      chunksOf(part{0, "a", read, `{"z":["a"]}`}, part{1, "a", read, `{"n":1,"z":["ab","c"]}`}),
+	"repeated without an ID":        chunksOf(part{0, "a", "pay", pay12}, part{1, "", "pay", pay12}),
 	"arguments with another call's ID": chunksOf(part{0, "a", "pay", ""}, part{1, "b", read, ""},
 		part{0, "b", "", pay1}, part{1, "a", "", pay12}),
 	"two objects as arguments": {objectArgs(readA), objectArgs(`{"path":"b"}`)},
@@ -119,9 +122,11 @@ var damagedStreams = map[string][]string{
 
 // irregularStreams are how some servers always send these calls, so they act if there is no better reply.
 var irregularStreams = map[string][]string{
-	"an index used twice": chunksOf(part{0, "a", "pay", pay5}, part{0, "b", "pay", pay12}),
-	"a missing index":     chunksOf(part{1, "b", "pay", pay5}),
-	"a call in the text":  {part{0, "a", "pay", pay5}.String(), chunk(`"content":"<tool_call>pay"`)},
+	"an index used twice":  chunksOf(part{0, "a", "pay", pay5}, part{0, "b", "pay", pay12}),
+	"a call after the end": {part{0, "a", "pay", pay5}.String(), finishChunk, part{1, "b", "pay", pay5}.String()},
+	"a second completion":  {part{0, "a", "pay", pay5}.String(), `{"id":"other",` + part{1, "b", "pay", pay5}.String()[1:]},
+	"a missing index":      chunksOf(part{1, "b", "pay", pay5}),
+	"a call in the text":   {part{0, "a", "pay", pay5}.String(), chunk(`"content":"<tool_call>pay"`)},
 	"a whole message at the end": {part{0, "a", "pay", pay5}.String(),
 		`{"choices":[{"message":{"tool_calls":[{"id":"b","function":{"name":"pay","arguments":` + pay5 + `}}]}}]}`},
 	"two choices": {strings.TrimSuffix(part{0, "a", "pay", pay5}.String(), "]}") + `,{"delta":{}}]}`},
@@ -161,6 +166,16 @@ func TestDoubtfulStreamOfAServerThatOnlyStreams(t *testing.T) {
 			if c.say("go"); len(c.calls) == 0 {
 				t.Errorf("%s: %s", name, c.outcomes())
 			}
+		}
+	}
+}
+
+func TestErrorInAStreamIsRetriedWithoutStreaming(t *testing.T) {
+	t.Parallel()
+	for _, message := range []string{"list index out of range", "Invalid diff: now finding less tool calls!"} {
+		c := newChat(t, payTool, twoWays([]string{llmtest.Error(500, message).Body}, llmtest.Calls("pay", pay12)))
+		if c.say("go"); c.performed() != "pay "+pay12 || len(c.server.Requests()) != 2 {
+			t.Errorf("%s: performed %q after %d requests", message, c.performed(), len(c.server.Requests()))
 		}
 	}
 }

@@ -40,6 +40,7 @@ type failure struct {
 	hint       string // what the operator can do; may be empty
 	retryAfter time.Duration
 	notJSON    bool // the response is a proxy's page instead of an API's error
+	inStream   bool // the server had started a stream
 }
 
 func (f *failure) Error() string { return f.text }

@@ -143,6 +143,17 @@ func (h history) flattened() history {
 	return history{{User: text.String(), Omitted: e.Omitted}}
 }
 
+// withoutCalls flattens each exchange, and keeps its answer.
+func (h history) withoutCalls() (flat history) {
+	for _, e := range h {
+		flat = append(flat, history{e}.flattened()...)
+		if n := len(e.Turns); n > 0 && len(e.lastCalls()) == 0 {
+			flat.last().Turns = e.Turns[n-1:]
+		}
+	}
+	return flat
+}
+
 // withNote appends a note to the last message. Some servers refuse a user message after a tool message.
 func (h history) withNote(note string) history {
 	h = h.clone()

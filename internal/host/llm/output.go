@@ -25,8 +25,11 @@ func (f *File) setOutput(n *yaml.Node) error {
 	if err != nil {
 		return fmt.Errorf("%w with a JSON Schema, such as {type: object, properties: {stop: {type: boolean}}}", err)
 	}
-	if schema["type"] == nil && (schema["properties"] != nil || schema["required"] != nil) {
-		schema["type"] = "object" // otherwise any string or number would match
+	if schema["json_schema"] != nil || schema["schema"] != nil {
+		return errors.New("give the schema itself, without the wrapper that response_format has")
+	}
+	if err := completeObjects(schema); err != nil {
+		return err
 	}
 
 	f.output = &output{schema: appendInOrder(nil, map[string]any(schema), n)}
@@ -39,11 +42,45 @@ func (f *File) setOutput(n *yaml.Node) error {
 	if err = cmp.Or(x.err, err); err != nil {
 		return fmt.Errorf("the schema cannot be used: %w", err)
 	}
-	return checkKeywords(f.output.validator.Schema())
+	if err := checkKeywords(f.output.validator.Schema()); err != nil {
+		return err
+	}
+	if !schema.hasAny("type", "enum", "const") && !schema.hasAny(combiningKeywords...) {
+		return errors.New("the schema has no type, so any answer would match; put the fields under properties")
+	}
+	return nil
+}
+
+var combiningKeywords = []string{"$ref", "allOf", "anyOf", "oneOf", "if"}
+
+// completeObjects adds the type object where a schema, its properties or its items imply it. Without it, any string or number
+// would match.
+func completeObjects(schema object) error {
+	if schema["type"] == nil && schema.hasAny("properties", "required") {
+		schema["type"] = "object"
+	}
+
+	properties := schema.object("properties")
+	listsAll := len(properties) > 0 && !schema.hasAny(combiningKeywords...) && !schema.hasAny("patternProperties")
+	for _, item := range schema.list("required") {
+		if name, _ := item.(string); listsAll && properties[name] == nil {
+			return fmt.Errorf("required lists %.40q, which has no schema under properties", fmt.Sprint(item))
+		}
+	}
+
+	for _, child := range slices.AppendSeq(slices.Clone(schema.list("items")), maps.Values(properties)) {
+		if err := completeObjects(asObject(child)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkKeywords finds the mistakes that the validator would ignore.
 func checkKeywords(s *jsonschema.Schema) error {
+	if s.Extra["nullable"] != nil {
+		return errors.New(`nullable is not a keyword of JSON Schema; add "null" to the type, as in [string, "null"]`)
+	}
 	for _, key := range slices.Sorted(maps.Keys(s.Extra)) {
 		if !strings.HasPrefix(key, "x-") && key != "discriminator" && key != "example" { // annotations of OpenAPI
 			return fmt.Errorf("%.40q is not a keyword of JSON Schema; check its spelling, or put it under properties", key)

@@ -2,6 +2,7 @@ package llm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -113,6 +114,8 @@ func TestOutputWorksIfTheServerRefusesTheFormat(t *testing.T) {
 		llmtest.Error(400, "streaming is not supported with this option"),
 		llmtest.Error(500, "invalid JSON schema in format"),
 		llmtest.Error(422, "Bad request"),
+		llmtest.Error(404, "No provider has these parameters"),
+		llmtest.Error(500, "Internal error"),
 	} {
 		c := newChat(t, verdict, func(r llmtest.Request) llmtest.Reply {
 			if hasFormat(r) {
@@ -128,6 +131,60 @@ func TestOutputWorksIfTheServerRefusesTheFormat(t *testing.T) {
 	}
 }
 
+func TestFormatSurvivesABriefFault(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{404, 500} {
+		for n := range 6 {
+			faults := slices.Repeat([]llmtest.Reply{llmtest.Error(status, "no")}, n)
+			c := newChat(t, verdict, llmtest.Script(append(faults, llmtest.Text(stop))...))
+			for c.say("go"); c.paused != ""; {
+				c.resume()
+			}
+			if c.expect("in-1 answer"); !hasFormat(c.lastRequest()) {
+				t.Errorf("no format after %d times status %d", n, status)
+			}
+		}
+	}
+}
+
+func TestCorrectionWorksIfTheServerRefusesCallsWithoutTools(t *testing.T) {
+	t.Parallel()
+	withTools := callThenAnswer(llmtest.Calls("pay", pay1))
+	c := newChat(t, payTool+verdict, func(r llmtest.Request) llmtest.Reply {
+		if len(r.Tools) > 0 {
+			return withTools(r)
+		} else if strings.Contains(r.Body, "tool_calls") {
+			return llmtest.Error(400, "The provider doesn't support tool calling without `tools=` param specified.")
+		}
+		return llmtest.Text(stop)
+	})
+	for range 2 {
+		id := c.say("go")
+		c.finishCall(0, agent.CallOK, `"receipt"`)
+		c.expect(id + " answer: " + stop)
+	}
+
+	contains(t, "the last message", c.lastRequest().Last().Content, "receipt")
+	if n := len(c.server.Requests()); n != 7 || len(c.lastRequest().Messages) != 4 {
+		t.Errorf("%d requests, the last: %s", n, c.lastRequest().Body)
+	}
+}
+
+func TestOlderAndNestedSchemasAreEnforced(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ schema, bad, good string }{
+		{"{type: array, items: [{type: string}]}", `[1]`, `["a",1]`},
+		{"{type: array, items: [{type: string}], additionalItems: false}", `["a",1]`, `["a"]`},
+		{"{type: object, dependencies: {a: [b]}}", `{"a":1}`, `{"a":1,"b":1}`},
+		{"{type: object, dependencies: {a: {required: [b]}}}", `{"a":1}`, `{}`},
+		{"{properties: {x: {required: [y]}}}", `{"x":1}`, `{"x":{"y":1}}`},
+		{`{type: [object, "null"], anyOf: [{required: [y]}]}`, `{}`, `null`},
+	} {
+		c := newChat(t, "output: "+tt.schema, llmtest.Script(llmtest.Text(tt.bad), llmtest.Text(tt.good)))
+		c.expect(c.say("go") + " answer: " + tt.good)
+	}
+}
+
 func TestUnusableOutputIsRefused(t *testing.T) {
 	t.Parallel()
 	for settings, want := range map[string]string{
@@ -135,6 +192,11 @@ func TestUnusableOutputIsRefused(t *testing.T) {
 		"output: {severity: string}":                          `"severity" is not a keyword`,
 		"output: {properties: {a: {enun: [1]}}}":              `"enun" is not a keyword`,
 		"output: {properties: {a: string}}":                   "must be a mapping",
+		"output: {title: string}":                             "has no type",
+		"output: {name: a, schema: {type: object}}":           "without the wrapper",
+		"output: {required: [stop], properties: {stp: {}}}":   `required lists "stop"`,
+		"output: {type: string, nullable: true}":              `add "null"`,
+		"output: {type: string, pattern: '(?!a)'}":            "cannot use lookaround",
 		"output: {type: bool}":                                `"bool" is not one of`,
 		"output: {type: [string, null]}":                      "in quotes",
 		"output: {properties: {a: {$ref: '#'}}}":              "recursive",

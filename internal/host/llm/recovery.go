@@ -94,7 +94,7 @@ func (t *attempt) run(ctx context.Context) (*reply, *failure) {
 		}
 
 		var d dialect
-		if t.last.is(brokenStream) { // Ollama reports some errors only without streaming
+		if t.last.isFault() && t.last.inStream { // some errors occur only in a stream, and Ollama reports others only without
 			d = noStream
 		}
 		r, f := t.ask(ctx, t.history, d)
@@ -144,7 +144,7 @@ func (t *attempt) ask(ctx context.Context, h history, d dialect) (*reply, *failu
 			return r, nil
 		}
 		t.warn("doubt", "discarded a doubtful reply of the model; asking again without streaming", "reason", doubt)
-		t.doubted, t.unstreamed = true, !t.client.dialect().has(noStream)
+		t.distrustStream()
 	}
 
 	if t.unstreamed {
@@ -155,6 +155,10 @@ func (t *attempt) ask(ctx context.Context, h history, d dialect) (*reply, *failu
 		}
 	}
 	return t.send(ctx, req, d)
+}
+
+func (t *attempt) distrustStream() {
+	t.doubted, t.unstreamed = true, !t.client.dialect().has(noStream)
 }
 
 // confirmRefusal takes the reply to a simplified conversation, and returns the reply to use. The refusal may have been
@@ -249,9 +253,30 @@ func (t *attempt) probe(ctx context.Context, tools toolset, d dialect) *failure 
 	return f
 }
 
+// checkFormat takes the result of a probe, and finds out whether a response_format that has never worked has caused it.
+// It returns the result that then applies.
+func (t *attempt) checkFormat(ctx context.Context, f *failure) *failure {
+	isSuspect := request{}.hasFormat(t.file, t.client.dialect()) && !t.client.hasFormatted.Load()
+	if !isSuspect || !f.is(rejected) && !f.is(faulty) {
+		return f
+	}
+	if other := t.probe(ctx, nil, noFormat); other != nil {
+		if other.isFault() {
+			t.requests-- // an outage
+		}
+		return f
+	}
+
+	if again := t.probe(ctx, nil, 0); !again.is(f.cause) { // the server may just have recovered
+		return again
+	}
+	t.client.learn(noFormat, f)
+	return nil
+}
+
 // checkServer returns nil if the server accepts a trivial conversation without tools.
 func (t *attempt) checkServer(ctx context.Context) *failure {
-	f := t.probe(ctx, nil, 0)
+	f := t.checkFormat(ctx, t.probe(ctx, nil, 0))
 	if f.is(rejected) && slices.Contains([]int{http.StatusBadRequest, http.StatusUnprocessableEntity}, f.status) {
 		for _, d := range t.client.untriedDialects() { // the error need not name the field
 			if other := t.probe(ctx, nil, d); other == nil {

@@ -24,6 +24,9 @@ func (r request) hasFormat(f *File, d dialect) bool {
 func (r request) body(f *File, d dialect) []byte {
 	body := map[string]any{}
 	maps.Copy(body, f.options)
+	if len(r.tools) == 0 && d.has(callsNeedTools) {
+		r.history = r.history.withoutCalls()
+	}
 	messages := r.messages(f.prompt)
 	addReasoning(messages, d.has(needsReasoning))
 	body["model"], body["messages"] = f.Model, messages

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/url"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -198,6 +199,18 @@ func adjustSchema(s *jsonschema.Schema) (err error) {
 	if m := s.MultipleOf; m != nil && *m != float64(int64(*m)) {
 		s.MultipleOf = nil // the validator divides in binary, and finds that 19.99 is no multiple of 0.01
 	}
+	if _, err := regexp.Compile(s.Pattern); err != nil {
+		return fmt.Errorf("the pattern %.60q is invalid, and cannot use lookaround or backreferences: %w", s.Pattern, err)
+	}
+
+	// These forms of draft 7 would be ignored.
+	if s.ItemsArray != nil {
+		s.PrefixItems, s.Items, s.ItemsArray, s.AdditionalItems = s.ItemsArray, s.AdditionalItems, nil, nil
+	}
+	if s.DependentRequired == nil && s.DependentSchemas == nil {
+		s.DependentRequired, s.DependentSchemas, s.DependencySchemas = s.DependencyStrings, s.DependencySchemas, nil
+	}
+
 	for _, name := range append(slices.Clip(s.Types), s.Type) {
 		if name != "" && !slices.Contains(jsonTypes, name) { // the validator would refuse every value
 			return fmt.Errorf("the type %q is not one of %s", oneLine(name, 40), strings.Join(jsonTypes, ", "))

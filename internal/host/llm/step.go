@@ -110,6 +110,9 @@ func (s *step) takeTurn(ctx, requestCtx context.Context, id string, tools toolse
 	whole := s.History.bounded(s.file.maxHistory)
 	s.Current.Called = s.Current.Called || slices.ContainsFunc(s.openCalls(), call.wasMade)
 	t := &attempt{Agent: s.Agent, history: whole, note: s.Current.note(), hasCalled: s.Current.Called}
+	if s.Current.Invalid != nil { // the server's parser may fail only on a stream
+		t.distrustStream()
+	}
 	if saved, ok := s.attempts.LoadAndDelete(id); ok {
 		t = saved.(savedAttempt).attempt
 	}

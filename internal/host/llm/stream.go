@@ -85,6 +85,7 @@ type stream struct {
 	calls   []any
 	byIndex map[string]map[string]any // the newest call with each index
 	ids     map[string]bool           // of the calls
+	origin  origin                    // of the newest call
 	usage   any
 	size    int // bytes of message and calls
 
@@ -95,7 +96,7 @@ type stream struct {
 	failed    object // the chunk that reported an error
 
 	irregular bool // the stream is not one sequence of deltas whose calls are numbered from 0, so its assembly is a guess
-	mixed     bool // the arguments of a call have parts that cannot belong to it
+	mixed     bool // a call has parts that cannot belong to it, or the calls are alternatives
 }
 
 func (s *stream) ended() bool { return s.done || s.garbled || s.failed != nil }
@@ -181,15 +182,16 @@ func (s *stream) addChunk(chunk object) {
 	s.irregular = s.irregular || len(chunk.list("choices")) > 1 || positiveInt(choice["index"]) > 0
 
 	content, calls := contentText(delta["content"]), delta.list("tool_calls")
+	for _, part := range calls {
+		s.addCall(asObject(part), origin{chunk.text("id"), positiveInt(choice["index"])})
+	}
+
 	if reason := finishReason(choice); reason == "" {
 		s.continued = s.continued || content != "" || len(calls) > 0
 	} else if s.continued = false; slices.Contains(normalEnds, s.finish) {
 		s.finish = reason
 	}
 
-	for _, part := range calls {
-		s.addCall(asObject(part))
-	}
 	s.merge(s.message, "", map[string]any{"content": content, "refusal": refusalText(delta)})
 	for _, key := range []string{"content", "refusal", "tool_calls", "index", "channel", "token_id"} { // the last three describe the chunk
 		delete(delta, key)
@@ -197,12 +199,23 @@ func (s *stream) addChunk(chunk object) {
 	s.merge(s.message, "", map[string]any(delta))
 }
 
-func (s *stream) addCall(part object) {
+// origin identifies the generation that a chunk belongs to. A gateway may start another after a failure.
+type origin struct {
+	completion string
+	choice     int64
+}
+
+func (s *stream) addCall(part object, from origin) {
 	index, id := fmt.Sprint(part["index"]), part.text("id")
 	c := s.byIndex[index]
 	if c == nil || startsCall(part, c) {
 		s.irregular = s.irregular || part["index"] != nil && index != strconv.Itoa(len(s.calls))
-		c, s.ids[id] = map[string]any{}, id != ""
+		if len(s.calls) > 0 {
+			s.irregular = s.irregular || s.finish != "" || from.completion != s.origin.completion
+			s.mixed = s.mixed || from.choice != s.origin.choice
+		}
+
+		c, s.ids[id], s.origin = map[string]any{}, id != "", from
 		s.byIndex[index], s.calls, s.size = c, append(s.calls, c), s.size+len(index)+valueSize
 	} else if function := part.object("function"); function.text("name") != "" && isBlank(function["arguments"]) {
 		s.irregular = true // it may be the start of another call

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -100,6 +101,10 @@ func (o object) object(key string) object { return asObject(o[key]) }
 func (o object) text(key string) string {
 	s, _ := o[key].(string)
 	return s
+}
+
+func (o object) hasAny(keys ...string) bool {
+	return slices.ContainsFunc(keys, func(key string) bool { return o[key] != nil })
 }
 
 // list returns an array member. It treats a single object as an array of one.
