@@ -56,7 +56,7 @@ func findSeries(metrics map[string]*metric, series string) (m *metric, labels []
 // checkQuery checks that expr uses only metrics, labels and label values that exist. It returns the labels of its series.
 func checkQuery(t *testing.T, metrics map[string]*metric, expr string) (available []string) {
 	t.Helper()
-	targetLabels := []string{"instance", "job"}
+	targetLabels := []string{"instance", "job", "link"}
 	available = slices.Clone(targetLabels)
 	if ownSeries.MatchString(expr) {
 		available = append(available, "alertname")
@@ -197,7 +197,9 @@ func TestAlertsHavePromtoolTests(t *testing.T) {
 			}
 			var got []string
 			for _, l := range matcher.FindAllStringSubmatch(found[2], -1) {
-				got = append(got, l[1])
+				if l[1] != "link" { // an optional label of the target
+					got = append(got, l[1])
+				}
 			}
 			m, labels := findSeries(metrics, found[1])
 			if want := append([]string{"instance"}, labels...); m == nil {

@@ -108,6 +108,7 @@ type Receiver struct {
 	unmatched prometheus.Counter
 
 	refusedReceipts prometheus.Counter
+	subscriptions   prometheus.Gauge
 }
 
 // NewReceiver returns a receiver that subscribes to the topics of ingress and passes the inputs to receive. ingress
@@ -175,6 +176,10 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 		Help: "Inputs received over MQTT, one per message and target agent, by outcome; " +
 			"unmatched and ignored count dropped messages.",
 	}, []string{"outcome"})
+	v.subscriptions = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: prefix + "subscriptions",
+		Help: "Rules and public agents that depend on the broker for inputs, whether or not it is connected.",
+	})
 	v.refusedReceipts = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: prefix + "refused_receipts_total",
 		Help: "Receipts refused because their topic names another writer, " +
@@ -193,7 +198,7 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 		reg.MustRegister(v.connected, v.messages)
 	}
 	if reg != nil && !v.forDevices {
-		reg.MustRegister(v.refusedReceipts)
+		reg.MustRegister(v.refusedReceipts, v.subscriptions)
 	}
 }
 
@@ -202,6 +207,12 @@ func (v *Receiver) run(ctx context.Context) {
 	v.health.loop.Beat()
 	v.health.setRunning(true)
 	defer v.health.setRunning(false)
+
+	v.subscriptions.Set(float64(len(v.ingress.Public)))
+	if v.other == nil { // otherwise the rules are at the device broker
+		v.subscriptions.Add(float64(len(v.ingress.Rules)))
+	}
+	defer v.subscriptions.Set(0)
 
 	// Another relay may have had the lock.
 	v.filtersLoaded = false

@@ -202,6 +202,21 @@ groups:
           description: The fold {{ $labels.fold }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}.
           runbook: operating/troubleshooting.md#a-fold-is-behind
 
+      # A node without inputs has no backlog for PostriderRelayLag. Nodes before 0.4.0 do not count their subscriptions, so
+      # the last line assumes that those with a device broker have none.
+      - alert: PostriderBrokerDown
+        expr: |
+          postrider_inbound_connected{link!="intermittent"} == 0
+          unless postrider_inbound_subscriptions == 0
+          unless (postrider_device_inbound_connected unless postrider_inbound_subscriptions)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node receives no inputs from its broker
+          description: '{{ $labels.instance }} is not subscribed at its broker.'
+          runbook: operating/troubleshooting.md#the-broker-is-disconnected
+
       # Without inputs from the devices, no backlog would show this.
       - alert: PostriderDeviceBrokerDown
         expr: postrider_device_connected == 0 or postrider_device_inbound_connected == 0
@@ -238,6 +253,16 @@ groups:
 
   - name: postrider-folds
     rules:
+      - alert: PostriderFoldBrokerDown
+        expr: postrider_fold_connected{link!="intermittent"} == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A fold receives no events
+          description: The fold {{ $labels.instance }} is not subscribed at its broker, so it cannot report on any node.
+          runbook: operating/troubleshooting.md#the-broker-is-disconnected
+
       # These two rules cover the nodes that Prometheus cannot scrape, from their reports to a fold.
       - alert: PostriderNodeFailing
         expr: postrider_fold_node_problem{status!="degraded"}

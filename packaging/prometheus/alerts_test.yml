@@ -697,3 +697,81 @@ tests:
               description: The data that edge:8420 must keep does not fit into --max-disk.
               runbook: operating/troubleshooting.md#disk-space-is-low
       - {alertname: PostriderDiskBudgetExceeded, eval_time: 30m}
+
+  - name: a lost broker counts for nodes that get inputs from it
+    interval: 1m
+    input_series:
+      - series: postrider_inbound_connected{instance="edge:8420"}
+        values: 1 0 0 1x6 0x9 1
+      - series: postrider_inbound_subscriptions{instance="edge:8420"}
+        values: 2x20
+      - series: postrider_inbound_connected{instance="old:8420"}
+        values: 1 0 0 1x6 0x9 1
+      - series: postrider_inbound_connected{instance="public:8420"}
+        values: 1 0 0 1x6 0x9 1
+      - series: postrider_inbound_subscriptions{instance="public:8420"}
+        values: 1x20
+      - series: postrider_device_inbound_connected{instance="public:8420"}
+        values: 1x20
+    alert_rule_test:
+      - {alertname: PostriderBrokerDown, eval_time: 2m} # a reconnect
+      - {alertname: PostriderBrokerDown, eval_time: 14m}
+      - alertname: PostriderBrokerDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "edge:8420"}
+            exp_annotations:
+              summary: A node receives no inputs from its broker
+              description: edge:8420 is not subscribed at its broker.
+              runbook: operating/troubleshooting.md#the-broker-is-disconnected
+          - exp_labels: {severity: critical, instance: "old:8420"}
+            exp_annotations:
+              summary: A node receives no inputs from its broker
+              description: old:8420 is not subscribed at its broker.
+              runbook: operating/troubleshooting.md#the-broker-is-disconnected
+          - exp_labels: {severity: critical, instance: "public:8420"}
+            exp_annotations:
+              summary: A node receives no inputs from its broker
+              description: public:8420 is not subscribed at its broker.
+              runbook: operating/troubleshooting.md#the-broker-is-disconnected
+      - {alertname: PostriderBrokerDown, eval_time: 20m}
+
+  - name: a lost broker does not count without subscriptions, or on an intermittent link
+    interval: 1m
+    input_series:
+      - series: postrider_inputs_refused{instance="no-relay:8420"}
+        values: 0x20
+      - series: postrider_inbound_connected{instance="edge:8420"}
+        values: 0x20
+      - series: postrider_inbound_subscriptions{instance="edge:8420"}
+        values: 0x20
+      - series: postrider_inbound_connected{instance="old-gateway:8420"}
+        values: 0x20
+      - series: postrider_device_inbound_connected{instance="old-gateway:8420"}
+        values: 1x20
+      - series: postrider_inbound_connected{instance="ship:8420", link="intermittent"}
+        values: 0x20
+      - series: postrider_inbound_subscriptions{instance="ship:8420", link="intermittent"}
+        values: 1x20
+    alert_rule_test:
+      - {alertname: PostriderBrokerDown, eval_time: 20m}
+
+  - name: a fold loses its broker
+    interval: 1m
+    input_series:
+      - series: postrider_fold_connected{instance="hub:8422"}
+        values: 1 0 0 1x6 0x9 1
+      - series: postrider_fold_connected{instance="ship:8422", link="intermittent"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: PostriderFoldBrokerDown, eval_time: 2m} # a reconnect
+      - {alertname: PostriderFoldBrokerDown, eval_time: 14m}
+      - alertname: PostriderFoldBrokerDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "hub:8422"}
+            exp_annotations:
+              summary: A fold receives no events
+              description: The fold hub:8422 is not subscribed at its broker, so it cannot report on any node.
+              runbook: operating/troubleshooting.md#the-broker-is-disconnected
+      - {alertname: PostriderFoldBrokerDown, eval_time: 20m}
