@@ -16,7 +16,7 @@ import (
 //	branch A    on(1)           off(3)        A's turn returns 1, passes to B for the event and 2, and returns 3
 //	branch B        event on(2)
 //
-// No message waits for a PUBACK. The relay publishes in this order and commits a prefix of the acknowledgements, so the
+// Drain waits for no PUBACK. The relay publishes in this order and commits a prefix of the acknowledgements, so the
 // next session repeats a suffix of each topic. TestMessagesAgreeWithTheirModel.
 //
 // A branch that is on probation or damaged is overtaken after a while. topic_supersede.go then keeps its messages from
@@ -106,6 +106,10 @@ func (c *Cursor) lastInOrder(branch candidate, from int64, limit int) int64 {
 	for _, s := range following[:min(limit, len(following))] {
 		if s.firstLSN > branch.exportable {
 			break
+		}
+		if c.pausedTopics[s.topic] {
+			t.stop = nil
+			return s.firstLSN - 1
 		}
 		if c.ahead(s) != nil {
 			t.stop = s

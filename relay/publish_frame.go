@@ -163,7 +163,7 @@ func (s *session) flushBatches(ctx context.Context, reader *batchReader, startGr
 			startGrace()
 			limit.Reset(flushGraces*s.r.o.Grace - s.r.o.Grace/2)
 		}
-		if batch.err != nil || len(batch.items) == 0 {
+		if batch.err != nil || len(batch.items) == 0 && s.waiting.empty() {
 			return batch.err
 		}
 
@@ -171,7 +171,11 @@ func (s *session) flushBatches(ctx context.Context, reader *batchReader, startGr
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
-		reader.cursor.Return(batch.items[sent:])
+		if sent < len(batch.items) {
+			reader.giveBack(batch.items[sent:])
+		} else if err := s.serveWaitlist(ctx, reader, 0, sent == 0); err != nil || ctx.Err() != nil {
+			return err
+		}
 	}
 }
 

@@ -45,6 +45,7 @@ func (b *batchReader) start(ctx context.Context) {
 	}
 
 	b.s.pruneCursor(b.cursor)
+	b.cursor.Pause(b.s.waiting.items)
 	b.reading = true
 	b.startedAt = time.Now()
 
@@ -84,11 +85,20 @@ func (b *batchReader) wait() outboundBatch {
 	return batch
 }
 
-// unread returns unpublished records to the cursor, along with the batch that was read ahead.
+// unread is giveBack that includes the batch that was read ahead.
 func (b *batchReader) unread(items []outbox.Item) error {
 	following := b.wait()
-	b.cursor.Return(append(items, following.items...))
+	b.giveBack(append(items, following.items...))
 	return following.err
+}
+
+// giveBack returns unpublished records to the cursor, along with the waitlist. No read may be in progress.
+func (b *batchReader) giveBack(items []outbox.Item) {
+	b.cursor.Return(items)
+	for _, p := range slices.Backward(b.s.waiting.entries) {
+		b.cursor.Return(p.items)
+	}
+	b.s.waiting = waitlist{}
 }
 
 // linger waits until d has passed since the last read started. It returns false if ctx ends first.
