@@ -42,6 +42,13 @@ func TestInputWithOnlyAKeyIsStoredOnce(t *testing.T) {
 	}
 }
 
+func TestFormThatIsNotUTF8IsRefused(t *testing.T) {
+	s := newSite(t, nil)
+	for _, form := range []url.Values{{"agent": {"a"}, "text": {"K\xf6ln"}}, {"a\x00": {"1\x00"}}} {
+		s.do("POST", "/send", form).wantStatus(415).wantText("UTF-8")
+	}
+}
+
 func TestPartialSuccessIsNotRepeated(t *testing.T) {
 	s := newSite(t, nil)
 	s.send("r", "terminal", "1")

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -155,7 +156,20 @@ func parseForm(w http.ResponseWriter, r *http.Request, limit int64, timeout time
 	if err != nil {
 		return httpapi.NewProblem(http.StatusBadRequest, "the form is incomplete or malformed")
 	}
+	if !isUTF8Form(r) {
+		return httpapi.NewProblem(http.StatusUnsupportedMediaType, "the form must be in UTF-8")
+	}
 	return nil
+}
+
+// isUTF8Form reports whether a parsed form is in the charset of the console's pages. Names in UTF-16 contain NULs.
+func isUTF8Form(r *http.Request) bool {
+	for name, values := range r.PostForm {
+		if strings.Contains(name, "\x00") || !utf8.ValidString(name) || !utf8.ValidString(strings.Join(values, "&")) {
+			return false
+		}
+	}
+	return true
 }
 
 // field returns a one-line field of a form or a query, without surrounding white space.

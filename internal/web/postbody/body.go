@@ -11,12 +11,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/htmlindex"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"postrider/internal/rawjson"
 	"postrider/internal/record/ingress"
 )
@@ -24,7 +18,7 @@ import (
 // Errors of ToJSON. No error of that function quotes the body.
 var (
 	ErrTooLarge = fmt.Errorf("must be at most %d bytes as JSON, and a form may have %d fields", ingress.MaxInput, maxFields)
-	ErrCharset  = errors.New("the charset is unknown, or the body is not valid in it")
+	ErrCharset  = errors.New("the charset is unknown, or the body is not valid in it; send UTF-8")
 )
 
 const formType = "application/x-www-form-urlencoded"
@@ -43,16 +37,24 @@ func ToJSON(contentType string, body []byte) (data []byte, fields bool, err erro
 
 func convert(contentType string, body []byte, f *form) ([]byte, error) {
 	media, params := parseContentType(contentType)
-	declaresJSON := ingress.IsJSONType(media)
+	declaresJSON, charset := ingress.IsJSONType(media), params["charset"]
 	switch {
 	case len(body) == 0 && !declaresJSON:
 		return []byte("null"), nil
 	case media == "multipart/form-data":
-		return f.multipartData(body, params["boundary"])
+		return f.multipartData(body, params["boundary"], charset)
+	case media == formType:
+		if text, ok := formFromUTF16(body); ok {
+			return f.encodedData(text, onlyUTF8)
+		}
+		if narrow := ingress.TrimPadding(body); isWide(charset) && isForm(narrow) { // only its fields can be UTF-16
+			return f.encodedData(narrow, declaredCharsets(body, charset))
+		}
 	}
 
-	text, err := toUTF8(body, params["charset"])
-	if err != nil && (declaresJSON || ingress.IsTextType(media)) {
+	text, err := toUTF8(body, charset)
+	wideForm := media == formType && (isWide(charset) || startsWideForm(body))
+	if err != nil && (declaresJSON || ingress.IsTextType(media) || wideForm) {
 		return nil, err
 	}
 	if err != nil { // binary data that starts like a byte order mark, or has a charset such as "binary"
@@ -72,7 +74,10 @@ func convert(contentType string, body []byte, f *form) ([]byte, error) {
 	case media == formType && startsLikeJSON(value):
 		return value, nil // curl -d with a syntax error
 	case media == formType && isForm(value):
-		return f.encodedData(ingress.TrimPadding(body), params["charset"]) // escapes stand for bytes of the charset
+		if isWide(charsetOf(body, charset)) {
+			return f.encodedData(value, onlyUTF8)
+		}
+		return f.encodedData(ingress.TrimPadding(body), declaredCharsets(body, charset))
 	case ingress.IsTextType(media), isDefault && utf8.Valid(text) && bytes.IndexByte(text, 0) < 0:
 		return appendString(nil, text)
 	}
@@ -95,74 +100,6 @@ func isJSONContainer(b []byte) bool {
 func startsLikeJSON(b []byte) bool {
 	b = rawjson.TrimSpace(b)
 	return bytes.HasPrefix(b, []byte("{")) || bytes.HasPrefix(b, []byte("[{"))
-}
-
-// toUTF8 decodes b by its byte order mark, or else by charset. Without either, it returns b unchanged, valid or not.
-func toUTF8(b []byte, charset string) ([]byte, error) {
-	switch {
-	case bytes.HasPrefix(b, []byte("\ufeff")):
-		return b[len("\ufeff"):], nil
-	case bytes.HasPrefix(b, []byte("\xff\xfe")):
-		b, charset = b[2:], "utf-16le"
-	case bytes.HasPrefix(b, []byte("\xfe\xff")):
-		b, charset = b[2:], "utf-16be"
-	case charset == "":
-		return b, nil
-	}
-
-	from, err := htmlindex.Get(charset)
-	switch {
-	case err != nil && utf8.Valid(b), from == unicode.UTF8:
-		return b, nil
-	case err != nil:
-		return nil, ErrCharset
-	case from == charmap.Windows1252: // also ISO-8859-1 and ASCII, which some libraries declare for any text
-		return guessUTF8(b), nil
-	}
-
-	if text, ok := decode(b, from); ok {
-		return text, nil
-	}
-	return nil, ErrCharset
-}
-
-// decode reports false if it had to replace invalid bytes.
-func decode(b []byte, from encoding.Encoding) (text []byte, ok bool) {
-	text, _, err := transform.Append(from.NewDecoder(), newUTF8Buffer(b), b)
-	if err == nil && bytes.ContainsRune(text, utf8.RuneError) { // the sender may have written that character
-		encoded, err := from.NewEncoder().Bytes(text)
-		return text, err == nil && bytes.Equal(encoded, b)
-	}
-	return text, err == nil
-}
-
-// newUTF8Buffer returns room for b in UTF-8, where a byte outside ASCII may take three. A buffer that grew to that size
-// would leave several times as much garbage.
-func newUTF8Buffer(b []byte) []byte {
-	size := len(b) + utf8.UTFMax
-	for _, c := range b {
-		if c >= utf8.RuneSelf {
-			size += 2
-		}
-	}
-	return make([]byte, 0, size)
-}
-
-// guessUTF8 reads text that is not UTF-8 as Windows-1252, like a browser. It loses no byte.
-func guessUTF8(b []byte) []byte {
-	if utf8.Valid(b) {
-		return b
-	}
-
-	text := newUTF8Buffer(b)
-	for _, c := range b {
-		r := charmap.Windows1252.DecodeByte(c)
-		if r == utf8.RuneError {
-			r = rune(c)
-		}
-		text = utf8.AppendRune(text, r)
-	}
-	return text
 }
 
 func appendString(dst, text []byte) ([]byte, error) {

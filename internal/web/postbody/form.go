@@ -2,11 +2,13 @@ package postbody
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"io"
 	"mime/multipart"
+	"regexp"
 	"unicode/utf8"
 
 	"postrider/internal/rawjson"
@@ -93,17 +95,80 @@ func isForm(body []byte) bool {
 	return found && !bytes.ContainsAny(name, " \n<") && bytes.IndexByte(body, 0) < 0
 }
 
-func (f *form) encodedData(body []byte, charset string) (_ []byte, err error) {
+var wideName = regexp.MustCompile(`^\x00{0,3}([-\w.%+\[\]]\x00{1,3})+=`)
+
+// startsWideForm reports whether a body starts with an ASCII name and an equals sign in UTF-16 or UTF-32.
+func startsWideForm(body []byte) bool {
+	body, _ = cutMark(body)
+	return wideName.Match(body)
+}
+
+// formFromUTF16 decodes a form that is in UTF-16 as a whole, whatever it declares.
+func formFromUTF16(body []byte) (text []byte, ok bool) {
+	if !startsWideForm(body) {
+		return nil, false
+	}
+
+	text, err := toUTF8(body, sniffUTF16(body[:2], 1))
+	text = ingress.TrimPadding(text)
+	return text, err == nil && isForm(text)
+}
+
+// fieldCharsets returns the charsets of a field's name and value, which it receives unescaped.
+type fieldCharsets func(name, value []byte) (ofName, ofValue string, err error)
+
+// onlyUTF8 is for a form that was converted from UTF-16. Its escapes could stand for bytes of any charset, so
+// only UTF-8 is accepted.
+func onlyUTF8(name, value []byte) (ofName, ofValue string, err error) {
+	if !isPrintable(name) || !isPrintable(value) {
+		err = ErrCharset
+	}
+	return "", "", err
+}
+
+// charsetField is the field in which a browser reports the charset of a form.
+const charsetField = "_charset_"
+
+var encodedCharsetField = regexp.MustCompile(`(?:^|&)` + charsetField + `=([-\w]+)`)
+
+// declaredCharsets is for a form whose escapes stand for bytes of its charset.
+func declaredCharsets(body []byte, charset string) fieldCharsets {
+	if charset = charsetOf(body, charset); charset == "" && bytes.Contains(body, []byte(charsetField)) {
+		if m := encodedCharsetField.FindSubmatch(body); m != nil {
+			charset = string(m[1])
+		}
+	}
+
+	return func(name, value []byte) (ofName, ofValue string, err error) {
+		// Some encoders convert whole fields to UTF-16, and others only the characters that they escape. A value alone
+		// can often be read in both ways, so the name must show the former.
+		if own := charsetOf(name, sniffUTF16(name, 1)); own != "" {
+			return own, own, nil
+		}
+		if isWide(charset) || bytes.Contains(value, []byte("\xfe\xff")) && (charset == "" || bytes.IndexByte(value, 0) >= 0) {
+			return "", "", ErrCharset
+		}
+		return charset, cmp.Or(charset, sniffUTF16(value, 2)), nil
+	}
+}
+
+func (f *form) encodedData(body []byte, charsets fieldCharsets) ([]byte, error) {
 	for field := range bytes.SplitSeq(bytes.TrimRight(body, "\r\n"), []byte("&")) {
 		if len(field) == 0 {
 			continue
 		}
 
 		name, value, _ := bytes.Cut(field, []byte("="))
-		if name, err = toUTF8(unescapeForm(name), charset); err != nil {
+		name, value = unescapeForm(name), unescapeForm(value)
+		ofName, ofValue, err := charsets(name, value)
+		if err != nil {
 			return nil, err
 		}
-		if err := f.addText(string(guessUTF8(name)), unescapeForm(value), charset); err != nil {
+
+		if name, err = toUTF8(name, ofName); err != nil {
+			return nil, err
+		}
+		if err := f.addText(string(guessUTF8(name)), value, ofValue); err != nil {
 			return nil, err
 		}
 	}
@@ -128,7 +193,11 @@ func unescapeForm(b []byte) []byte {
 	return text
 }
 
-func (f *form) multipartData(body []byte, boundary string) ([]byte, error) {
+func (f *form) multipartData(body []byte, boundary, charset string) ([]byte, error) {
+	if charset == "" && bytes.Contains(body, []byte(charsetField)) {
+		charset = multipartCharset(body, boundary)
+	}
+
 	for parts := multipart.NewReader(bytes.NewReader(body), boundary); ; {
 		part, err := parts.NextPart()
 		if err == io.EOF { //nolint:errorlint // a wrapped io.EOF means that the body is truncated
@@ -142,19 +211,63 @@ func (f *form) multipartData(body []byte, boundary string) ([]byte, error) {
 		if err != nil {
 			return nil, errMultipart
 		}
-		if err := f.addPart(part, content); err != nil {
+		if err := f.addPart(part, content, charset); err != nil {
 			return nil, err
 		}
 	}
 }
 
+// multipartCharset returns the value of charsetField, which may follow the fields that it applies to.
+func multipartCharset(body []byte, boundary string) string {
+	const maxLabel = 64
+	parts := multipart.NewReader(bytes.NewReader(body), boundary)
+	for range maxFields {
+		part, err := parts.NextPart()
+		if err != nil {
+			break
+		}
+		if part.FormName() == charsetField {
+			label, _ := io.ReadAll(io.LimitReader(part, maxLabel)) // multipartData reports the error
+			return string(label)
+		}
+	}
+	return ""
+}
+
+// headerText decodes a name in the header of a part, which is never in UTF-16.
+func headerText(name, charset string) (string, error) {
+	if utf8.ValidString(name) || isWide(charset) {
+		charset = ""
+	}
+	text, err := toUTF8([]byte(name), charset)
+	return string(guessUTF8(text)), err
+}
+
+// isText tells text from binary data in a part without a type.
+func isText(content []byte, charset string) bool {
+	if utf8.Valid(content) {
+		return true
+	}
+	text, err := toUTF8(content, charset)
+	return err == nil && isPrintable(text)
+}
+
 // addPart adds a part of a multipart form. A file keeps its bytes, whatever its type.
-func (f *form) addPart(part *multipart.Part, content []byte) error {
-	name, contentType := string(guessUTF8([]byte(part.FormName()))), part.Header.Get("Content-Type")
+func (f *form) addPart(part *multipart.Part, content []byte, formCharset string) error {
+	name, nameErr := headerText(part.FormName(), formCharset)
+	filename, filenameErr := headerText(part.FileName(), formCharset)
+	if err := cmp.Or(nameErr, filenameErr); err != nil {
+		return err
+	}
+
+	contentType := part.Header.Get("Content-Type")
 	media, params := parseContentType(contentType)
-	filename := part.FileName()
-	if filename == "" && (ingress.IsTextType(media) || ingress.IsJSONType(media) || media == "" && utf8.Valid(content)) {
-		return f.addText(name, content, params["charset"])
+	charset := charsetOf(content, cmp.Or(params["charset"], sniffUTF16(content, 2), formCharset))
+	if filename == "" && (ingress.IsTextType(media) || ingress.IsJSONType(media) || media == "" && isText(content, charset)) {
+		if params["charset"] == "" && isWide(charset) && len(content) > 0 && isPrintable(content) {
+			return ErrCharset // ASCII would become Chinese characters
+		}
+		return f.addText(name, content, charset)
 	}
 
 	file := ingress.WrapBase64(contentType, base64.StdEncoding.EncodeToString(content))

@@ -172,6 +172,12 @@ function asksForBytes(validator, text) {
 
 /** @param {string} text */
 function formFields(text) {
+  try {
+    text.match(/(%[0-9a-f]{2})+/gi)?.forEach(decodeURIComponent);
+  } catch {
+    return {}; // URLSearchParams would replace the escapes that are not UTF-8
+  }
+
   /** @type {Map<string, string[]>} */
   const fields = new Map();
   for (const [key, value] of new URLSearchParams(text)) if (!fields.get(key)?.push(value)) fields.set(key, [value]);
