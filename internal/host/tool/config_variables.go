@@ -1,7 +1,6 @@
 package tool
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"strings"
 
 	"postrider/internal/host/variables"
-	"postrider/internal/secret"
 )
 
 // expander returns the expander for the values of the file.
@@ -118,38 +116,6 @@ func (p *configParser) arguments(c *serverConfig, v value) []string {
 	}
 	return words[1:]
 }
-
-// envFile adds the variables of an environment file, whose path is relative to the workspace.
-func (p *configParser) envFile(c *serverConfig, v value) {
-	path := p.text(c, v)
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(p.workspace(), path)
-	}
-
-	data, err := readLimited(path)
-	if err != nil {
-		p.warnf(v, "%q is ignored: %w", v.key, err)
-		return
-	}
-
-	for i, line := range strings.Split(string(plainText(data)), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
-			continue
-		}
-
-		m := assignment.FindStringSubmatch(line)
-		if m == nil || strings.Contains(line, "\x00") {
-			p.warnf(v, "%q: line %d of %s is ignored; want NAME=VALUE on one line", v.key, i+1, path)
-			continue
-		}
-		text, _ := secret.Unquote(cmp.Or(m[2], m[3]))
-		c.env, c.secrets = append(c.env, m[1]+"="+text), append(c.secrets, text)
-	}
-}
-
-// assignment matches a line of an environment file. Its groups are the name, and the quoted or the plain value.
-var assignment = regexp.MustCompile(
-	`^(?:export\s+)?([A-Za-z_]\w*)\s*=\s*(?:("(?:[^"\\]|\\.)*"|'[^']*')|([^"'\s].*?))?(?:\s+#.*)?$`)
 
 func readLimited(file string) ([]byte, error) {
 	f, err := os.Open(file)
