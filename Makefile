@@ -10,7 +10,7 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 SLOWEST_FIRST = -vet=off -p 4 -parallel 8 ./fold ./executor ./relay . ./internal/sqlite ./node ./outbox
 SUITE = $(SLOWEST_FIRST) ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates/agent.py testdata/tinymodel testdata/openapi examples/feed \
-	internal/test/peerbench
+	internal/test/peerbench testdata/clients
 JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
 BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
 MCP_PYTHON = .ci/mcp/venv
@@ -19,7 +19,7 @@ JS_MODULES = $(JS_TOOLS)/node_modules
 ESLINT = $(JS_MODULES)/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0
 TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022
 SDK_JS = sdk/javascript
-SDK_JS_SOURCE = $(SDK_JS)/index.js $(SDK_JS)/ai.js $(SDK_JS)/lib $(SDK_JS)/test testdata/sdk/javascript
+SDK_JS_SOURCE = $(SDK_JS)/index.js $(SDK_JS)/ai.js $(SDK_JS)/lib $(SDK_JS)/test testdata/sdk/javascript testdata/clients
 SDK_TSC = $(TSC) --lib es2023 --module nodenext --typeRoots $(JS_MODULES)/@types --types node
 SDK_DECLARATIONS = $(SDK_TSC) --noEmit false --declaration --emitDeclarationOnly $(SDK_JS)/index.js --outDir
 
@@ -32,7 +32,7 @@ VENDOR_DIR = internal/web/console/assets/vendor
 	frameworks test-frameworks test-frameworks-binary test-frameworks-python test-frameworks-javascript test-sdk-asyncio \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	mosquitto test-mosquitto \
-	test-brokers test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-small-disk \
+	test-brokers test-clients test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-small-disk \
 	test-models fuzz release-check
 
 all: build test
@@ -98,7 +98,7 @@ race: # needs a C compiler and its headers
 	@# A program that embeds a node checks SQLite's pointers too.
 	CGO_ENABLED=1 go test -race -vet=off -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
 
-ALL_TAGS = -tags browser,dist,faults,fleet,models,sdk
+ALL_TAGS = -tags browser,clients,dist,faults,fleet,models,sdk
 
 vet: # also for 32-bit ARM and macOS, with the settings of make dist so that both use the same compiled packages
 	go vet ./...
@@ -160,7 +160,7 @@ test-sdk-javascript: $(JS_MODULES)/.package-lock.json # installs the tools on fi
 	$(ESLINT) $(SDK_JS_SOURCE)
 	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && $(SDK_DECLARATIONS) $$dir && \
 		{ diff -ru $(SDK_JS)/types $$dir || { echo 'the declarations are out of date; run make sdk-types'; exit 1; }; }
-	$(SDK_TSC) $(SDK_JS)/test/inference.ts $(wildcard testdata/sdk/javascript/*.mjs)
+	$(SDK_TSC) $(SDK_JS)/test/inference.ts $(wildcard testdata/sdk/javascript/*.mjs testdata/clients/*.mjs)
 	node --test $(SDK_JS)/test/*.test.js
 
 define INSTALL_CONDA
@@ -319,6 +319,15 @@ test-rabbitmq: # starts a private instance of Debian's rabbitmq-server
 test-cloud: # Mosquitto behind a proxy that enforces the limits of AWS IoT Core and Azure Event Grid
 	POSTRIDER_TEST_BROKER=cloud $(E2E) '^TestContract$$'
 
+CLIENTS = .ci/oldest-clients .ci/newest-clients
+
+$(CLIENTS:=/venv/installed): .ci/%-clients/venv/installed: .ci/%/interpreters.txt .ci/%-clients/requirements.txt
+	$(call INSTALL_CONDA,--file $< curl wget,.ci/$*-clients/requirements.txt)
+
+# Real HTTP clients against failing connections; not part of ci. RECORD=1 rewrites the output that make test replays.
+test-clients: $(CLIENTS:=/venv/installed) $(CLIENTS:=/node_modules/.package-lock.json)
+	go test -tags clients -vet=off -count 1 -parallel 4 -timeout 30m ./internal/host/tool -run '^TestRealClients'$(if $(RECORD), -record)
+
 SEEDS = 40
 
 test-gateway: # the gateway scenario with SEEDS seeds, of which ci runs only the first, and its scripted downtimes
@@ -360,6 +369,6 @@ fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
 	done
 
 release-check: # what ci leaves out, except test-models; one at a time, because each needs the whole machine
-	$(MAKE) -j1 test-brokers test-gateway test-workflows test-fleet test-scale test-soak test-small-disk fuzz
+	$(MAKE) -j1 test-brokers test-clients test-gateway test-workflows test-fleet test-scale test-soak test-small-disk fuzz
 
 ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-sdk-versions test-frameworks test-browser test-faults test-dist

@@ -92,13 +92,14 @@ func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Write
 	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), marker, "POSTRIDER_CALL_TOOL="+r.Tool,
 		"POSTRIDER_CALL_RUN="+r.Run, "POSTRIDER_CALL_TENANT="+r.Tenant, "POSTRIDER_CALL_AGENT="+r.Agent)
 
-	var stderr string
+	var outEnds, errEnds outputEnds
 	c, err := subprocess.Start(cmd, subprocess.Options{
 		ReadStdout: func(out io.Reader) {
+			out = io.TeeReader(out, &outEnds)
 			_, _ = io.Copy(stdout, io.LimitReader(out, int64(outputLimit(t.maxResult))+1))
 			_, _ = io.Copy(io.Discard, out) // let the tool finish its work
 		},
-		ReadStderr: func(out io.Reader) { stderr = readTail(out) },
+		ReadStderr: func(out io.Reader) { _, _ = io.Copy(&errEnds, out) },
 		KillGrace:  killGrace,
 	})
 	if err != nil {
@@ -141,12 +142,14 @@ func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Write
 	<-c.Done
 	exit, exited := errors.AsType[*exec.ExitError](c.Err)
 	final := exited && exit.ExitCode() == exitFinal
+	stderr := tailExcerpt(errEnds.String())
 	switch {
 	case c.Err == nil:
 		return nil, nil
-	case !final && lostByProgram(t.command, c.Err, stderr):
+	case exited && !final && lostByProgram(t.command, exit.ExitCode(), errEnds.String(), outEnds.String()):
+		output := keepEnds(strings.TrimSpace(errEnds.String() + outEnds.String()))
 		return nil, uncertainf("a timeout or a lost connection ended the program (%s)%s", c.Status(),
-			strings.TrimSuffix("\n"+stderr, "\n"))
+			strings.TrimSuffix("\n"+output, "\n"))
 	case stderr != "":
 		return nil, finalIf(final, fmt.Errorf("%s: %s", c.Status(), stderr))
 	}
@@ -165,19 +168,12 @@ func signalled(waitErr error) bool {
 	return code < 0 || code > 128 && code <= 128+maxSignal
 }
 
-// readTail reads r to its end and returns the last maxExcerpt bytes as valid UTF-8.
-func readTail(r io.Reader) string {
-	var tail []byte
-	var prefix string
-	for buf := make([]byte, 8<<10); ; {
-		n, err := r.Read(buf)
-		if tail = append(tail, buf[:n]...); len(tail) > maxExcerpt {
-			tail, prefix = slices.Delete(tail, 0, len(tail)-maxExcerpt), "…"
-		}
-		if err != nil {
-			return prefix + excerpt(string(tail), maxExcerpt)
-		}
+// tailExcerpt returns the last maxExcerpt bytes of s as valid UTF-8.
+func tailExcerpt(s string) string {
+	if len(s) > maxExcerpt {
+		return "…" + excerpt(s[len(s)-maxExcerpt:], maxExcerpt)
 	}
+	return excerpt(s, maxExcerpt)
 }
 
 func withoutVariables(env, names []string) []string {

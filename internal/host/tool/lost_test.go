@@ -129,6 +129,9 @@ func TestAnswerLostByAnMCPProxyIsUncertain(t *testing.T) {
 		isError("Upstream request timed out, please retry"):                                  "uncertain",
 		isError("Error executing tool pay: Server disconnected without sending a response."): "uncertain",
 		isError("Error executing tool pay: timed out"):                                       "uncertain",
+		isError("Error executing tool pay"):                                                  "uncertain",
+		isError("Error calling tool 'pay'"):                                                  "uncertain",
+		isError("terminated"):                                                                "uncertain",
 		isError("Connection closed"):                                                         "uncertain",
 		isError("MCP error -32000: Connection closed"):                                       "uncertain",
 		isError("Error: MCP error -32001: Request timed out"):                                "uncertain",
@@ -141,6 +144,7 @@ func TestAnswerLostByAnMCPProxyIsUncertain(t *testing.T) {
 		failure(-32000, "insufficient funds"):                               "error",
 		failure(-32001, "Unauthorized"):                                     "error",
 		isError("Error calling tool 'pay': Request error (ConnectError): "): "error",
+		isError("Error executing tool pay: declined"):                       "error",
 		isError("timeout must be positive"):                                 "error",
 		isError("the valve did not move: timed out"):                        "error",
 		isError("cannot pay: the bank connection closed at 18:00"):          "error",
@@ -198,6 +202,69 @@ func TestAnswerLostByAProgramIsUncertain(t *testing.T) {
 		tool := load(t, Options{Specs: []string{"t=exec:sh " + script + " " + args}})
 		if got := call(t, tool, "t", ""); !strings.HasPrefix(got, want+": ") {
 			t.Errorf("%s: got %s, want %s", args, got, want)
+		}
+	}
+}
+
+func TestLostAnswerIsFoundAnywhereInTheOutput(t *testing.T) {
+	t.Parallel()
+	for command, want := range map[string]string{
+		`echo read ECONNRESET >&2; seq 100000 >&2; exit 1`: "uncertain: ~read ECONNRESET~",
+		`seq 100000 >&2; echo read ECONNRESET >&2; exit 1`: "uncertain: ~read ECONNRESET",
+		`echo a warning >&2; echo timed out; exit 1`:       "uncertain: ~timed out",
+		`echo timed out; exit 122`:                         "error: ~timed out",
+		`echo timed out; exit 0`:                           `ok: "timed out"`,
+	} {
+		expect(t, call(t, load(t, Options{Specs: []string{"t=exec:" + command}}), "t", ""), want)
+	}
+}
+
+func TestEachErrorInAnOutputIsJudgedAlone(t *testing.T) {
+	t.Parallel()
+	traceback := func(function, source, message string) string {
+		return fmt.Sprintf("Traceback (most recent call last):\n  File \"a.py\", line 1, in %s\n    %s\n%s\n", function, source, message)
+	}
+	const chain = "\nDuring handling of the above exception, another exception occurred:\n\n"
+
+	for _, output := range []string{
+		"attempt 1 failed: timed out\nattempt 2 failed: [Errno 111] Connection refused",
+		"connect ECONNREFUSED 127.0.0.1:1\nread ECONNRESET",
+		"fetch failed\nRequest failed with status code 409",
+		"Paying... failed: read ECONNRESET",
+		"Failed to connect to the bank: [Errno 104] Connection reset by peer",
+		envoyReset + "connection termination",
+		"Error: timeout",
+		`{"error":"timed out"}`,
+		`{"error": "terminated", "ok": false}`,
+		"{\n    \"error\": \"socket hang up\"\n}",
+		traceback("getresponse", "begin()", "NewError") + chain + traceback("connect", "f()", "ConnectionRefusedError"),
+	} {
+		if lost, _ := readReports(output); !lost {
+			t.Errorf("not a lost answer: %s", output)
+		}
+	}
+
+	for _, output := range []string{
+		"",
+		"error: the order was canceled",
+		"KeyError: 'timeout'",
+		"1 validation error for pay\ntimeout\n  Field required",
+		"cat: write error: Broken pipe\nno funds",
+		"the contract is terminated",
+		"error: 504.50 exceeds the balance",
+		"pay.sh: line 3: syntax error: unexpected end of file",
+		"HTTP 400\nUnexpected end of JSON input",
+		"HTTP 422: request timeout must be positive",
+		"Error: connect ETIMEDOUT 127.0.0.1:1\n    at f (a.js:1) {\n  code: 'ETIMEDOUT'\n}",
+		"TypeError: fetch failed {\n  [cause]: Error: getaddrinfo ENOTFOUND bank\n}",
+		"a.js:1\nif (e.code != 'ECONNRESET') throw e\n   ^\n\nError: no funds",
+		traceback("pay", "retry(on=ReadTimeout, to=args['iban'])", "KeyError: 'iban'"),
+		traceback("move", "wait()", "TimeoutError: the valve did not move"),
+		traceback("do_handshake", "f()", "ConnectionResetError: [Errno 104] Connection reset by peer"),
+		traceback("f", "f()", "TimeoutError: timed out") + chain + traceback("g", "g()", "httpx.ConnectTimeout: timed out"),
+	} {
+		if lost, _ := readReports(output); lost {
+			t.Errorf("a lost answer: %s", output)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func TestPythonMCPSDK(t *testing.T) {
 					{"s.level", `{"value":20,"divisor":1}`, `ok: {~"content":[~} | {"result":20.0}`},
 					{"s.note", `{}`, `ok: "all quiet" | `},
 					{"s.jam", `{}`, "error: ~the valve is jammed | "},
-					{"s.level", `{"value":1,"divisor":0}`, "error: Error executing tool level~"},
+					{"s.level", `{"value":1,"divisor":0}`, "uncertain: the server hides ~Error executing tool level~"},
 					{"s.alarms", `{"count":"many"}`, "error: ~count~"},
 				} {
 					expect(t, callStructured(t, s, c[0], c[1]), c[2])

@@ -34,6 +34,16 @@ _TRANSIENT = {
 # Some parsers derive their errors from OSError.
 _BAD_DATA = {"builtins.ValueError", "gzip.BadGzipFile", "PIL.UnidentifiedImageError"}
 
+_BROKEN_RESPONSE = {
+    "aiohttp.ContentTypeError",
+    "aiohttp.HttpProcessingError",
+    "http.HTTPException",
+    "json.JSONDecodeError",
+    "requests.JSONDecodeError",
+    "zlib.error",
+}
+_GATEWAY_STATUSES = (408, 499, 502, 504, 520, 522, 524)
+
 _MAX_WARNINGS = 1000
 
 _warned: set[str] = set()
@@ -141,19 +151,34 @@ def quiet() -> Iterator[None]:
 
 def is_transient(error: BaseException) -> bool:
     """Reports whether a retry might cure an exception, or one that has led to it."""
-    chain = [error]
-    for link in chain:
-        names = {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in type(link).__mro__}
+    for link, names in _chain(error):
         if names & _TRANSIENT and not names & _BAD_DATA:
             return True
         if "sqlite3.OperationalError" in names and re.search("is locked|disk is full|disk I/O", str(link)):
             return True
+    return False
+
+
+def may_be_lost_answer(error: BaseException) -> bool:
+    """Reports whether an exception may stand for a request that has had its effect."""
+    for link, names in _chain(error):
+        status = getattr(getattr(link, "response", None), "status_code", None) or getattr(link, "status", None)
+        if names & _BROKEN_RESPONSE or status in _GATEWAY_STATUSES:
+            return True
+    return is_transient(error)
+
+
+def _chain(error: BaseException) -> Iterator[tuple[BaseException, set[str]]]:
+    """Yields an exception and those that have led to it, each with the names of its classes."""
+    chain = [error]
+    for link in chain:
+        names = {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in type(link).__mro__}
+        yield link, names
 
         causes = [link.__cause__ if link.__suppress_context__ else link.__context__]
         if "builtins.BaseExceptionGroup" in names:
             causes += getattr(link, "exceptions", ())
         chain += [cause for cause in causes if cause is not None and not any(cause is seen for seen in chain)]
-    return False
 
 
 def in_sdk(filename: str) -> bool:

@@ -125,7 +125,7 @@ class FrameworkTool(Tool):
             except Failure as failure:
                 raise failure_with_changes(failure, snapshot, usage()) if own else failure from None
             except Exception as error:
-                if self.source.on_error is None or _errors.is_transient(error):  # a lost answer stays uncertain
+                if self.source.on_error is None or _errors.may_be_lost_answer(error):
                     raise
                 return _tool.finish(self.source.on_error(ctx, error))
 

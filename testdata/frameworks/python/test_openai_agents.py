@@ -1,4 +1,6 @@
 import os
+from http.client import BadStatusLine
+from json import JSONDecodeError
 
 import agents
 import pytest
@@ -127,7 +129,7 @@ def test_a_clone_keeps_the_options(scene):
     assert scene.run(ask(agent.clone(name="b").clone())).result("r") == "hello"
 
 
-@pytest.mark.parametrize("error", [ValueError, ConnectionError])
+@pytest.mark.parametrize("error", [ValueError, ConnectionError, BadStatusLine("x"), JSONDecodeError("cut", "{", 1)])
 def test_an_explicit_error_function_handles_all_but_a_lost_answer(scene, error):
     @function_tool(failure_error_function=lambda ctx, error: f"{ctx.context} {error!r}")
     def find() -> str:
