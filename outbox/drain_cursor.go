@@ -40,13 +40,13 @@ func (c *Cursor) Pace(maxBytes int64, freshFirst bool) {
 	c.maxBytes, c.freshFirst = maxBytes, freshFirst
 }
 
-// Pause names the items from Drain that the caller cannot send yet. Until the next call, Drain leaves out their branches, and
-// starts no further series on their topics, because those records would have to wait too.
-func (c *Cursor) Pause(waiting iter.Seq[*Item]) {
+// Pause names the items from Drain that the caller cannot send yet. Until the next call, Drain leaves out their branches,
+// whose records would have to wait too. With topics, it also starts no further series on their topics.
+func (c *Cursor) Pause(waiting iter.Seq[*Item], topics bool) {
 	c.pausedBranches, c.pausedTopics = map[int64]bool{}, map[uint64]bool{}
 	for it := range waiting {
 		c.pausedBranches[it.Branch] = true
-		if it.Kind == record.Message && !it.Withheld && c.order.topics != nil {
+		if topics && it.Kind == record.Message && !it.Withheld && c.order.topics != nil {
 			c.pausedTopics[maphash.String(c.order.seed, it.Topic)] = true
 		}
 	}

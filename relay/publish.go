@@ -128,7 +128,7 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 // awaitNextRead waits after a batch until the next one should be read, or ctx ends.
 func (s *session) awaitNextRead(ctx context.Context, reader *batchReader, batch *outboundBatch) error {
 	if !s.waiting.empty() {
-		return s.serveWaitlist(ctx, reader, batch.linger(), len(batch.items) == 0)
+		return s.serveWaitlist(ctx, reader, batch)
 	}
 
 	// Assume that the next message is like the last.

@@ -173,7 +173,7 @@ func (s *session) flushBatches(ctx context.Context, reader *batchReader, startGr
 		}
 		if sent < len(batch.items) {
 			reader.giveBack(batch.items[sent:])
-		} else if err := s.serveWaitlist(ctx, reader, 0, sent == 0); err != nil || ctx.Err() != nil {
+		} else if err := s.serveWaitlist(ctx, reader, &batch); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}

@@ -45,7 +45,7 @@ func (b *batchReader) start(ctx context.Context) {
 	}
 
 	b.s.pruneCursor(b.cursor)
-	b.cursor.Pause(b.s.waiting.items)
+	b.cursor.Pause(b.s.waiting.items, b.s.waiting.long())
 	b.reading = true
 	b.startedAt = time.Now()
 
@@ -64,6 +64,7 @@ func (b *batchReader) start(ctx context.Context) {
 			}
 			return err
 		})()
+		batch.took = time.Since(b.startedAt)
 		b.result <- batch
 	}()
 }
@@ -114,6 +115,7 @@ type outboundBatch struct {
 	messages []message // one per item
 	inFrame  []bool    // whether an earlier item's message carries the item; nil without Options.Batch
 	err      error
+	took     time.Duration
 
 	plainBytes int64 // the size of the messages before compress; 0 without Options.Batch
 }

@@ -67,6 +67,10 @@ func (w *waitlist) empty() bool { return len(w.entries) == 0 }
 
 func (w *waitlist) full() bool { return len(w.entries) >= maxWaiting || w.bytes >= maxWaitingBytes }
 
+// long reports whether reads should leave out the list's topics. Such a read visits every run that waits for them, so the list
+// first collects enough messages to make that rare.
+func (w *waitlist) long() bool { return len(w.entries) >= maxWaiting/8 || w.bytes >= maxWaitingBytes/8 }
+
 // blocked returns the number of runs and topics that have an entry.
 func (w *waitlist) blocked() int { return len(w.runs) + len(w.topics) }
 
@@ -131,10 +135,11 @@ func (s *session) publishWaiting(ctx context.Context) (ok bool, err error) {
 }
 
 // serveWaitlist publishes the waiting records as PUBACKs arrive, until it is time to read the outbox again. That is when the
-// list is empty, or after linger. If the last read was idle, there must also be a chance that the next finds more.
-func (s *session) serveWaitlist(ctx context.Context, reader *batchReader, linger time.Duration, idle bool) error {
-	if idle { // such a read has visited every backlog, which takes long if thousands of runs share a topic
-		linger = max(linger, 4*time.Since(reader.startedAt))
+// list is empty, or after the last batch's linger. If that was empty, there must also be a chance that the next is not.
+func (s *session) serveWaitlist(ctx context.Context, reader *batchReader, last *outboundBatch) error {
+	linger, idle := last.linger(), len(last.items) == 0
+	if !last.full() { // that read has visited every backlog, which takes long if thousands of runs share a topic
+		linger = max(linger, 4*last.took)
 	}
 	readAt := reader.startedAt.Add(linger)
 	timer := time.NewTimer(s.r.o.Poll)
