@@ -31,6 +31,7 @@ const (
 // alarm is a message on the topic alarms/RUN.
 type alarm struct {
 	run, payload string
+	pump         string // the pump that has sent it
 	stop         string // the pump that must be stopped according to the manual; "": none
 	kill         string
 }
