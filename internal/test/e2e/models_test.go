@@ -58,20 +58,60 @@ func TestRealModelServerLlamaCppAllowsUnspecifiedArguments(t *testing.T) {
 }
 
 func TestRealModelServerOllama(t *testing.T) {
-	addr, dir := mqtttest.Port(t), scriptedModel(t)
+	addr := mqtttest.Port(t)
+	n := startModelNode(t, addr, describedSum)
+	n.startOllama(addr)
+	n.converse()
+}
+
+// The scripted model knows no such answer, so only a server that enforces the schema gets it from the model. Both servers
+// would suppress the call if the first request had a response_format.
+func TestRealModelServerGivesStructuredAnswers(t *testing.T) {
+	const schema = "\noutput: {type: object, required: [sum], additionalProperties: false, properties: {sum: {enum: [five]}}}"
+	for _, server := range []string{"ollama", "llama.cpp"} {
+		for name, tools := range map[string]string{"no tools": "[]", "tools": describedSum} {
+			t.Run(server+"/"+name, func(t *testing.T) {
+				addr := mqtttest.Port(t)
+				n := startModelNode(t, addr, tools+schema)
+				if server == "ollama" {
+					n.startOllama(addr)
+				} else {
+					startLlamaCpp(t, addr)
+				}
+				if tools == describedSum {
+					n.run("calls", "approve", n.awaitCall())
+				}
+
+				var event string
+				db := openDatabase(t, n.db)
+				testkit.Eventually(t, "the input ends", func() bool {
+					return db.QueryRow("SELECT data FROM outbox WHERE type IN ('answer', 'error')").Scan(&event) == nil
+				})
+				if !strings.Contains(event, `"data":{"sum":"five"}`) {
+					t.Errorf("the input ended with %s", event)
+				}
+			})
+		}
+	}
+}
+
+// startOllama serves the scripted model. The run pauses until that has been created, and is then resumed.
+func (n *modelNode) startOllama(addr string) {
+	dir := scriptedModel(n.t)
 	ollama := func(args ...string) *exec.Cmd {
 		cmd := exec.Command("ollama", args...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir, "OLLAMA_MODELS="+filepath.Join(dir, "models"), "OLLAMA_HOST="+addr, "OLLAMA_NO_CLOUD=1")
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), "HOME="+dir, "OLLAMA_MODELS="+filepath.Join(dir, "models"), "OLLAMA_HOST="+addr,
+			"OLLAMA_NO_CLOUD=1")
 		return cmd
 	}
-	n := startModelNode(t, addr, describedSum)
-	startModelServer(t, "http://"+addr+"/api/version", ollama("serve"))
-	n.awaitOutput("status 404", "runs", "show", "r") // the model does not exist yet, so the run pauses
+	startModelServer(n.t, "http://"+addr+"/api/version", ollama("serve"))
+	n.awaitOutput("status 404", "runs", "show", "r")
+
 	if out, err := ollama("create", "tiny", "-f", "Modelfile").CombinedOutput(); err != nil {
-		t.Fatalf("ollama create: %v\n%s", err, out)
+		n.t.Fatalf("ollama create: %v\n%s", err, out)
 	}
 	n.run("runs", "resume", "r")
-	n.converse()
 }
 
 // scriptedModel returns a directory with t.gguf and its Modelfile.
