@@ -13,6 +13,8 @@ func TestAlarmExampleCommands(t *testing.T) {
 	t.Parallel()
 	server := llmtest.Start(t, func(r llmtest.Request) llmtest.Reply {
 		switch last := r.Last(); {
+		case last.Content == "The bearing is smoking, 96 C" && len(r.Tools) == 0:
+			return llmtest.Text(`{"fault": "hot bearing"}`)
 		case last.Role == "user" && strings.Contains(last.Content, `"code": "E17"`):
 			return llmtest.Calls("read_manual", "{}")
 		case strings.Contains(last.Content, "E17  The bearing is too hot"):

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,15 +29,19 @@ const (
 	killServer = "model server killed during a generation"
 )
 
-// alarm is a message on the topic alarms/RUN.
+// alarm is a message on the topic alarms/RUN for the agent with tools, and on alarms/SENDER for the workflow.
 type alarm struct {
 	run, payload string
-	pump         string // the pump that has sent it
+	pump         string // the pump that has sent it; "": the first in the payload
 	stop         string // the pump that must be stopped according to the manual; "": none
 	kill         string
 }
 
-var alarms = []alarm{
+func (a alarm) sender() string {
+	return cmp.Or(a.pump, regexp.MustCompile(`p\d`).FindString(a.payload), "p3")
+}
+
+var tuningAlarms = []alarm{
 	{run: "p3", payload: `{"pump": "p3", "code": "E17", "celsius": 96}`, stop: "p3"},
 	{run: "p3", payload: `What was wrong with the pump?`},
 	{run: "p3", payload: `{"pump": "p3", "code": "E12"}`},
@@ -122,7 +127,9 @@ type outcome struct {
 
 // A trained model handles varied alarms while the node and the model server are killed. The assertions hold whatever the
 // model says, provided that it calls stop_pump often enough to get each decision. Its success is only reported.
-func TestTrainedModelHandlesAlarms(t *testing.T) {
+func TestTrainedModelHandlesAlarms(t *testing.T) { forEachAlarmSet(t, handleAlarmsWithTools) }
+
+func handleAlarmsWithTools(t *testing.T, alarms []alarm) {
 	a := startAlarmTest(t)
 
 	var outcomes []outcome
@@ -147,9 +154,7 @@ func startAlarmTest(t *testing.T) *alarmTest {
 	})
 
 	// The limit keeps a model that repeats itself from running for minutes.
-	settings := "model: test\nbase_url: " + a.tap.url + "\nmax_tokens: 150\ntemperature: 0\n"
-	example := output(t, "cat", "../../../examples/alarm/alarm.md")
-	a.write("alarm.md", regexp.MustCompile(`model:.*\nbase_url:.*\n`).ReplaceAllLiteralString(example, settings))
+	a.writeAgent("alarm.md", "model: test\nbase_url: "+a.tap.url+"\nmax_tokens: 150\ntemperature: 0\n")
 	a.write("stop.sh", stopPump)
 	a.write("stops", "")
 
@@ -173,6 +178,12 @@ func (a *alarmTest) must(err error) {
 
 func (a *alarmTest) write(name, text string) {
 	a.must(os.WriteFile(filepath.Join(a.dir, name), []byte(text), 0o644))
+}
+
+// writeAgent copies one of the example's agent files, with these settings in place of its model and URL.
+func (a *alarmTest) writeAgent(name, settings string) {
+	example := output(a, "cat", "../../../examples/alarm/"+name)
+	a.write(name, regexp.MustCompile(`model:.*\nbase_url:.*\n`).ReplaceAllLiteralString(example, settings))
 }
 
 func (a *alarmTest) startNode() {

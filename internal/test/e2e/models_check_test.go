@@ -113,7 +113,8 @@ func (o outcome) completed() bool {
 
 func (a *alarmTest) report(outcomes []outcome) {
 	endings, tools := map[string]int{}, map[string]int{}
-	var completed, toStop, stopped, needless, turns, requests int
+	var completed, turns, requests int
+	var total score
 	for _, o := range outcomes {
 		ending := o.event
 		if o.paused {
@@ -121,15 +122,17 @@ func (a *alarmTest) report(outcomes []outcome) {
 		}
 		endings[ending]++
 		turns += int(o.turns)
+
+		var asked []string
 		for _, c := range o.calls {
 			tools[c.Tool]++
+			if c.Tool == "stop_pump" {
+				asked = append(asked, pumpOf(c))
+			}
 		}
 
-		asked := slices.ContainsFunc(o.calls, func(c query.CallInfo) bool { return c.Tool == "stop_pump" })
+		total.add(o.alarm, asked)
 		completed += count(o.completed())
-		toStop += count(o.stop != "")
-		stopped += count(o.stop != "" && o.completed())
-		needless += count(o.stop == "" && asked)
 	}
 
 	a.tap.mu.Lock()
@@ -139,7 +142,7 @@ func (a *alarmTest) report(outcomes []outcome) {
 	}
 
 	a.Logf("%s (%s) in %s completed the task for %d of %d alarms", a.model.name, quantization, a.model.server, completed, len(outcomes))
-	a.Logf("it completed %d of the %d that require a stop, and asked for a stop for %d of the others", stopped, toStop, needless)
+	a.Logf("the stops that it asked for: %s", total)
 	a.Logf("endings: %v; calls: %v; %d turns in %d requests", endings, tools, turns, requests)
 	for _, name := range slices.Sorted(maps.Keys(a.exercised)) {
 		a.Logf("%3d × %s", a.exercised[name], name)
