@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [browser, clients, dist, faults, fleet, models, sdk]
+  build-tags: [browser, clients, dist, faults, fleet, models, sdk, vm]
 
 linters:
   default: none

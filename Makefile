@@ -33,7 +33,7 @@ VENDOR_DIR = internal/web/console/assets/vendor
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	mosquitto test-mosquitto \
 	test-brokers test-clients test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-small-disk \
-	test-models fuzz release-check
+	test-systemd test-models fuzz release-check
 
 all: build test
 
@@ -98,7 +98,7 @@ race: # needs a C compiler and its headers
 	@# A program that embeds a node checks SQLite's pointers too.
 	CGO_ENABLED=1 go test -race -vet=off -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
 
-ALL_TAGS = -tags browser,clients,dist,faults,fleet,models,sdk
+ALL_TAGS = -tags browser,clients,dist,faults,fleet,models,sdk,vm
 
 vet: # also for 32-bit ARM and macOS, with the settings of make dist so that both use the same compiled packages
 	go vet ./...
@@ -121,7 +121,7 @@ lint-python: $(MCP_PYTHON)/installed
 
 lint-packaging: # the shell scripts, the GitHub workflow and the alert rules
 	$(ACTIONLINT) .github/workflows/*.yml
-	shellcheck .ci/run .ci/race-exec .ci/mosquitto/unstable $(filter-out %.yaml,$(wildcard packaging/deb/*))
+	shellcheck .ci/run .ci/race-exec packaging/testdata/*.sh .ci/mosquitto/unstable $(filter-out %.yaml,$(wildcard packaging/deb/*))
 	promtool check rules packaging/prometheus/alerts.yml
 	promtool test rules packaging/prometheus/alerts_test.yml
 
@@ -222,7 +222,7 @@ test-frameworks-javascript: frameworks $(JS_MODULES)/.package-lock.json
 
 # The examples reach the SDK through a link named postrider.
 PYTHON_APPS = examples/alarm examples/assistant examples/thermostat internal/cli/starter/templates/python
-PYTHON_APP_SOURCE = $(wildcard $(PYTHON_APPS:=/*.py))
+PYTHON_APP_SOURCE = $(wildcard $(PYTHON_APPS:=/*.py) packaging/testdata/*.py)
 RUFF_APPS = --no-cache --config sdk/python/pyproject.toml --config "lint.isort.known-first-party = ['postrider', 'app', 'assistant', 'pumps', 'thermostat']"
 
 test-apps-python: $(PYTHON_TOOLS)/installed # the examples, and the app that init writes
@@ -297,6 +297,9 @@ test-faults-measuring:
 test-dist: dist # installs the release files outside the checkout and uses them
 	go test -tags dist -vet=off -count 1 -parallel 4 -timeout 15m ./packaging -run '^TestDist'
 
+test-systemd: dist # the deb package on Debian in QEMU; builds the machine's image on first use; not part of ci
+	go test -tags dist,vm -vet=off -count 1 -timeout 3h -v ./packaging -run '^TestSystemd'
+
 # The contract suite on the brokers that test-faults does not cover. Not part of ci.
 E2E = go test -tags faults -count 1 -parallel 4 -timeout 15m ./internal/test/e2e -run
 
@@ -369,6 +372,6 @@ fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
 	done
 
 release-check: # what ci leaves out, except test-models; one at a time, because each needs the whole machine
-	$(MAKE) -j1 test-brokers test-clients test-gateway test-workflows test-fleet test-scale test-soak test-small-disk fuzz
+	$(MAKE) -j1 test-brokers test-clients test-gateway test-workflows test-fleet test-scale test-soak test-small-disk test-systemd fuzz
 
 ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-sdk-versions test-frameworks test-browser test-faults test-dist
