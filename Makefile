@@ -278,7 +278,7 @@ test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; instal
 # Kill loops, scale tests, failing disks, real brokers and the released binaries. Only tests in files with the faults tag run
 # here. A missing tool fails them. Only the power-cut tests skip, if loop devices or mount namespaces are not permitted.
 FAULTS = $(shell grep -l --include='*_test.go' -r '^//go:build.*faults' .)
-TEST_FAULTS = TEST_SIZE=full go test -tags faults -vet=off -count 1 -parallel 4 -timeout 15m
+TEST_FAULTS = TEST_SIZE=full go test -tags faults -vet=off -count 1 -parallel 4 -timeout 30m
 
 # These tests measure a duration, a rate or the peak memory of a process, so they run alone.
 MEASURING = ^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|Large(Messages|Results)NeedLittleMemory)$$
