@@ -1,7 +1,10 @@
 // Keeps suspended workflows between their steps, so that a step need not replay the journal.
 //
 // A kept workflow is valid only if the bytes of its entries begin the request's journal. That holds whichever process
-// has taken the steps in between, and whichever replies the node has committed. docs/reference/sdk.md has the rules.
+// has taken the steps in between, and whichever replies the node has committed.
+//
+// To find nondeterministic code early, a step still replays fully when the journal has doubled, after an operation from a
+// call site that no replay of this run has checked, and before a long wait. A call site is an operation's whole stack.
 
 import { getHeapStatistics } from "node:v8";
 import { findMember } from "./journaltext.js";

@@ -1,4 +1,4 @@
-// How a Failure crosses a call, an ask or the journal. docs/reference/sdk.md has the format, which both SDKs share.
+// How a Failure crosses a call, an ask or the journal. The Python SDK's _journal.py has the shared format.
 
 import { Failure, Timeout, Uncertain, failureText, log, restored, unknownOption } from "./errors.js";
 import * as json from "./json.js";

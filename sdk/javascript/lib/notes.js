@@ -2,6 +2,9 @@
 //
 // A note never skips a validator. It only offers another input for a place, and the reader takes that input if its own
 // validator makes the sent value from it. So a transform takes effect once, and the two sides need not share a schema.
+//
+// An original input may be a secret that the transform hides. A receiver in this app gets such an input only if its
+// validator needs it. A receive and another local app always get it, and NAME@NODE never does.
 
 import * as json from "./json.js";
 import { get, kindOf, put, same, touching, walk } from "./places.js";

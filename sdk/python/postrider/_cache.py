@@ -1,7 +1,10 @@
 """Keeps suspended workflows between steps, so that a step need not replay its journal.
 
 A kept workflow is valid if the bytes of its entries begin the request's journal. So it does not matter which process has
-taken the steps since, or whether a reply was committed. docs/reference/sdk.md lists when a step replays all the same.
+taken the steps since, or whether a reply was committed.
+
+To find nondeterministic code early, a step still replays fully when the journal has doubled, after an operation from a
+call site that no replay has checked, and before a long wait: for an input, an approval, or a sleep of a minute or more.
 """
 
 from __future__ import annotations

@@ -1,4 +1,44 @@
-"""A workflow's stored state. docs/reference/sdk.md describes its format, which both SDKs share."""
+"""A workflow's stored state, whose format both SDKs share."""
+
+# docs/reference/sdk.md describes the fields that users read. The state also has these:
+#
+#   next            an entry for the next step: the result of run, or the start after restart
+#   changed         the names for which ctx.changed is true
+#   inherited       the number of entries from before version 4, whose values are read by the rules of 0.3.0
+#   original_name   the value of ctx.original_name, if that is not the run's name
+#
+# In an unattended workflow, an item of undo has after: the action that it follows. No SDK reads waiting or unread.
+#
+# An entry's kind is start, input, message, result, timer, cancel, doomed (see _gathers) or abort. An abort has its own
+# undo and open, and a replay begins there. Entries of earlier versions replay as they were recorded. An entry may have:
+#
+#   ops             the operations that it has caused, with checksums, as in "call charge ca1ab0b9c83a". In Python,
+#                   "sleep timeout", "withdraw ID" and "expire ID" record asyncio's timeouts and cancellations.
+#   tag             a hash of the step's ID. TAG.INDEX is the ID of an operation in ops, so a rewind never reuses one.
+#   op, status      the ID of the operation that a result ends, and its outcome
+#   failure         the class, code, data, retry and other fields of a result's Failure
+#   not_undone      marks a result that the code has not seen, because of an abort
+#   topic           the topic, if data is a payload
+#   encoding, text  json, text or base64, and the payload's exact text if that is not the compact JSON
+#   waits           the operations that have taken a message
+#   late_ms         the ctx.late of a start
+#   types, form     the type notes of data, and whether data is a form
+#
+# Only in Python, which adds the defaults from factories to data:
+#
+#   copies          by operation, a payload with the defaults that factories have added
+#   value           the validated data, if another validation would give another value
+#   field_defaults  the constant defaults, by CLASS.FIELD or TOOL(PARAMETER), that apply from this entry on.
+#                   A parameter's text is a list with its short checksum.
+#   functions       by index in ops, the fingerprints of a function of run
+#
+# Only in JavaScript:
+#
+#   defaults        the defaults that a validator has filled in, by operation ID (or start) and JSON pointer
+#   js              the fingerprints of functions, and the names that a bundler may change
+#
+# A checksum is the first 12 hexadecimal digits of the SHA-256 of compact JSON with sorted keys. Fields that have their
+# default are left out. A whole number is written as an integer, and any other as "float:" and its 16 hexadecimal digits.
 
 from __future__ import annotations
 

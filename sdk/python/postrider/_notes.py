@@ -1,4 +1,17 @@
-"""Type notes say what a value's JSON leaves out. docs/reference/sdk-values.md describes their format."""
+"""Type notes say what a value's JSON leaves out."""
+
+# The members of a note:
+#
+#   type                  the value's class, as MODULE:NAME
+#   at, each, keys        the notes of its parts by key or index, one note for all parts, and both for a mapping's keys
+#   zone, maxlen          the time zone, and the limit of a deque
+#   factory, unset        the factory of a defaultdict, and a model's unset fields
+#   fields                the JSON of a subclass's fields that Pydantic omits
+#   attributes            the JSON of those that the constructor would not restore; private ones only if they are numbers
+#   converted, validated  the validators of its class, or of Annotated, must not convert it
+#   unchecked             the validators cannot process it at all
+#   untyped               the member of the state is a class attribute
+#   literal               the member has a dict in place of an instance
 
 from __future__ import annotations
 
