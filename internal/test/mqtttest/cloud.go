@@ -21,7 +21,7 @@ const (
 	cloudPayloadBytes        = 128 << 10
 	cloudTopicLevels         = 8
 	cloudTopicBytes          = 256
-	cloudRetainedPerSecond   = 1
+	cloudRetainedPerSecond   = 1 // per topic; AWS has such a quota, but the figure is assumed
 
 	// cloudDelay is how long after its SUBACK a subscription takes effect, and how much later its retained message arrives.
 	// AWS documents both delays, but not their length.
