@@ -15,6 +15,8 @@ const catchUpTimeout = 10 * time.Second
 
 // catchUp takes a connection through the broker's queue, the subscription and the retained messages, in that order,
 // because a retained message would overtake the older ones in the queue. consume must run meanwhile.
+//
+// A marker message would show the queue's end exactly, but needs the right to publish, so pings find the end instead.
 func (v *Receiver) catchUp(ctx context.Context, conn *mqtt.Subscriber) error {
 	var overdue sync.WaitGroup
 	defer overdue.Wait()

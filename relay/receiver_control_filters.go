@@ -22,6 +22,8 @@ import (
 // subscribed. Earlier versions did not store their wildcards, so each process assumes that the session has them. A
 // filter is removed only after its replacement has been granted. A message that matches both may arrive twice, which
 // changes nothing.
+//
+// They are subscribed apart from the inputs and before the ACL probe, so that a disconnect can be attributed to them.
 
 const (
 	maxSubscriptions = 50 // per session; the limit of the cloud brokers

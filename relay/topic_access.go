@@ -20,6 +20,8 @@ import (
 //
 // The named topic is probed on every connection. The legacy topic is probed only if the named one seems to be denied,
 // or a command is for a node of unknown version.
+//
+// Trying the named topic with real records instead would delay commands and lose best-effort inputs.
 
 const (
 	accessProbeWait     = 500 * time.Millisecond  // initial wait for a probe; it doubles while no probe returns

@@ -34,6 +34,9 @@ var ErrLost = errors.New("the transaction that started this work was rolled back
 //
 // Until that write or Settle has succeeded, the successor must cause nothing outside the process, and the read pool may
 // lack its rows. A nil Hold stands for a committed transaction.
+//
+// Unsynced commits with a later barrier would save as many fsyncs. But they write more pages, every reader and process
+// would need the barrier, and a failed fsync could not be rolled back.
 type Hold struct {
 	of    *transaction
 	ended atomic.Bool // the writer need not wait for it

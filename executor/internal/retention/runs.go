@@ -17,6 +17,8 @@ import (
 // An expired run leaves no row behind. Two values in table meta stand for all such runs: expired_gen, from which the
 // generations of new runs continue, and expired_branch, which tells a fold that a restore did not discard them. Input
 // IDs stay in table seen until their window ends, and heads until the known folds have confirmed them (heads.go).
+//
+// Expiry scans the runs periodically, because an index by age would dirty a page in every step.
 
 // expiryScanRuns is the number of runs that one query examines.
 const expiryScanRuns = 1024

@@ -12,6 +12,10 @@ import (
 // A tool is often reached through an MCP proxy or a program such as curl. When that loses the tool's answer, it reports
 // an ordinary error, and an agent that tried again would act twice. This file recognizes such reports, and
 // endpoint.LostAnswer does so for HTTP.
+//
+// Treating every 503 or MCP error as uncertain would ask an operator about a tool's ordinary failures. A network
+// failure counts unless its report shows that nothing was sent, because a needless question costs less than a repeated
+// action.
 
 var (
 	// lostRequest matches a JSON-RPC error. A tool reports its own failures in a result, so general words are enough.
