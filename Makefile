@@ -221,9 +221,10 @@ test-frameworks-javascript: frameworks $(JS_MODULES)/.package-lock.json
 		$(SDK_TSC) $$dir/postrider/lib/ai.js $$dir/vercel_app.mjs && $(FRAMEWORKS)/venv/bin/node --test $$dir/*.test.mjs
 
 # The examples reach the SDK through a link named postrider.
-PYTHON_APPS = examples/alarm examples/assistant examples/thermostat internal/cli/starter/templates/python
+PYTHON_APPS = examples/alarm examples/assistant examples/home examples/thermostat internal/cli/starter/templates/python
 PYTHON_APP_SOURCE = $(wildcard $(PYTHON_APPS:=/*.py) packaging/testdata/*.py)
-RUFF_APPS = --no-cache --config sdk/python/pyproject.toml --config "lint.isort.known-first-party = ['postrider', 'app', 'assistant', 'pumps', 'thermostat']"
+RUFF_APPS = --no-cache --config sdk/python/pyproject.toml --config "per-file-target-version = {'examples/home/*' = 'py311'}" \
+	--config "lint.isort.known-first-party = ['postrider', 'app', 'assistant', 'pumps', 'settings', 'thermostat']"
 
 test-apps-python: $(PYTHON_TOOLS)/installed # the examples, and the app that init writes
 	$(PYTHON_TOOLS)/bin/ruff check $(RUFF_APPS) $(PYTHON_APP_SOURCE)

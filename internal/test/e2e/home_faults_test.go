@@ -1,0 +1,113 @@
+//go:build faults
+
+package e2e
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
+)
+
+func TestHomeExampleCommands(t *testing.T) {
+	t.Parallel()
+	followPage(t, "examples/home/README.md", pathWith(pythonTools(t)))
+}
+
+// All recipes run on one node, and are judged by the messages that reach the broker.
+func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
+	t.Parallel()
+	const (
+		lamp   = "zigbee2mqtt/Hall/Lamp/set"
+		valve  = "zigbee2mqtt/Living Room Radiator/set"
+		notify = "home/notify"
+	)
+
+	python, meterAddr := filepath.Join(pythonTools(t), "python3"), mqtttest.Port(t)
+	_, meterPort, _ := net.SplitHostPort(meterAddr)
+	dir := copyHomeExample(t, strings.NewReplacer("5020", meterPort, `"5m"`, `"1s"`, `"3h"`, `"1s"`, `"10s"`, `"1h"`))
+	listening(t, spawn(t, python, filepath.Join(dir, "fake_meter.py"), meterPort), meterAddr)
+
+	_, url := mosquitto(t)
+	host, port, _ := net.SplitHostPort(strings.TrimPrefix(url, "tcp://"))
+	var devices *process
+	listenAnew := func() {
+		devices = spawn(t, "stdbuf", "-oL", "mosquitto_sub", "-d", "-v", "-R", "-h", host, "-p", port,
+			"-t", "zigbee2mqtt/#", "-t", "home/#", "-t", "homeassistant/#")
+		testkit.Eventually(t, "the devices subscribe", func() bool { return devices.stdout.Count("Subscribed") > 0 })
+	}
+	expect := func(topic, payload string) {
+		t.Helper()
+		line := topic + " " + payload
+		testkit.Eventually(t, line, func() bool { return devices.stdout.Count(line) > 0 })
+	}
+
+	args := []string{"serve", "--node", "home"}
+	for _, recipe := range strings.Fields("motion window washer sunset watchdog confirm modbus discovery") {
+		args = append(args, "--app", "'"+python+"' '"+filepath.Join(dir, recipe+".py")+"'")
+	}
+	node := newFleet(t, &contractBroker{url: url}).member(args)
+	start := func() {
+		t.Helper()
+		listenAnew()
+		node.start()
+		expect("zigbee2mqtt/Porch Lamp/set", `{"state":"O`)
+		expect("homeassistant/sensor/postrider_grid_power/config", `{"name":"Grid power"`)
+		expect("home/sensors/grid_power", "-1234.5")
+	}
+
+	start()
+	expect(notify, "Freezer is silent")
+	backup := filepath.Join(dir, "backup")
+	node.run("backup", backup)
+
+	node.publish("zigbee2mqtt/Washer Plug", `{"power": 2000}`)
+	node.publish("zigbee2mqtt/Hall/Motion", `{"occupancy": true}`)
+	node.publish("zigbee2mqtt/Left Window", `{"contact": false}`)
+	node.publish("zigbee2mqtt/Right Window", `{"contact": false}`)
+	node.publish("home/pump/set", "ON")
+	expect(lamp, `{"state":"ON"}`)
+	expect(valve, `{"system_mode":"off"}`)
+	expect("zigbee2mqtt/Pump Plug/set", `{"state":"ON"}`)
+
+	// Each of these outcomes depends on the state from before the kill.
+	node.proc.stop(syscall.SIGKILL)
+	node.publish("zigbee2mqtt/Washer Plug", `{"power": 0}`)
+	node.publish("zigbee2mqtt/Left Window", `{"contact": true}`)
+	node.publish("zigbee2mqtt/Pump Plug", `{"state": "ON"}`)
+	node.publish("zigbee2mqtt/Freezer Thermometer", `{"temperature": -18}`)
+	start()
+	expect(notify, "Washer has finished")
+	expect(notify, "Freezer is back")
+	expect(lamp, `{"state":"ON"}`)
+	expect(valve, `{"system_mode":"off"}`)
+	node.awaitSQLCount(1, "SELECT count(*) FROM outbox WHERE type = 'switch.confirmed'")
+	if devices.stdout.Count(`"heat"`) > 0 {
+		t.Error("the heating resumed while a window was open")
+	}
+
+	// The backup knows neither that the lamp is on nor that the heating is off.
+	node.stop()
+	node.run("restore", backup)
+	start()
+	expect(lamp, `{"state":"OFF"}`)
+	expect(valve, `{"system_mode":"heat"}`)
+}
+
+// copyHomeExample returns a directory with the recipes, the SDK and the edited settings.
+func copyHomeExample(t *testing.T, edits *strings.Replacer) string {
+	t.Helper()
+	dir := t.TempDir()
+	output(t, "cp", "-RL", "../../../examples/home/.", dir)
+
+	settings := filepath.Join(dir, "settings.toml")
+	if err := os.WriteFile(settings, []byte(edits.Replace(output(t, "cat", settings))), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
