@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -30,38 +31,80 @@ func TestCLIReferenceIsCurrent(t *testing.T) {
 	}
 }
 
-// generateCLIReference returns an index of all commands, the help of each, and the flags that several of them share.
+// generateCLIReference returns the help of all commands as Markdown, followed by the flags that several of them share.
 func generateCLIReference(t *testing.T) string {
 	t.Helper()
 	root := cli.Commands()
 	root.InitDefaultHelpCmd()
 	commands := allCommands(root)
 
-	var helps []string
+	var flags []flagList
 	for _, c := range commands {
-		helps = append(helps, helpText(t, c))
+		flags = append(flags, parseFlags(helpText(t, c)))
 	}
-	shared := findSharedFlags(helps)
+	shared := sharedFlags(slices.Concat(flags...))
 
-	var index, sections strings.Builder
-	for i, c := range commands {
-		name := c.CommandPath()
-		fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", name, strings.ReplaceAll(name, " ", "-"), c.Short)
-		fmt.Fprintf(&sections, "\n## %s\n\n```text\n%s```\n", name, shared.abbreviate(helps[i]))
-	}
-	fmt.Fprintf(&sections, "\n## Shared flags\n\n```text%s```\n", shared.describe())
-
-	return `# CLI reference
+	blocks := []string{`# Command line
 
 <!-- Generated from the help texts by "make docs". Do not edit. -->
 
-The flags under [postrider](#postrider) are global, although a command refuses those that have no meaning for it.
-The flags that a command lists after "shared:" are described once, under [Shared flags](#shared-flags). An error is one
-line on stderr, followed by a "hint:" line if there is something you can do about it.
+The flags under [postrider](#postrider) are global, although a command refuses those that have no meaning for it. Most
+flags of a node are under [Shared flags](#shared-flags). An error is one line on stderr, followed by a "hint:" line if there
+is something you can do about it.`}
+	for i, c := range commands {
+		blocks = append(blocks, describeCommand(c)...)
+		blocks = append(blocks, flags[i].without(shared).describe(), flags[i].linkTo(shared))
+	}
 
-| Command | Purpose |
-|---|---|
-` + index.String() + sections.String()
+	blocks = append(blocks, "## Shared flags")
+	for _, group := range shared.byGroup() {
+		blocks = append(blocks, "### "+group[0].group, group.describe())
+	}
+
+	return strings.Join(slices.DeleteFunc(blocks, func(block string) bool { return block == "" }), "\n\n") + "\n"
+}
+
+// describeCommand returns the Markdown blocks of a command's section, without its flags.
+func describeCommand(c *cobra.Command) []string {
+	blocks := []string{"## " + c.CommandPath()}
+	if c.HasParent() && c.Parent().HasParent() {
+		blocks[0] = "#" + blocks[0]
+	}
+	if c.Use != c.Name() {
+		blocks = append(blocks, "`"+strings.TrimSuffix(c.UseLine(), " [flags]")+"`")
+	}
+
+	// Indented lines are preformatted.
+	description := strings.ReplaceAll(cmp.Or(c.Long, c.Short+"."), ":\n  ", ":\n\n  ")
+	for paragraph := range strings.SplitSeq(description, "\n\n") {
+		if strings.Contains("\n"+paragraph, "\n  ") {
+			blocks = append(blocks, fenced("text", paragraph))
+		} else {
+			blocks = append(blocks, literal(paragraph))
+		}
+	}
+	if len(c.Aliases) > 0 {
+		blocks = append(blocks, "Alias: `"+strings.Join(c.Aliases, "`, `")+"`.")
+	}
+	blocks = append(blocks, fenced("sh", c.Example))
+
+	if !c.HasParent() {
+		table := "| Command | Purpose |\n|---|---|"
+		for _, sub := range c.Commands() {
+			table += fmt.Sprintf("\n| [`%s`](#postrider-%[1]s) | %s |", sub.Name(), sub.Short)
+		}
+		blocks = append(blocks, table)
+	}
+	return blocks
+}
+
+func fenced(language, indented string) string {
+	return "```" + language + strings.ReplaceAll("\n"+indented, "\n  ", "\n") + "\n```"
+}
+
+// literal turns the words of text that Markdown would interpret into code spans.
+func literal(text string) string {
+	return regexp.MustCompile(`[^\s(]*(?:[*<\\$]|\]\()(?:\S*[^\s.,;)])?`).ReplaceAllString(text, "`$0`")
 }
 
 // helpText returns the help of c without the global flags, which the root command lists.
@@ -79,40 +122,32 @@ func helpText(t *testing.T, c *cobra.Command) string {
 }
 
 var (
-	flagEntryPattern = regexp.MustCompile(` {6}(--[\w-]+).*\n(?: {7}.*\n)*`) // with its continuation lines
+	flagEntryPattern = regexp.MustCompile(` {2,6}((?:-\w, )?(--[\w-]+).*?)   (.*\n(?: {7}.*\n)*)`)
 	flagGroupPattern = regexp.MustCompile(`(?m)^(\w.*):\n(?:` + flagEntryPattern.String() + `)+`)
 )
 
 // flagEntry is one flag as a help text lists it.
-type flagEntry struct{ group, name, text string }
+type flagEntry struct{ group, syntax, name, text string }
 
-// equal ignores white space, because alignment and wrapping depend on the other flags of the group.
-func (e flagEntry) equal(other flagEntry) bool {
-	return e.name == other.name && slices.Equal(strings.Fields(e.text), strings.Fields(other.text))
-}
+type flagList []flagEntry
 
-// groupedFlags returns the flags that help lists under a subject such as "Broker". Those under "Flags" are left out: they
-// are few, and easier to read with their command.
-func groupedFlags(help string) (entries []flagEntry) {
-	for _, group := range flagGroupPattern.FindAllStringSubmatch(help, -1) {
-		if group[1] == "Flags" {
-			continue
-		}
+func parseFlags(help string) (flags flagList) {
+	_, usage, _ := strings.Cut(help, "\nUsage:\n")
+	for _, group := range flagGroupPattern.FindAllStringSubmatch(usage, -1) {
 		for _, m := range flagEntryPattern.FindAllStringSubmatch(group[0], -1) {
-			entries = append(entries, flagEntry{group: group[1], name: m[1], text: m[0]})
+			text := strings.Join(strings.Fields(m[3]), " ")
+			flags = append(flags, flagEntry{group: group[1], syntax: m[1], name: m[2], text: text})
 		}
 	}
-	return entries
+	return flags
 }
 
-// sharedFlags lists the flags that several commands describe in the same words. It has at most one entry for each name.
-type sharedFlags []flagEntry
-
-func findSharedFlags(helps []string) (shared sharedFlags) {
-	all := groupedFlags(strings.Join(helps, "\n"))
+// sharedFlags returns the flags that several commands describe in the same words, at most one for each name. Those without
+// a subject such as "Broker" are left out: they are few, and easier to read with their command.
+func sharedFlags(all flagList) (shared flagList) {
 	taken := map[string]bool{}
 	for i, e := range all {
-		if !taken[e.name] && slices.ContainsFunc(all[:i], e.equal) {
+		if e.group != "Flags" && !taken[e.name] && slices.Contains(all[i+1:], e) {
 			taken[e.name] = true
 			shared = append(shared, e)
 		}
@@ -120,42 +155,59 @@ func findSharedFlags(helps []string) (shared sharedFlags) {
 	return shared
 }
 
-// abbreviate replaces the shared flags in each group of help with a list of their names.
-func (s sharedFlags) abbreviate(help string) string {
-	return flagGroupPattern.ReplaceAllStringFunc(help, func(group string) string {
-		var names []string
-		for _, e := range groupedFlags(group) {
-			if slices.ContainsFunc(s, e.equal) {
-				group = strings.Replace(group, e.text, "", 1)
-				names = append(names, e.name)
-			}
-		}
-
-		label := "shared:"
-		for line := range slices.Chunk(names, 5) {
-			group += fmt.Sprintf("      %-7s %s\n", label, strings.Join(line, " "))
-			label = ""
-		}
-		return group
-	})
+func (l flagList) without(others flagList) flagList {
+	return slices.DeleteFunc(slices.Clone(l), func(e flagEntry) bool { return slices.Contains(others, e) })
 }
 
-// describe returns the help of the shared flags, by group.
-func (s sharedFlags) describe() string {
-	var groups []string
-	texts := map[string]string{}
-	for _, e := range s {
-		if texts[e.group] == "" {
-			groups = append(groups, e.group)
+func (l flagList) byGroup() (groups []flagList) {
+	for len(l) > 0 {
+		group := slices.DeleteFunc(slices.Clone(l), func(e flagEntry) bool { return e.group != l[0].group })
+		groups, l = append(groups, group), l.without(group)
+	}
+	return groups
+}
+
+func (l flagList) describe() string {
+	var items []string
+	for _, e := range l {
+		items = append(items, "- `"+e.syntax+"`: "+literal(e.text))
+	}
+	return strings.Join(items, "\n")
+}
+
+func (l flagList) names() string {
+	var names []string
+	for _, e := range l {
+		names = append(names, "`"+e.name+"`")
+	}
+	return strings.Join(names, ", ")
+}
+
+// linkTo returns a sentence that says which of the shared flags are in l.
+func (l flagList) linkTo(shared flagList) string {
+	var parts []string
+	for _, group := range shared.byGroup() {
+		link := fmt.Sprintf("[%s](#%s)", group[0].group, anchors("# " + group[0].group)[0])
+		present := group.without(group.without(l))
+		absent := slices.DeleteFunc(group, func(e flagEntry) bool { // a command's own description replaces the shared one
+			return slices.ContainsFunc(l, func(own flagEntry) bool { return own.name == e.name })
+		})
+
+		switch {
+		case len(present) == 0:
+		case len(absent) == 0:
+			parts = append(parts, link)
+		case len(absent) < len(present):
+			parts = append(parts, link+" (except "+absent.names()+")")
+		default:
+			parts = append(parts, link+" (only "+present.names()+")")
 		}
-		texts[e.group] += e.text
 	}
 
-	var out strings.Builder
-	for _, group := range groups {
-		fmt.Fprintf(&out, "\n%s:\n%s", group, texts[group])
+	if len(parts) == 0 {
+		return ""
 	}
-	return out.String()
+	return "Shared flags: " + strings.Join(parts, ",\n") + "."
 }
 
 // allCommands returns c and its descendants, in the order of the help.
