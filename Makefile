@@ -14,6 +14,7 @@ PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates
 JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
 BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
 MCP_PYTHON = .ci/mcp/venv
+SITE_TOOLS = .ci/site/venv
 JS_TOOLS = .ci/js
 JS_MODULES = $(JS_TOOLS)/node_modules
 ESLINT = $(JS_MODULES)/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0
@@ -27,7 +28,7 @@ SDK_DECLARATIONS = $(SDK_TSC) --noEmit false --declaration --emitDeclarationOnly
 VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
 VENDOR_DIR = internal/web/console/assets/vendor
 
-.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers schemathesis \
+.PHONY: all build dist docs site test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers schemathesis \
 	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript test-sdk-versions sdk-types test-apps-python test-apps-javascript \
 	frameworks test-frameworks test-frameworks-binary test-frameworks-python test-frameworks-javascript test-sdk-asyncio \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
@@ -113,11 +114,12 @@ lint: # builds the linter on first use
 	cd examples/embed && $(GOLANGCI) run ./...
 	cd internal/test/peerbench && $(GOLANGCI) run ./...
 
-lint-python: $(MCP_PYTHON)/installed
-	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE) testdata/mcp
+lint-python: $(MCP_PYTHON)/installed $(SITE_TOOLS)/installed
+	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE) testdata/mcp packaging/site
 	mypy --cache-dir /dev/null --ignore-missing-imports $(filter-out examples/feed,$(PYTHON_SOURCE))
 	mypy --cache-dir /dev/null examples/feed # separately, because testdata/consumer also has a module named consumer
 	$(MCP_PYTHON)/bin/mypy --cache-dir /dev/null --strict testdata/mcp # with the types of the MCP SDK
+	$(MCP_PYTHON)/bin/mypy --cache-dir /dev/null --strict --python-executable $(SITE_TOOLS)/bin/python packaging/site
 
 lint-packaging: # the shell scripts, the GitHub workflow and the alert rules
 	$(ACTIONLINT) .github/workflows/*.yml
@@ -250,6 +252,12 @@ mcp-servers: $(MCP_PYTHON)/installed # installs the Python MCP SDK and the refer
 
 schemathesis: .ci/api/venv/installed # installs it for TestAPIMatchesItsDocument, which would too, but within a time limit
 
+$(SITE_TOOLS)/installed: .ci/site/requirements.txt
+	$(call INSTALL_VENV,$(SITE_TOOLS))
+
+site: $(SITE_TOOLS)/installed $(JS_MODULES)/.package-lock.json # the manual in site/index.html; installs MkDocs on first use
+	$(SITE_TOOLS)/bin/mkdocs build --strict --config-file packaging/site/mkdocs.yml
+
 .ci/mosquitto/venv/installed: .ci/mosquitto/packages.txt
 	rm -rf $(@D)
 	micromamba create --quiet --yes --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge --file $<
@@ -273,7 +281,7 @@ bench-report: # measures and rewrites the table in docs/internals/benchmarks.md;
 	@{ go $(RUN_REPORT) ./internal/test/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/test/e2e ./internal/test/sdktest; \
 		go -C internal/test/peerbench $(RUN_REPORT) .; } | awk -v all=$(if $(value BENCH),0,1) -f testdata/bench-report.awk - docs/reference/performance.md docs/internals/benchmarks.md
 
-test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; installs axe-core on first use
+test-browser: site $(JS_MODULES)/.package-lock.json # the console and the site in Chromium; installs axe-core on first use
 	go test -tags browser -vet=off -count 1 -parallel 4 -timeout 10m ./internal/web/console/browsertest
 
 # Kill loops, scale tests, failing disks, real brokers and the released binaries. Only tests in files with the faults tag run
@@ -375,4 +383,4 @@ fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
 release-check: # what ci leaves out, except test-models; one at a time, because each needs the whole machine
 	$(MAKE) -j1 test-brokers test-clients test-gateway test-workflows test-fleet test-scale test-soak test-small-disk test-systemd fuzz
 
-ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-sdk-versions test-frameworks test-browser test-faults test-dist
+ci: lint lint-python lint-js lint-packaging site vet build test race test-sdk test-sdk-versions test-frameworks test-browser test-faults test-dist

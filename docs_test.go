@@ -162,9 +162,10 @@ func TestReadmeIsShortAndLinksToTheIndex(t *testing.T) {
 	}
 }
 
+// The rows of the index are also the site's navigation.
 func TestDocIndexListsEveryPage(t *testing.T) {
 	listed := map[string]bool{"README.md": true, manualIndex: true}
-	for _, link := range matches(`\]\(([^)]*)\)`, read(t, manualIndex)) {
+	for _, link := range matches(`(?m)^\| \[.*?\]\(([^)]*)\)`, read(t, manualIndex)) {
 		listed[filepath.Join("docs", link)] = true
 	}
 
