@@ -12,6 +12,7 @@ from mkdocs.structure.files import File, Files
 
 ROOT = Path(__file__).resolve().parents[2]
 INDEX = "docs/README.md"
+BINARY = (".png", ".zst")
 RELATIVE_LINK = re.compile(r"(?<=\]\()[\w.][\w./-]*(?=[#)])")
 
 
@@ -33,7 +34,7 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
         if site_path(path) in files.src_uris or not (ROOT / path).exists():  # MkDocs reports a broken link
             continue
 
-        if path.endswith(".png"):
+        if path.endswith(BINARY):
             files.append(File.generated(config, path, abs_src_path=str(ROOT / path)))
             continue
 
@@ -49,7 +50,7 @@ def resolve(page: str, link: str) -> str:
 
 
 def site_path(path: str) -> str:
-    return path if path.endswith((".md", ".png")) else path.rstrip("/") + ".md"
+    return path if path.endswith((".md", *BINARY)) else path.rstrip("/") + ".md"
 
 
 def markdown(path: str) -> str:
