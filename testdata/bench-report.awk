@@ -18,8 +18,16 @@ FILENAME != ARGV[2] && FILENAME != ARGV[3] {
 	next
 }
 
-# rounded keeps at least three significant digits, without an exponent.
-function rounded(v) { return sprintf(v + 0 < 100 ? "%.3g" : "%.0f", v) }
+# rounded writes v with two significant digits, as in 0.050, 1.0 or 28,000.
+function rounded(v,    parts) {
+	v = sprintf("%.1e", v)
+	split(v, parts, "e")
+	if (parts[2] + 0 < 1) return sprintf("%." (1 - parts[2]) "f", v)
+
+	v = sprintf("%.0f", v)
+	while (match(v, /[0-9][0-9][0-9][0-9](,|$)/)) v = substr(v, 1, RSTART) "," substr(v, RSTART + 1)
+	return v
+}
 
 # result formats a cell of the second page. The argument of is "ratio", or the unit of an absolute target.
 function result(name, of,    text, u) {
@@ -30,10 +38,10 @@ function result(name, of,    text, u) {
 	}
 
 	if (value[name, "ratio-min"] != value[name, "ratio-max"]) {
-		text = sprintf("%.2f to %.2f; ", value[name, "ratio-min"], value[name, "ratio-max"])
+		text = rounded(value[name, "ratio-min"]) " to " rounded(value[name, "ratio-max"]) "; "
 	}
-	text = text ((name in onFirstPage) ? "baseline:" : value[name, u] " :")
-	return sprintf("%.3f (%s %s %s)", value[name, of], text, value[name, "against-" u], u)
+	text = text ((name in onFirstPage) ? "baseline:" : rounded(value[name, u]) " :")
+	return sprintf("%s (%s %s %s)", rounded(value[name, of]), text, rounded(value[name, "against-" u]), u)
 }
 
 function misses(v, relation, limit) {
@@ -64,7 +72,7 @@ function notMeasured(column) {
 # | Measurement | Result | Unit | Benchmark |
 isRow && section == "## Figures" {
 	onFirstPage[name] = 1
-	if ((name, cell[4]) in value) setCell(3, value[name, cell[4]])
+	if ((name, cell[4]) in value) setCell(3, rounded(value[name, cell[4]]))
 	else notMeasured(3)
 }
 
@@ -73,8 +81,9 @@ isRow && section == "## Results" {
 	split(cell[4], target, " ") # a dash, or else ≥ or ≤, the limit, and its unit unless it is a ratio
 	of = (3 in target) ? target[3] : "ratio"
 	if ((name, of) in value) {
-		setCell(5, result(name, of))
-		if (misses(value[name, of], target[1], target[2])) missed = missed " " name
+		miss = misses(value[name, of], target[1], target[2]) # rounding could hide it
+		setCell(5, result(name, of) (miss ? "; **missed**" : ""))
+		if (miss) missed = missed " " name
 	} else {
 		notMeasured(5)
 	}
