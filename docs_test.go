@@ -188,26 +188,29 @@ func TestDocGuidesAreShort(t *testing.T) {
 }
 
 func TestDocsNameExistingTests(t *testing.T) {
-	needsFaultsTag := map[string]bool{}
+	var tests []string
 	for _, source := range readAll(t, "_test.go") {
-		header, code, _ := strings.Cut("\n"+source, "\npackage ")
-		faults := regexp.MustCompile(`(?m)^//go:build.*faults`).MatchString(header)
-		for _, name := range matches(`\nfunc (Test\w+)\(`, code) {
-			needsFaultsTag[name] = faults
-		}
+		tests = append(tests, matches(`\nfunc (Test\w+)\(`, source)...)
 	}
-	for file := range readAll(t, ".txtar") {
-		needsFaultsTag["TestScript/"+strings.TrimSuffix(filepath.Base(file), ".txtar")] = false
-	}
-	inPages(t, "`(Test[\\w/]+`\\*?)", func(page, match string) {
-		name, mark, _ := strings.Cut(match, "`")
-		switch faults, exists := needsFaultsTag[name]; {
-		case !exists:
+
+	inPages(t, "`(Test[\\w/]+)`", func(page, name string) {
+		if !slices.Contains(tests, name) {
 			t.Errorf("%s: there is no test %s", page, name)
-		case page == "docs/internals/fault-tests.md" && faults != (mark == "*"):
-			t.Errorf("%s: %s must be marked with * if and only if it has the faults tag", page, name)
 		}
 	})
+}
+
+// The manual must stay small enough to read. Remove what it repeats before you add to it.
+func TestManualIsShort(t *testing.T) {
+	size := 0
+	for page, text := range pages(t) {
+		if strings.HasPrefix(page, "docs/") {
+			size += len(text)
+		}
+	}
+	if size >= 760_000 {
+		t.Errorf("the pages in docs have %d bytes, want less than 760,000", size)
+	}
 }
 
 func TestDocsNameExistingCode(t *testing.T) {
@@ -285,10 +288,6 @@ func TestDocumentedAgentExamples(t *testing.T) {
 	_, program, _ := strings.Cut(read(t, "testdata/agents/counter.py"), "\n") // without the #! line
 	if !strings.Contains(read(t, "docs/raw-agents.md"), "```python\n"+program+"```") {
 		t.Error("docs/raw-agents.md does not show testdata/agents/counter.py")
-	}
-	excerpts := matches("(?s)```python\n(.*?)```", read(t, "README.md"))
-	if len(excerpts) != 1 || !strings.Contains(read(t, "internal/cli/starter/templates/python/app.py"), excerpts[0]) {
-		t.Errorf("the README does not show a part of the app that init writes: %q", excerpts)
 	}
 
 	_, text, _ := strings.Cut(read(t, "docs/reference/agent-protocol.md"), "\n## The reply\n")

@@ -69,8 +69,8 @@ func TestGuideJavaScript(t *testing.T) {
 func pathWith(dir string) string { return "PATH=" + dir + ":" + os.Getenv("PATH") }
 
 var (
-	// foreground matches a command that the reader leaves running in its own terminal.
-	foreground = regexp.MustCompile(`^(postrider|go run \.) dev [^&\n]*\n$`)
+	// foreground matches a command that the reader leaves running in its own terminal or in the background.
+	foreground = regexp.MustCompile(`^(postrider|go run \.) dev [^&\n]*&?\n$`)
 
 	// codeBlock matches a fenced block. Its groups are the file to save it as, its language, its code, and the expected output
 	// in a text block that follows it.
@@ -114,7 +114,7 @@ func followPage(t *testing.T, page string, env ...string) {
 			sh.expect("cat > "+file+" <<'END'\n"+code+"END\n", "")
 		case language != "sh":
 		case foreground.MatchString(code):
-			sh.expect(strings.TrimSpace(code)+" &\n", "")
+			sh.expect(strings.TrimRight(code, " &\n")+" &\n", "")
 			awaitReady(t, httpAddr)
 		case readOnly.MatchString(code):
 			sh.poll(code, want)
