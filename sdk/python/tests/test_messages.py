@@ -32,6 +32,12 @@ def test_the_guide():
     sim.advance("1h")
     assert sim.messages == [("valves/7/set", "OPEN"), ("valves/2/set", "OPEN"), ("valves/2/set", "CLOSE")]
 
+    sim.publish("beds/3/water", 5)
+    sim.reconnect()
+    assert sorted(sim.messages[-2:]) == [("valves/2/set", "CLOSE"), ("valves/3/set", "OPEN")]
+    sim.cancel(sim.runs("soak")[-1])
+    assert sim.messages[-1] == ("valves/3/set", "CLOSE")
+
 
 def test_odd_payloads_are_reported_and_leave_the_state_and_the_timeout_alone(warnings):
     async def flow(ctx):

@@ -28,6 +28,7 @@ def app(plant, tmp_path, monkeypatch):
     Path("settings.json").write_text('{"watering": "20m"}')
     Path("pumphouse.py").write_text("\n".join(re.findall(r"```python\n(.*?)```", GUIDE.read_text(), re.S)))
     monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.chdir("/")  # a service does not run in the directory of its app
     yield importlib.import_module("pumphouse").app
     del sys.modules["pumphouse"]
 
