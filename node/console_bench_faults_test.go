@@ -64,6 +64,9 @@ func readCounts(n *consoleNode) error {
 
 // BenchmarkReportConsolePages compares each page on a node with 50,000 runs and a run of 50,000 steps with the same page at 5,000.
 // The case named worst measures the page with the highest ratio again.
+//
+// The second measurement is needed because the highest of many noisy ratios is too high. At both sizes, all records are
+// shipped, and there are 20 each of paused runs, dead inputs, dead records and approvals.
 func BenchmarkReportConsolePages(b *testing.B) {
 	small, large := startConsoleNode(b, b.TempDir(), historyOptions()), startConsoleNode(b, b.TempDir(), historyOptions())
 	small.fill(5_000)

@@ -26,6 +26,10 @@ const (
 // BenchmarkReportLatency measures the 99th percentile of the time from an input to the commit of its step. It compares a relay that
 // is failing or draining a backlog with a relay that ships only the records of these steps. The case "rate" compares the drain
 // rate under the same inputs with the rate without them.
+//
+// The median hardly changes with a backlog. The slowest inputs wait for a WAL checkpoint, for the garbage collector, or
+// for a 4 ms time slice of the kernel, if the broker shares two cores with the node. The commit-to-fold latency of
+// postrider bench is a different measurement, and excludes the fold's fsync.
 func BenchmarkReportLatency(b *testing.B) {
 	const pending = 400_000
 	broker, hanging := benchtest.Mosquitto(b), mqtttest.NewFake(b)

@@ -23,6 +23,16 @@ const valveReport = `{"battery":87,"child_lock":"UNLOCK","linkquality":%3d,"loca
 	`"occupied_heating_setpoint":21,"position":35,"running_state":"heat","system_mode":"auto","window_open":false}`
 
 // BenchmarkReportHousehold measures the bytes that examples/thermostat keeps and writes per input.
+//
+// Bytes kept are the growth of the pages in use over 800 reports, before the database reaches its budget. Bytes written
+// cover 5,400 reports, during which the first 10,000 are deleted. If the commits per input are well above 1, the
+// machine was too busy for inputs to share commits with their steps. With -report-pause 1s it runs in real time; the
+// cost of periodic writes in the manual is from 50 sensors, before deletion starts.
+//
+// A commit changes about 22 pages of 1 KiB, in 15 tables and indexes and in SQLite's own bookkeeping. Rounding to
+// blocks of 4 KiB adds 4 kB, and deletion about 2 kB. WAL checkpoints write the rest, a block for each scattered page.
+// They cause most of the difference at 500 sensors, because each run has its own pages in the indexes of created and
+// cancelled inputs.
 func BenchmarkReportHousehold(b *testing.B) {
 	small, large := reportHousehold(b, "50", 50, "200MB"), reportHousehold(b, "500", 500, "200MB")
 	if small > 0 && large > 0 { // -bench may select only one

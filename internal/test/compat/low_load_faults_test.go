@@ -16,6 +16,10 @@ import (
 
 // BenchmarkReportLowLoad measures what an input costs a node that receives four a second. Three nodes run side by side: the current
 // version, 0.1.0, and the current version on a database that 0.1.0 created.
+//
+// The load lasts a minute. Commits count until all records are acknowledged, and bytes until the node exits, so that
+// they include the checkpoint of every page. The temporary directory must be on a disk. The third node differs because
+// a database keeps its page size until it is converted.
 func BenchmarkReportLowLoad(b *testing.B) {
 	const inputs, interval = 240, 250 * time.Millisecond
 	oldDir := b.TempDir()
@@ -58,6 +62,9 @@ func BenchmarkReportLowLoad(b *testing.B) {
 
 // BenchmarkReportIdle measures the CPU time and the MQTT traffic of an idle node that a fold watches, and the same for 0.1.0.
 // The case "alone" is the CPU time of a node without a relay.
+//
+// The window misses two exchanges that 0.1.0 does not have: a probe every ten minutes, and a request for the node's
+// state every hour.
 func BenchmarkReportIdle(b *testing.B) {
 	// A fold sends more requests during the first 135 s. After that, the traffic of both versions repeats every minute.
 	const settle, window = 140 * time.Second, 2 * time.Minute

@@ -16,6 +16,10 @@ import (
 
 // BenchmarkReportSlowDisk compares the steps per second of one pure run with those of 0.2.0, from the sensor's first publish
 // until the fold has stored every event.
+//
+// The fold's disk is not slowed. strace adds some tens of microseconds to every system call of a child process that has
+// never synced, such as the agent, which weighs more on the faster version. The benchmark fails unless strace reports
+// delayed calls, the mean commit takes at least 10 ms, and the fold has each reading once and in order.
 func BenchmarkReportSlowDisk(b *testing.B) {
 	for _, name := range []string{"steps", "watchdog"} {
 		b.Run(name, func(b *testing.B) {

@@ -90,6 +90,8 @@ func (g *benchGateway) latency() float64 {
 }
 
 // BenchmarkReportGateway compares the time from button to lamp with a failing uplink to that with an idle one.
+//
+// Nine rounds alternate between the two nodes. Memory is compared after 231 presses.
 func BenchmarkReportGateway(b *testing.B) {
 	idle := startGateway(b, 2, true)
 	b.Run("memory", func(b *testing.B) {

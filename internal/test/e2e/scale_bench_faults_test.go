@@ -12,6 +12,11 @@ import (
 
 // BenchmarkReportFleet runs fleets of 10, 1,000 and 10,000 nodes at the same time, each with its own broker, fold and
 // PostgreSQL. Eight nodes of each are real, and stay online.
+//
+// The nodes join within 30 s. Bytes and "steady" are measured for two minutes, from 30 s after the fold has polled
+// every node. Meanwhile one simulated node in 20, and at least one, stops or is killed every 30 s, and returns 30 s
+// later. "cpu" and "memory" cover the fold, which has its default settings, from its start until PostgreSQL has every
+// event. A wrong event or an alarm fails the benchmark.
 func BenchmarkReportFleet(b *testing.B) {
 	if !pgtest.Installed() {
 		b.Skip("PostgreSQL is not installed")

@@ -25,6 +25,13 @@ const stateSize = 1024
 // BenchmarkReportPeer compares steps per second with those of DBOS, on the same disk and SQLite driver, with synchronous=FULL. A DBOS
 // step stores 1 KiB of state. A Postrider step also consumes a stored input and writes two events. In the case "pure",
 // the agent is declared free of side effects, which a DBOS step need not be.
+//
+// DBOS has one connection, so that its writers never sleep in the busy handler. Postrider's time includes starting the
+// executor.
+//
+// With one run, the commit takes 55% of a step's time, SQL 28%, switching between goroutines and the agent 11%, and WAL
+// checkpoints 6%. With 64, the single writer is always busy: 60% SQL, 20% commits and 15% WAL checkpoints. Pages of 4
+// KiB would be about 12% faster there, but slower for one run, and would triple the writes at low load.
 func BenchmarkReportPeer(b *testing.B) {
 	for _, c := range []struct {
 		name        string

@@ -17,6 +17,8 @@ import (
 )
 
 // BenchmarkReportFsyncs counts the fsyncs of a node with a pure handler and a broker, and those of 0.3.0.
+//
+// "reading" is a mean, and includes the time between the readings. "button" is a median. 0.3.0 runs with its own SDK.
 func BenchmarkReportFsyncs(b *testing.B) {
 	old := stack{released.V030.Binary, filepath.Join(released.V030.Extract(b, "sdk"), "sdk"), currentStack().apps}
 	var rooms []*room

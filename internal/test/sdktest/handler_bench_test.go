@@ -16,6 +16,9 @@ import (
 )
 
 // BenchmarkReportHandler compares a handler's steps per second with those of an agent that speaks the protocol itself.
+//
+// The time runs from resuming the paused runs to the last commit. With 50 runs on two cores, the agent's CPU time
+// counts in full. Validating the input and the state is then the largest part of Python's difference.
 func BenchmarkReportHandler(b *testing.B) {
 	for _, l := range languages {
 		for _, c := range []struct{ runs, steps int }{{1, 1000}, {50, 5000}} {
@@ -94,6 +97,9 @@ func (n *node) lastCommit() (last time.Time) {
 
 // BenchmarkReportLargeState compares the CPU time of a handler's process with that of an agent that only parses and
 // prints the same state. The node's time is left out, because it would hide a part of the difference.
+//
+// Python validates the lists against their types, and builds a dataclass for each of their records. The JavaScript
+// handler has no validator.
 func BenchmarkReportLargeState(b *testing.B) {
 	for _, l := range languages {
 		for _, shape := range []string{"records", "numbers", "texts", "table"} {

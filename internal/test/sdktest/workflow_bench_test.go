@@ -46,6 +46,10 @@ func (n *node) loop(tool string, calls int) float64 {
 }
 
 // BenchmarkReportJournal compares the CPU time per operation of a long workflow with that of a short one.
+//
+// A round has at least 240 operations. In "chat", each turn passes all earlier messages to a function that returns
+// another. The cost grows at 4,000 calls because each request and reply carries the whole journal, which is copied and
+// compared, but not parsed.
 func BenchmarkReportJournal(b *testing.B) {
 	for _, l := range languages {
 		for _, c := range []struct {
@@ -96,6 +100,11 @@ func (n *node) cpuOfWorkflows(count int, workflow string, data any, result int) 
 }
 
 // BenchmarkReportWaiting measures the memory that the cache adds to an agent process with 10,000 waiting workflows.
+//
+// Each keeps 400 words from an input of 2 kB. Then 4,900 wait for an input and 4,900 for an approval, and 200 first
+// take 18 turns of "chat", which fills the cache. The result is a difference in anonymous resident memory, and the
+// target is the cache's default limit. Discarded workflows stay resident until V8 collects them, and its timing can
+// even make the result negative.
 func BenchmarkReportWaiting(b *testing.B) {
 	for _, l := range languages {
 		b.Run(l.name, func(b *testing.B) {
