@@ -19,8 +19,8 @@ import (
 // Drain waits for no PUBACK. The relay publishes in this order and commits a prefix of the acknowledgements, so the
 // next session repeats a suffix of each topic. TestMessagesAgreeWithTheirModel.
 //
-// A branch that is on probation or damaged is overtaken after a while. topic_supersede.go then keeps its messages from
-// following the later ones.
+// A branch that is on probation or damaged is overtaken after a while, because nobody may come to repair it.
+// topic_supersede.go then keeps its messages from following the later ones.
 
 const (
 	// How long a topic waits for a stuck branch. A record that is not known to be rejected or damaged may be on probation

@@ -76,7 +76,8 @@ func (r revision) args(tx *Tx, row int64) []any {
 	return []any{r.id, r.shiftUS, r.startUS, r.Input, r.Call, tx.SteadyUS, tx.WallUS - tx.SteadyUS, row}
 }
 
-// revisionStatements move the unfinished work from earlier boots. Their cost does not depend on the size of the history.
+// revisionStatements move the unfinished work from earlier boots. Their cost does not depend on the size of the history,
+// because a machine without a clock battery needs them at every boot.
 var revisionStatements = [...]string{
 	// A new input that was placed among the old ones moves with them.
 	`UPDATE inbox INDEXED BY inbox_pending SET due_us = min(due_us - ?2, COALESCE(received_us, ?3))

@@ -127,6 +127,8 @@ func (p *process) invoke(ctx context.Context, step *agent.Step, frame []byte, ti
 		p.child.Kill(context.WithoutCancel(ctx))
 	}
 	<-c.wrote // if it was unfinished, the pipe is closed by now
+
+	// The protocol has no greeting, so a failed start shows only as a first request that is still in the pipe.
 	a.unread = a.fault != nil && !p.served && p.child.Unread == int64(written)
 	p.served = true
 	return a
