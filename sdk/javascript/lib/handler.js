@@ -6,6 +6,7 @@ import { Broken, Failure, Refused, Stuck, failureText, location, log, summary } 
 import * as failure from "./failure.js";
 import { checkReturned } from "./ignored.js";
 import { isJournal } from "./journal.js";
+import * as json from "./json.js";
 import { detach, notesIn } from "./notes.js";
 import { State } from "./state.js";
 import { OPTIONS, readOptions } from "./subscription.js";
@@ -15,7 +16,6 @@ import { Invalid, checkOptions, checkText, isValidator, optionalValidator } from
 import { Reading } from "./values.js";
 import { warn } from "./warnings.js";
 
-/** @import * as json from "./json.js" */
 /** @import { Options, Rule, Subscription } from "./subscription.js" */
 /** @import { AnyFunction, Tools } from "./tool.js" */
 /** @import { Validator } from "./validate.js" */
@@ -321,6 +321,7 @@ export class HandlerAgent {
     // Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
     const reply = new Reply(request, this.peers);
     let loaded = unattended ? this.#state.loadUnattended(request.state, reply.conversions) : undefined;
+    if (json.isTooDeep(input)) throw new Refused(json.TOO_DEEP);
 
     const handler = this.#find(input, [request.run, request.original_name]);
     if (handler === undefined) return this.#unhandled(input, unattended);

@@ -32,6 +32,10 @@ const MARKED = new RegExp(`"${MARK}([^"]*)"`, "g");
 
 export const CHECKSUM_LENGTH = 12;
 
+// A node accepts 10,000 levels, which would overflow the stack. The Python SDK has the same limit.
+const MAX_DEPTH = 900;
+export const TOO_DEEP = `the input is nested more than ${MAX_DEPTH} levels deep`;
+
 /** Stands for a long string in a canonical text, which otherwise has no control characters. */
 export const OMITTED = "\0";
 const LONG_STRING = 256;
@@ -72,13 +76,30 @@ function mayHaveLongNumber(text) {
   return (text[0] !== "{" || MANY_DIGITS.test(text) || LONG_EXPONENT.test(text)) && LONG_NUMBER.test(text);
 }
 
-/** @param {any} value */
+/**
+ * Does not recurse, so that an input that is too deep can be parsed and then refused.
+ * @param {any} value
+ */
 function unmark(value) {
-  if (typeof value === "string") return value.startsWith(MARK) ? BigInt(value.slice(MARK.length)) : value;
-  if (typeof value === "object" && value !== null) {
-    for (const key of Object.keys(value)) value[key] = unmark(value[key]);
+  /** @type {Fields[]} */
+  const parents = [{ value }];
+  for (const parent of parents) {
+    for (const key of Object.keys(parent)) {
+      const item = parent[key];
+      if (typeof item === "object" && item !== null) parents.push(item);
+      else if (typeof item === "string" && item.startsWith(MARK)) parent[key] = BigInt(item.slice(MARK.length));
+    }
   }
-  return value;
+  return parents[0].value;
+}
+
+/**
+ * @param {unknown} input
+ * @returns {boolean}
+ */
+export function isTooDeep(input, levels = MAX_DEPTH) {
+  if (typeof input !== "object" || input === null) return false;
+  return levels === 0 || Object.values(input).some((item) => isTooDeep(item, levels - 1));
 }
 
 /**

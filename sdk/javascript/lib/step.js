@@ -272,6 +272,12 @@ export class Step {
       return resumed === undefined ? next : resultEntry(resumed, refused ? "error" : "ok", null, "");
     }
 
+    if (json.isTooDeep(input)) {
+      if (!execution.open.has(readResult(input, this.agent.tools)?.op)) throw new Refused(json.TOO_DEEP);
+      // After a dead letter, the workflow would wait for this result forever.
+      if (!journal.aborted) throw new Stuck(json.TOO_DEEP);
+    }
+
     const { type, data, types, form } = input;
     if (cancelled) {
       journal.next = undefined;

@@ -16,7 +16,7 @@ import time
 from collections import OrderedDict
 from typing import Any, Callable, NamedTuple
 
-from . import _isolation, _journal, _json, _memory
+from . import _isolation, _journal, _json, _memory, _nesting
 from ._errors import StepError
 from ._flow import WorkflowAgent
 from ._json import Object
@@ -125,9 +125,9 @@ class Cache:
         """Parses a message, except for the entries that a kept workflow already has."""
         try:
             request = self._match(line) if self._kept else None
-        except (ValueError, TypeError):  # the line has another layout
+        except (ValueError, TypeError, RecursionError):  # the line has another layout, or is too deep
             request = None
-        return request or _json.loads(line.decode())
+        return request or _parse_whole(line)
 
     def step(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> Object:
         """Answers a request from parse, as agent.step would."""
@@ -145,7 +145,7 @@ class Cache:
                     return self._finish(key, kept, reply)
                 resumed, compared = _effects(reply), kept.compared
                 kept.close()
-            request = _json.loads(match.line.decode())
+            request = _parse_whole(match.line)
 
         self._drop(key)
         kept = _Kept(agent, request, heartbeat)
@@ -265,6 +265,17 @@ class Cache:
     def _drop_all(self) -> None:
         for key in list(self._kept):
             self._drop(key)
+
+
+def _parse_whole(line: bytes) -> Object:
+    """Lets the step refuse an input that Python cannot parse. A node would retry a crash, perhaps without limit."""
+    try:
+        request: Object = _json.loads(line.decode())
+    except RecursionError:
+        request = _json.loads(_nesting.cut(line.decode()))
+        if not _nesting.is_too_deep(request.get("input")):  # something else was cut
+            raise
+    return request
 
 
 def _key(request: Object) -> _Key:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
 
-from . import _effects, _errors, _failure, _hints, _notes, _payload, _time, _topics, _types
+from . import _effects, _errors, _failure, _hints, _nesting, _notes, _payload, _time, _topics, _types
 from ._effects import Effects, Reply
 from ._errors import Broken, Failure, Refused, Stuck
 from ._journal import VERSION_KEY
@@ -283,6 +283,8 @@ class HandlerAgent:
         # Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
         unattended = request.get("unattended", False)
         state = self._load_unattended(stored) if unattended else None
+        if _nesting.is_too_deep(input):
+            raise Refused(_nesting.TOO_DEEP)
 
         reply, asker = Reply(), _effects.asker(input)
         handler = self._find(input, request)

@@ -74,7 +74,12 @@ class Sim(Record):
             raise ValueError(f"no handler of the app subscribes to {topic}")
 
         kind = "text" if isinstance(payload, str) else "base64" if isinstance(payload, (bytes, bytearray)) else "data"
-        self._node.publish(topic, _simlimits.payload_of({kind: _json.encode(payload)}), retain, qos)
+        try:
+            content = _simlimits.payload_of({kind: _json.encode(payload)})
+        except RecursionError:
+            raise ValueError("the payload contains itself or is nested too deeply; pass its JSON as text") from None
+
+        self._node.publish(topic, content, retain, qos)
         self._node.settle()
 
     def advance(self, duration: Duration) -> None:

@@ -6,7 +6,7 @@ import base64
 import re
 from typing import Any
 
-from . import _json, _simlimits
+from . import _json, _nesting, _simlimits
 from ._json import Object
 
 _REQUIRED = ("specversion", "id", "source", "type")
@@ -39,7 +39,7 @@ def _classify(payload: bytes) -> Object:
         return {"text": text}
 
     try:
-        value = _json.loads(unpadded)
+        value = _json.loads(_nesting.cut(unpadded))
         _json.dumps(value)  # refuses NaN and Infinity, which only Python takes for JSON
     except ValueError:
         return {"text": text}

@@ -15,6 +15,7 @@ from . import (
     _journal,
     _json,
     _messages,
+    _nesting,
     _notes,
     _output,
     _tool,
@@ -225,6 +226,12 @@ class Step:
             entry, self.journal.next = self.journal.next, None
             resumed = self.execution.find("resume") or self.execution.find("turn")
             return entry if resumed is None else _result(resumed, "error" if refused else "ok", None)
+
+        if _nesting.is_too_deep(input):
+            if (result := _read_result(input)) is None or result["op"] not in open:
+                raise Refused(_nesting.TOO_DEEP)
+            if not self.journal.aborted:  # after a dead letter, the workflow would wait for this result forever
+                raise Stuck(_nesting.TOO_DEEP)
 
         type, data = input["type"], input["data"]
         if self.request.get("cancelled"):

@@ -227,7 +227,7 @@ export type Handler = {
     fn: AnyFunction;
 };
 import { Effects } from "./effects.js";
-import type * as json from "./json.js";
+import * as json from "./json.js";
 import * as time from "./time.js";
 import type { AnyFunction } from "./tool.js";
 import type { CallArguments } from "./workflow.js";

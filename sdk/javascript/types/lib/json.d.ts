@@ -5,6 +5,11 @@
  */
 export function parse(text: string): any;
 /**
+ * @param {unknown} input
+ * @returns {boolean}
+ */
+export function isTooDeep(input: unknown, levels?: number): boolean;
+/**
  * Prints a value that has only JSON types. A large double gets an exponent, so that it is not read back as a BigInt.
  * @param {unknown} value
  */
@@ -90,6 +95,7 @@ export function canonical(value: any, omitted?: string[]): string;
  */
 export function byCodePoint(a: string, b: string): number;
 export const CHECKSUM_LENGTH: 12;
+export const TOO_DEEP: "the input is nested more than 900 levels deep";
 /** Stands for a long string in a canonical text, which otherwise has no control characters. */
 export const OMITTED: "\0";
 /**
