@@ -12,7 +12,7 @@ SUITE = $(SLOWEST_FIRST) ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates/agent.py testdata/tinymodel testdata/openapi examples/feed \
 	internal/test/peerbench testdata/clients
 JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
-BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
+BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js packaging/site/static/*.js)
 MCP_PYTHON = .ci/mcp/venv
 SITE_TOOLS = .ci/site/venv
 JS_TOOLS = .ci/js

@@ -12,6 +12,7 @@ from mkdocs.structure.files import File, Files
 
 ROOT = Path(__file__).resolve().parents[2]
 INDEX = "docs/README.md"
+FOR_CONTRIBUTORS = ("docs/internals/", "testdata/", "CONTRIBUTING.md")  # ranked low in the search
 BINARY = (".png", ".zst")
 RELATIVE_LINK = re.compile(r"(?<=\]\()[\w.][\w./-]*(?=[#)])")
 
@@ -61,7 +62,7 @@ def markdown(path: str) -> str:
     else:
         text = file.read_text("utf-8")
         if file.suffix == ".md" and not text.startswith("---"):  # the file of an LLM agent is source
-            return text
+            return f"---\nsearch: {{boost: 0.1}}\n---\n{text}" if path.startswith(FOR_CONTRIBUTORS) else text
         body = f"````{file.suffix.lstrip('.')}\n{text.rstrip()}\n````"
 
     return f"---\nsearch: {{exclude: true}}\n---\n# `{path}`\n\n{body}\n"

@@ -24,13 +24,14 @@ theme:
       scheme: slate
 
 extra_css: [manual.css]
+extra_javascript: [search.js]
 extra:
   polyfills: [iframe-worker/shim/index.js] # a page from a file cannot start the search's web worker
 
 plugins:
   - offline
   - search:
-      separator: '[\s\-,:;!=\[\]()"`/@]+|\.(?!\d)' # so that "undo" finds ctx.undo(…)
+      separator: '[\s,:;!=\[\]()"`/@]+|--|\.(?!\d)' # "undo" finds ctx.undo(…), and a flag is one word
 
 markdown_extensions:
   - pymdownx.highlight

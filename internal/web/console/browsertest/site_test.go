@@ -25,10 +25,23 @@ func openSite(t *testing.T, path string) *tab {
 
 func TestSiteSearchWorksOffline(t *testing.T) {
 	t.Parallel()
-	b := openSite(t, "/docs/reference/units.html?q=Litestream")
-	b.await("a result in the guide to backups", func() bool {
-		return eval[bool](b, `!!document.querySelector('.md-search-result a[href*="backup.html"][href$="#litestream"]')`)
-	})
+	b := openSite(t, "/docs/reference/units.html")
+
+	for query, page := range map[string]string{
+		"Litestream":         "operating/backup.html",
+		"--tool-max-result":  "reference/calls.html",
+		"KeyError: 'cellar'": "tutorial.html",
+	} {
+		eval[bool](b, `query => {
+			const box = document.querySelector(".md-search__input");
+			box.focus();
+			box.value = query;
+			return box.dispatchEvent(new KeyboardEvent("keyup"));
+		}`, query)
+		b.await(query+" to find "+page, func() bool {
+			return eval[bool](b, `page => !!document.querySelector('.md-search-result a[href*="' + page + '"]')`, page)
+		})
+	}
 }
 
 func TestSiteFitsAPhone(t *testing.T) {
