@@ -26,6 +26,7 @@ func TestSystemdRunsAGateway(t *testing.T) {
 	s.startServices()
 	s.openDoor()
 	s.sees("display visitor 1, first edition")
+	s.run(s.manual("operating/running.md", "systemd-run"), "shop.py")
 
 	s.reload()
 	s.reinstallDuringACall()
