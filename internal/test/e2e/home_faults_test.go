@@ -16,7 +16,7 @@ import (
 
 func TestHomeExampleCommands(t *testing.T) {
 	t.Parallel()
-	followPage(t, "examples/home/README.md", pathWith(pythonTools(t)))
+	followPage(t, "examples/home/README.md", pathWith(filepath.Dir(binary(t))+":"+pythonTools(t)))
 }
 
 // All recipes run on one node, and are judged by the messages that reach the broker.
