@@ -38,6 +38,18 @@ func damageCheck(db *database) func(context.Context) (degraded string, err error
 	}
 }
 
+// checkAgents is the readiness check that names the unavailable agents, and the apps that a restart would break.
+func (n *Node) checkAgents(context.Context) (degraded string, err error) {
+	var all []string
+	if outages := n.executor.Outages(); outages != "" {
+		all = append(all, outages)
+	}
+	if apps := n.o.apps.Checker; apps != nil {
+		all = append(all, apps.FailedReloads()...)
+	}
+	return strings.Join(all, "; "), nil
+}
+
 // checkBlocked is the readiness check that names the runs in which a failure holds up a due timer or a later call.
 func (n *Node) checkBlocked(ctx context.Context) (degraded string, err error) {
 	blocked, err := query.DescribeBlocked(ctx, n.db.store)

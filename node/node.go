@@ -165,7 +165,7 @@ func (n *Node) wire() {
 
 	n.http.require("executor", func(context.Context) error { return n.executor.Health() })
 	n.http.check("inputs", inputsCheck(store))
-	n.http.watch("agents", func(context.Context) (string, error) { return n.executor.Outages(), nil })
+	n.http.watch("agents", n.checkAgents)
 	n.http.watch("disk", func(context.Context) (string, error) { return n.executor.OverBudget(), nil })
 	n.http.watch("lag", n.checkLag)
 	n.http.watch("calls", func(context.Context) (string, error) { return n.runner.Degraded(), nil })

@@ -27,7 +27,7 @@ var publicDetails = []string{"store", "inputs", "disk", "executor", "retention"}
 
 // summaries replace the details of the other checks.
 var summaries = map[string]string{
-	"agents":        "an agent's service or app is unavailable",
+	"agents":        "an agent's service or app is unavailable, or a reload has failed",
 	"blocked":       "a failed step or call holds up a timer or a later call",
 	"calls":         "tool calls cannot be performed",
 	"damage":        "the database is damaged or unreadable",

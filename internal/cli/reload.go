@@ -53,8 +53,8 @@ and under dev, the code is loaded anyway, and the log and postrider health name 
 				return cmdkit.WithHint(err, "fix or revert the files, because a restart would load them; "+
 					"or let these runs end first, or add --force")
 			case errors.Is(err, ops.ErrReloadFailed):
-				return cmdkit.WithHint(err, "fix or revert the files at once, because any further process of an exec "+
-					"agent starts from them; the node's log has a process's full output")
+				return cmdkit.WithHint(err, "fix or revert the files at once, because a restart or a new process "+
+					"would load them; the node's log has a process's full output")
 			case err != nil:
 				return err
 			}

@@ -31,6 +31,7 @@ type Checker interface {
 	Attach(ctx context.Context, runs *replay.Runs)
 	WatchRuns(ctx context.Context) error
 	Stranded() (runs int, description string)
+	FailedReloads() []string
 }
 
 // Skip is a declared --max-age or --latest, for the inputs of one agent.

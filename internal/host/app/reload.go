@@ -32,6 +32,16 @@ func (a *App) Reload(ctx context.Context, force bool) (needsRestart string, err 
 
 // reload is Reload for a caller that holds a.loading.
 func (a *App) reload(ctx context.Context, force bool) error {
+	return a.try(ctx, func(ctx context.Context, t *trial) error {
+		if force || t.runs == nil {
+			return t.accept()
+		}
+		return t.run(ctx)
+	})
+}
+
+// try starts processes from the current files, and passes their trial to decide. The caller holds a.loading.
+func (a *App) try(ctx context.Context, decide func(context.Context, *trial) error) error {
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 
@@ -50,15 +60,55 @@ func (a *App) reload(ctx context.Context, force bool) error {
 			}
 		}
 
-		if t.version = a.pool.Version(); force || t.runs == nil {
-			return t.accept()
-		}
-		return t.run(ctx)
+		t.version = a.pool.Version()
+		return decide(ctx, t)
 	})
 	if !wasHeld && !isRefusal(err) {
 		a.hold(false)
 	}
 	return err
+}
+
+// FailedReloads describes each app that keeps its old code because its files were rejected.
+func (s *Set) FailedReloads() (all []string) {
+	for _, a := range s.Apps {
+		if f := a.lastFailure(); f != nil && a.problem() == nil {
+			all = append(all, "a restart would load files that could not be reloaded: "+f.err.Error())
+		}
+	}
+	return all
+}
+
+// editedSinceFailure reports whether the last start has failed, and the files have changed since.
+func (a *App) editedSinceFailure() bool {
+	f := a.lastFailure()
+	return f != nil && f.version != a.pool.Version()
+}
+
+// recheckFiles forgets the last failure if a reload would now succeed. It does not replace the running code.
+func (a *App) recheckFiles(ctx context.Context) {
+	_ = a.whileLoading(ctx, func() error { // load logs the error
+		if !a.editedSinceFailure() { // a reload came first
+			return nil
+		}
+
+		err := a.try(ctx, func(ctx context.Context, t *trial) error {
+			t.next.process.Retire()
+			if t.runs == nil {
+				return nil
+			}
+			return t.verdict(t.checkAll(ctx))
+		})
+		if err != nil {
+			return err
+		}
+
+		a.mu.Lock()
+		a.failure = nil
+		a.mu.Unlock()
+		a.log.Info("app can be loaded again")
+		return nil
+	})
 }
 
 func (a *App) hold(held bool) (before bool) {

@@ -98,9 +98,16 @@ func TestFailedReloadKeepsAgentsAndTools(t *testing.T) {
 
 	h.call("r", "pay", "{}")
 	h.awaitResult("r", `"v1"`)
-	if ready := h.readiness(); strings.Contains(ready, "degraded") {
+	if ready := h.readiness(); !strings.Contains(ready, "a restart would load") || strings.Contains(ready, `"calls"`) {
 		t.Errorf("/readyz is %s", ready)
 	}
+
+	// A fix ends the report, but only a reload applies it.
+	h.write("app.json", source("v3", pay))
+	testkit.Eventually(t, "the node is healthy", func() bool { return !strings.Contains(h.readiness(), "degraded") })
+	h.awaitExit(h.toolPID()) // that of the check
+	h.call("r2", "pay", "{}")
+	h.awaitResult("r2", `"v1"`)
 }
 
 func TestReloadNamesChangesThatNeedARestart(t *testing.T) {

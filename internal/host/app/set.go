@@ -204,7 +204,7 @@ func (s *Set) Changes() string {
 }
 
 // Run retries the apps that cannot be loaded until ctx ends. If edits are reloaded, it also loads them without waiting
-// for a step or a call. Otherwise it loads an edit when a pool needs to grow.
+// for a step or a call. Otherwise it loads an edit when a pool needs to grow, and checks one after a failed reload.
 func (s *Set) Run(ctx context.Context) {
 	interval := startBackoff.Max
 	if s.o.Exec.Reload {
@@ -226,6 +226,8 @@ func (s *Set) Run(ctx context.Context) {
 		for _, a := range s.Apps {
 			if version := a.target(); a.generation().version < version || a.problem() != nil {
 				_ = a.refresh(ctx, version) // it logs the error
+			} else if !s.o.Exec.Reload && a.editedSinceFailure() {
+				a.recheckFiles(ctx)
 			}
 		}
 	}

@@ -50,7 +50,7 @@ var errEnough = errors.New("no further run needs a check")
 
 // run accepts the new code, unless that would strand a run.
 func (t *trial) run(ctx context.Context) error {
-	err := t.runs.Each(ctx, func(u *replay.Unfinished) error { return t.check(ctx, u) })
+	err := t.checkAll(ctx)
 	for i := 0; i < maxCatchUps && err == nil && t.found == nil; i++ {
 		replies := t.app.pool.collect(map[runKey]reply{})
 		if err = t.checkReplies(ctx, replies); len(replies) <= fewReplies {
@@ -101,6 +101,10 @@ func (t *trial) verdict(err error) error {
 		text += "; no agent process of the old code is left, so revert the files before the next step"
 	}
 	return refusal(text)
+}
+
+func (t *trial) checkAll(ctx context.Context) error {
+	return t.runs.Each(ctx, func(u *replay.Unfinished) error { return t.check(ctx, u) })
 }
 
 func (t *trial) checkReplies(ctx context.Context, replies map[runKey]reply) error {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -116,14 +118,42 @@ type StartError struct {
 	Output []string // the last lines that the process has written
 }
 
-// Error has the last line of output that is not part of a stack trace.
+// Error has the last line of output that is not part of a stack trace, and the file and line from that trace.
 func (e *StartError) Error() string {
-	for _, line := range slices.Backward(e.Output) {
+	for i, line := range slices.Backward(e.Output) {
 		if !crashDetail.MatchString(line) {
-			return e.Err.Error() + ": " + line
+			return e.Err.Error() + ": " + line + crashLocation(e.Output[:i], e.Output[i+1:])
 		}
 	}
 	return e.Err.Error()
+}
+
+var (
+	// sourceLine matches a frame of Python or Node.js, and the heading of the code that Node.js quotes.
+	sourceLine  = regexp.MustCompile(`^(?:\s+File "|(?:\s+at .*?)?(?:file://)?/)(.+\.(?:py|[cm]?[jt]s))(?:", line |:)(\d+)`)
+	libraryPath = regexp.MustCompile(`/(lib(64)?/python[\d.]*|site-packages|node_modules)/`)
+)
+
+// crashLocation returns " (at FILE:LINE)" for the innermost frame outside the libraries, or "". It takes the lines before
+// and after the message of an exception.
+func crashLocation(before, after []string) string {
+	var trace []string
+	for _, line := range slices.Backward(before) {
+		if !crashDetail.MatchString(line) {
+			break
+		}
+		trace = append(trace, line)
+	}
+	if n := len(before); n >= 3 && len(after) > 0 { // Node.js writes the heading, the code and a caret
+		trace = append(trace, before[n-3])
+	}
+
+	for _, line := range append(trace, after...) {
+		if m := sourceLine.FindStringSubmatch(line); m != nil && !libraryPath.MatchString(line) {
+			return fmt.Sprintf(" (at %s:%s)", path.Base(m[1]), m[2])
+		}
+	}
+	return ""
 }
 
 func (e *StartError) Unwrap() error { return e.Err }

@@ -1,0 +1,47 @@
+package tool
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+func TestStartErrorNamesFileAndLine(t *testing.T) {
+	for want, output := range map[string]string{
+		"SyntaxError: expected ':' (at a.py:30)": `  File "/my app/a.py", line 30
+    if x
+        ^
+SyntaxError: expected ':'`,
+
+		"JSONDecodeError: Expecting value (at b.py:2)": `Traceback (most recent call last):
+  File "/app/a.py", line 1, in <module>
+  File "/app/b.py", line 2, in <module>
+  File "/usr/lib/python3.11/json/decoder.py", line 355, in raw_decode
+JSONDecodeError: Expecting value`,
+
+		"SyntaxError: Unexpected identifier 'x' (at b.cjs:3)": `/app/b.cjs:3
+if x
+   ^
+SyntaxError: Unexpected identifier 'x'
+    at wrapSafe (node:internal/modules/cjs/loader:1464:18)
+    at Object.<anonymous> (/app/a.cjs:1:1)
+Node.js v20.20.2`,
+
+		"Error: ENOENT (at a.mjs:4)": `node:fs:573
+  return binding.open(
+                 ^
+Error: ENOENT
+    at Object.openSync (node:fs:573:18)
+    at read (/app/node_modules/conf/index.js:9:1)
+    at file:///app/a.mjs:4:25`,
+
+		"no settings": `  File "/app/a.py", line 1, in <module>
+KeyError: 'logged earlier'
+no settings`,
+	} {
+		err := &StartError{Err: errors.New("failed"), Output: strings.Split(output, "\n")}
+		if got := err.Error(); got != "failed: "+want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
