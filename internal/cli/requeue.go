@@ -23,6 +23,9 @@ func (a *app) inboxRequeue() *cobra.Command {
 		`Redeliver dead-lettered inputs to their runs. Each input keeps its ID and its position in the run's order, and its
 attempt count is reset. An input whose expiry time has passed no longer expires. The node may be running.
 
+The run may have consumed newer inputs meanwhile. An old reading or command then takes effect after them, and can switch
+a device to the wrong state. Discard such an input with postrider inbox drop instead.
+
 If you pass input numbers, either all of them are requeued or none. With --run or --all, the inputs that cannot be
 requeued are skipped and listed. The exit code is 4 if nothing was requeued because an input was not eligible.
 

@@ -135,6 +135,7 @@ the input that directly caused the row's record or input. An external input has 
 					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(d.LastError, 1000))
 				}
 				pairs = append(pairs, workflowFields(d.State, d.Status == "done" || d.Status == "failed")...)
+				pairs = append(pairs, undoFields(ctx, store, &d)...)
 				if d.Held {
 					pairs = append(pairs, "held", "yes: an operator has paused it, so no call starts until it is resumed by name")
 				}

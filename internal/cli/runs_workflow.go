@@ -1,13 +1,18 @@
 package cli
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
+	"postrider/internal/sqlite"
 )
 
 // workflowFields returns a workflow's progress, waits, unread inputs and outcome, as pairs for runs show. It returns
@@ -36,5 +41,46 @@ func workflowFields(state []byte, ended bool) (pairs []string) {
 	add("unread", strings.Join(unread, ", "))
 	add("result", string(j.Outcome.Result))
 	add("failure", j.Outcome.Error)
+	return pairs
+}
+
+// undoSteps is the number of a workflow's newest steps that undoFields reads. The undo list is performed last.
+const undoSteps = 200
+
+// undoLabels has the labels of the events which report that an action may still be in effect.
+var undoLabels = map[string]string{"workflow.undo_failed": "undo failed", "workflow.not_undone": "not undone"}
+
+// undoFields returns a pair for each action that a workflow has not undone. An error is a pair too, so that runs show
+// still prints the rest.
+func undoFields(ctx context.Context, store *sqlite.Store, d *ops.RunDetail) (pairs []string) {
+	if _, ok := journal.Summarize(d.State); !ok {
+		return nil
+	}
+	links, err := query.Chain(ctx, store, d.Tenant, d.Run, undoSteps)
+	if err != nil {
+		return []string{"undo", "unknown: " + err.Error()}
+	}
+
+	reportsUndo := func(r query.RecordInfo) bool { return undoLabels[r.Type] != "" }
+	for _, link := range links {
+		if !slices.ContainsFunc(link.Records, reportsUndo) {
+			continue
+		}
+		step, err := query.EffectsOf(ctx, store, link.Branch, link.Step)
+		if err != nil {
+			return append(pairs, "undo", "incomplete: "+err.Error())
+		}
+
+		for _, r := range step.Records {
+			var data struct{ Operation, Status string }
+			if !reportsUndo(r) || json.Unmarshal(r.Data, &data) != nil {
+				continue
+			}
+			if data.Status != "" {
+				data.Operation += " (" + data.Status + ")"
+			}
+			pairs = append(pairs, undoLabels[r.Type], record.Shorten(data.Operation, 1000))
+		}
+	}
 	return pairs
 }

@@ -65,6 +65,9 @@ func (a *app) printSetup(s *ops.Setup) error {
 	for _, warning := range s.Warnings {
 		summary += "warning: " + cmdkit.Escape(warning) + "\n"
 	}
+	if s.Running {
+		summary += "Run postrider health for stranded runs, failed reloads and recent failures, which are not shown here.\n"
+	}
 	if _, err := fmt.Fprint(a.Stdout, summary); err != nil {
 		return err
 	}

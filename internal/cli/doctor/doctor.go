@@ -15,6 +15,7 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	"postrider/internal/ops"
+	"postrider/internal/sqlite"
 )
 
 // Options selects what to check.
@@ -107,9 +108,18 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	}
 
 	if len(d.AgentSpecs)+len(d.Apps) == 0 {
-		rest = append(rest,
-			Finding{"agents", StateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
+		rest = append(rest, Finding{"agents", StateSkip, "no app or agent specified",
+			"use --app COMMAND or --agent NAME=KIND:SPEC to check one"})
 	}
-	findings := slices.Concat(all, broker, device, appFindings, toolFindings, rest, settings)
+	findings := slices.Concat(all, broker, device, appFindings, toolFindings, rest, settings, ch.referToHealth())
 	return Report{Findings: findings, growth: store.growth}, nil
+}
+
+// referToHealth returns a finding if the node is running, because some of its problems are not in the database.
+func (ch *checker) referToHealth() []Finding {
+	if _, runs, _ := sqlite.LockHolder(ch.db, ".node"); !runs { // the lock check reports an error
+		return nil
+	}
+	return []Finding{{"health", StateSkip,
+		"only the running node knows of stranded runs, failed reloads and recent failures", "run postrider health"}}
 }

@@ -39,6 +39,9 @@ func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChe
 	switch missing := cmp.Or(d.Missing(), missingDatabase(d, store.openErr)); {
 	case err != nil, missing != nil && !d.MayBePartial():
 		f = failedCheck(f.Check, config.InFlagTerms(cmp.Or(err, missing)))
+	case missing != nil && len(d.AgentSpecs)+len(d.Apps) == 0:
+		f.State, f.Detail = StateSkip, "apps, agents and brokers are checked only if their flags are given"
+		f.Hint = "to check the whole node, give the flags of its serve command, such as --app or --agent, and --broker"
 	case missing != nil:
 		f.State, f.Detail = StateSkip, "valid, but not enough for serve: "+missing.Error()
 		f.Hint = "give all of the node's flags, and --node before its first start"
