@@ -48,6 +48,15 @@ func TestConnectInputs(t *testing.T) {
 		n.mustHaveConnects("r r")
 	})
 
+	runInBubble(t, "a slow start does not use up the wait", func(t *testing.T) {
+		n := newNode(t, singleAgent(scripted), Options{Connects: one, ConnectWait: 2500 * time.Millisecond})
+		advance(time.Minute)
+		n.start(t)
+		n.mustHaveConnects("")
+		n.subscribe()
+		n.mustHaveConnects("r")
+	})
+
 	runInBubble(t, "a connection during the step", func(t *testing.T) {
 		finish := make(chan struct{})
 		n := newNode(t, singleAgent(func(ctx context.Context, _ agent.Step) (agent.Effects, error) {

@@ -42,8 +42,9 @@ type Connector struct {
 
 	created      time.Time
 	wait         time.Duration
-	started      bool  // the input for the start is owed or stored
-	subscribedUS int64 // identifies the last connection that was seen
+	deadline     time.Time // of that wait; set by the first round, because a node starts its apps before its relay
+	started      bool      // the input for the start is owed or stored
+	subscribedUS int64     // identifies the last connection that was seen
 
 	owed, deferred []recipient // of this round, and of the next
 }
@@ -100,9 +101,13 @@ func (c *Connector) startRound(ctx context.Context) error {
 		return err
 	}
 
+	if c.deadline.IsZero() {
+		c.deadline = time.Now().Add(c.wait)
+	}
+
 	due := b.Receiving && b.SubscribedUS != c.subscribedUS
 	if !c.started { // the report may be that of an earlier process
-		due = max(b.SubscribedUS, b.ErrorUS) >= c.created.UnixMicro() || time.Since(c.created) >= c.wait
+		due = max(b.SubscribedUS, b.ErrorUS) >= c.created.UnixMicro() || !time.Now().Before(c.deadline)
 	}
 	if due {
 		all, err := c.recipients(ctx)
