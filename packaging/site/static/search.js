@@ -4,5 +4,7 @@ const searchBox = document.querySelector(".md-search__input");
 
 Object.defineProperty(searchBox, "value", {
   get: () => Reflect.get(HTMLInputElement.prototype, "value", searchBox).replace(/[:~^+*"'`]|(?<!\w)-+/g, " ").trim(),
-  set: (/** @type {string} */ text) => Reflect.set(HTMLInputElement.prototype, "value", text, searchBox),
+  set(/** @type {string} */ text) {
+    Reflect.set(HTMLInputElement.prototype, "value", text, searchBox);
+  },
 });
