@@ -77,7 +77,7 @@ func deviceSettings(b *node.Broker) (settings []setting) {
 	for _, d := range connectionSettings(b) {
 		switch d.name {
 		case "broker":
-			d.help = "`URL` of a second broker for --subscribe and the agents' messages, " +
+			d.help = "`URL` of a second broker for the agents' subscriptions and messages, " +
 				"which then work while the first is down; it inherits no credentials or other settings"
 		case "broker-client-id":
 			d.help = "MQTT client `ID` at the device broker; the node also connects as ID-in " +
@@ -143,7 +143,7 @@ func (s *Settings) messagingSettings() []setting {
 			help: "exclude the topics that match `FILTER` from --subscribe, and discard their messages"},
 		{name: "retained", in: relays, value: new([]string), relay: true, parse: s.parseRetained,
 			help: "mark --subscribe topics as states, whose retained message is an input after every connection, " +
-				"as `FILTER[=false]`; with =false, as events, whose retained message never is"},
+				"as `FILTER[=false]`; with =false, as events, whose retained message is ignored"},
 		{name: "max-age", in: nodes, value: new([]string), parse: s.parseMaxAge,
 			help: "skip an input from --subscribe that has waited too long, as `FILTER=DURATION`"},
 		{name: "latest", in: nodes, value: &s.Skip.Latest, parse: checkFilter,

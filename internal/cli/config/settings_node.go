@@ -58,7 +58,7 @@ func (s *Settings) stepSettings() []setting {
 			help:  "`ACTION` after the last failed attempt: pause or dead-letter"},
 		{name: "max-continue", in: nodes, env: true, value: &s.Steps.MaxContinue, min: 1,
 			help: "pause a run after `N` consecutive steps without input; " +
-				"warn after N in which it commands itself without a delay"},
+				"warn after N steps in which it sends itself a command without a delay"},
 	}
 }
 
