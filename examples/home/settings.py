@@ -57,7 +57,7 @@ class Table(BaseModel, extra="forbid", strict=True, allow_inf_nan=False):
 
 class Motion(Table):
     sensor: Device
-    button: Device
+    button: Device | None = None
     lamp: Device
     quiet: Duration
     override: Duration
@@ -177,7 +177,7 @@ def on_each(tables: Mapping[str, Table], key: str | None = None, **options: Any)
 
     def decorate(handler: F) -> F:
         for run, table in tables.items():
-            topics = getattr(table, key) if key else None
+            topics = (getattr(table, key) or []) if key else None
             for topic in topics if isinstance(topics, list) else [topics]:
                 handler = on(topic=topic, run=run, **options)(handler)
         return handler

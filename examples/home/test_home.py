@@ -92,6 +92,12 @@ class TestMotion:
             assert after(sim, "1m", LAMP) == "ON"
         assert after(sim, "1m", LAMP) == "OFF"
 
+    def test_button_is_optional(self) -> None:
+        edit('button = "Hall/Button"', "")
+        sim = start("motion")
+        sim.publish(MOTION, {"occupancy": True})
+        assert commands(sim, LAMP)[-1] == "ON"
+
     def test_lamp_goes_off_if_the_end_of_the_motion_is_lost(self) -> None:
         sim = start("motion")
         sim.publish(MOTION, {"occupancy": True})
