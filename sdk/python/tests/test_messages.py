@@ -25,12 +25,13 @@ def test_the_guide():
     exec(valve + soak + test, names)
 
     sim = Sim(names["app"])
+    assert sorted(sim.messages) == [("valves/2/set", "CLOSE"), ("valves/3/set", "CLOSE")]  # as after a restore
     sim.advance("6h")
     sim.publish("valves/7/state", "OPEN")
     sim.publish("beds/2/water", 5)
     sim.publish("beds/2/water", 5)
     sim.advance("1h")
-    assert sim.messages == [("valves/7/set", "OPEN"), ("valves/2/set", "OPEN"), ("valves/2/set", "CLOSE")]
+    assert sim.messages[2:] == [("valves/7/set", "OPEN"), ("valves/2/set", "OPEN"), ("valves/2/set", "CLOSE")]
 
     sim.publish("beds/3/water", 5)
     sim.reconnect()
