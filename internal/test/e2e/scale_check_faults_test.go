@@ -59,7 +59,7 @@ func (f *scaleFleet) takeProblems() (problems []string) {
 		text := log.String()
 		text = text[:strings.LastIndexByte(text, '\n')+1]
 		for line := range strings.Lines(text[f.logsRead[log]:]) {
-			if !strings.Contains(line, "level=INFO") {
+			if !strings.Contains(line, "level=INFO") && !f.reportsKill(line) {
 				problems = append(problems, strings.TrimSpace(line))
 			}
 		}
@@ -71,6 +71,17 @@ func (f *scaleFleet) takeProblems() (problems []string) {
 	problems = slices.DeleteFunc(problems, func(p string) bool { return f.busyMachine && localTimeout.MatchString(p) })
 	f.timeouts += all - len(problems)
 	return problems
+}
+
+// reportsKill reports whether line is the one warning that a killed node owes if a step was in flight.
+func (f *scaleFleet) reportsKill(line string) bool {
+	i := slices.IndexFunc(f.killed, func(name string) bool { return strings.Contains(line, " node="+name+" ") })
+	if i < 0 || !strings.Contains(line, `attempt=1 err="the node crashed or was killed`) {
+		return false
+	}
+
+	f.killed = slices.Delete(f.killed, i, i+1)
+	return true
 }
 
 var (

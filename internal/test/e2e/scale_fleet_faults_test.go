@@ -69,6 +69,7 @@ type scaleFleet struct {
 	sim       *simulator
 	nodes     []*scaleNode // in the order in which a round visits them
 	rounds    int          // that have begun
+	killed    []string     // real nodes that may still report a step that killHost has interrupted
 
 	mu       sync.Mutex
 	problems []string // signs of bad health since the last call of takeProblems
@@ -178,6 +179,7 @@ func (f *scaleFleet) killHost() {
 	for _, n := range f.nodes {
 		if n.real != nil && n.real.host == h {
 			n.real.running = false
+			f.killed = append(f.killed, n.name)
 		}
 	}
 }
