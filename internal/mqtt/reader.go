@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"runtime"
 	"sync/atomic"
 )
 
@@ -120,6 +121,10 @@ func (c *conn) readMessage(first byte, length int) error {
 	}
 	if c.awaitConsumer != nil {
 		c.awaitConsumer(topicSize + kept)
+	}
+	if kept > MaxPayload/2 {
+		// A burst of such payloads outpaces the concurrent collector, and several dead ones would add to the peak memory.
+		runtime.GC()
 	}
 	if c.in.Buffered() < headSize+size {
 		c.setPartialRead(true)
