@@ -176,10 +176,15 @@ func (s *shop) operate(failUncertain bool) {
 
 		path := "/calls/" + c.ID
 		veteran := c.Run == s.orders[0].id // it must not fail, because changeCode waits for it
+		_, refusal, refused := strings.Cut(c.Error, "the retry failed: ")
 		switch {
 		case slices.Contains(s.log(), fmt.Sprintf("act %s %s %s", c.Tool, c.Run, c.ID)):
 			s.post(path+"/resolve", object{"result": c.ID})
 			s.counts["uncertain, had acted"]++
+		case refused: // the error is not final, so every further retry would be uncertain too
+			s.post(path+"/resolve", object{"error": refusal})
+			s.failed[c.ID] = true
+			s.counts["uncertain, refused at the retry"]++
 		case c.Undone || failUncertain && !veteran && c.Tool != "refund" && c.Tool != "release":
 			s.post(path+"/resolve", object{"error": "operator refused " + c.ID})
 			s.failed[c.ID] = true
