@@ -95,7 +95,8 @@ func (s *scenario) inUse(parts []string) bool {
 	})
 }
 
-// reached reports whether the condition holds in the fault's stage, and ends the test if that takes too long.
+// reached reports whether the condition holds in the fault's stage, and ends the test if that takes too long. The time
+// counts from the last begin or end of any fault: on a slow machine, the other faults keep the node down for minutes.
 func (s *scenario) reached(f *scheduledFault, condition func(*evidence) error) bool {
 	if condition == nil {
 		return true
@@ -104,7 +105,7 @@ func (s *scenario) reached(f *scheduledFault, condition func(*evidence) error) b
 	e := s.evidence()
 	e.recent = e.all[f.entered.position:]
 	err := condition(e)
-	if err != nil && e.now > f.entered.at+f.duration+testkit.Timeout {
+	if err != nil && e.now > e.recent.from(faultSource).last().at+f.duration+testkit.Timeout {
 		s.t.Fatalf("timed out after %s: %v\n%s", f.entered.action, err, e.excerpt(append([]string{"status"}, f.parts...)))
 	}
 	return err == nil
