@@ -372,6 +372,8 @@ FUZZTIME = 10s
 FUZZ_PACKAGES = ./...
 
 # Go fuzzes one function at a time. By default, it may spend a minute on minimizing each new input.
+# A bare "context deadline exceeded" at the end of FUZZTIME, with no saved input, is a race in Go 1.26
+# (https://go.dev/issue/75804). A count, such as FUZZTIME=100000x, avoids it.
 fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
 	@set -e; dirs=$$(go list -f '{{.Dir}}' $(FUZZ_PACKAGES)); echo "$$dirs" | while read -r dir; do \
 		for name in $$(grep -hos '^func Fuzz[A-Za-z0-9_]*' "$$dir"/*_test.go | cut -c6-); do \
