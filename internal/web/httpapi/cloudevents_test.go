@@ -9,12 +9,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/cloudevents/sdk-go/v2/binding"
 	"github.com/cloudevents/sdk-go/v2/client"
 	ce "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/protocol"
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
+	"golang.org/x/text/encoding/charmap"
 
 	"postrider/executor"
 	"postrider/internal/record"
@@ -278,7 +280,7 @@ func TestBatchIsStoredInOrder(t *testing.T) {
 	}
 }
 
-// Every value survives the encoding that the HTTP binding specifies.
+// Every value survives the encoding that the HTTP binding specifies. A header that is not UTF-8 is read as Latin-1.
 func FuzzDecodeAttribute(f *testing.F) {
 	for _, s := range []string{"", `"`, `"a\"`, `"a"b`, "%", "%41", "Küche 1"} {
 		f.Add(s)
@@ -295,8 +297,17 @@ func FuzzDecodeAttribute(f *testing.F) {
 		if got := decodeAttribute("subject", encoded); got != value {
 			t.Errorf("%q became %q", value, got)
 		}
-		if got := decodeAttribute("subject", value); len(got) > len(value) {
-			t.Errorf("%q grew to %q", value, got)
+
+		text := value
+		if !utf8.ValidString(value) {
+			text, _ = charmap.ISO8859_1.NewDecoder().String(value) // every byte is valid
+		}
+		got := decodeAttribute("subject", value)
+		if want := decodeAttribute("subject", text); got != want {
+			t.Errorf("%q in Latin-1 became %q, want %q", value, got, want)
+		}
+		if len(got) > len(text) {
+			t.Errorf("%q grew to %q", text, got)
 		}
 	})
 }
