@@ -10,7 +10,7 @@ export { Paused, Sim } from "./lib/sim.js";
 export { currentCall } from "./lib/tool.js";
 export { Workflow } from "./lib/workflow.js";
 
-export const version = "0.4.0";
+export const version = "0.5.0";
 
 /** @typedef {import("./lib/tool.js").Call} Call */
 /** @typedef {import("./lib/client.js").Status} Status */

@@ -1,7 +1,7 @@
 export { App } from "./lib/app.js";
 export { currentCall } from "./lib/tool.js";
 export { Workflow } from "./lib/workflow.js";
-export const version: "0.4.0";
+export const version: "0.5.0";
 export type Call = import("./lib/tool.js").Call;
 export type Status = import("./lib/client.js").Status;
 export type Result<T = any> = import("./lib/handler.js").Result<T>;
