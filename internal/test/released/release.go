@@ -30,6 +30,7 @@ var (
 	V010 = &Release{Version: "0.1.0", commit: "ff44241bedc14bb0da0539f9aa2ff3487fcfa130"}
 	V020 = &Release{Version: "0.2.0", commit: "075a12eb6aa9107900da7b1b8042da656122abdd"}
 	V030 = &Release{Version: "0.3.0", commit: "3ce5a73d393df5fa1c2ae11168e650055a38cc34"}
+	V040 = &Release{Version: "0.4.0", commit: "bf652badfe1cc69dcccdb052a8fdc276baaf957c"}
 )
 
 // Binary returns the path of the released binary. It is built once for each Go version and platform, and kept in the
