@@ -1,4 +1,4 @@
-package main
+package repotest
 
 import (
 	"go/ast"
@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"go/types"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,7 +16,7 @@ import (
 // inspectProduct visits the syntax of every Go file except tests and their fixtures.
 func inspectProduct(t *testing.T, visit func(file string, line int, n ast.Node)) {
 	t.Helper()
-	err := fs.WalkDir(os.DirFS("."), ".", func(file string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(repository, ".", func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -28,7 +27,7 @@ func inspectProduct(t *testing.T, visit func(file string, line int, n ast.Node))
 		}
 
 		positions := token.NewFileSet()
-		f, err := parser.ParseFile(positions, file, nil, parser.SkipObjectResolution)
+		f, err := parser.ParseFile(positions, file, read(t, file), parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package main
+package repotest
 
 import (
 	"io/fs"
@@ -18,11 +18,16 @@ import (
 // The tests in this file check the documentation against the code. internal/test/e2e runs the commands of the README and the
 // tutorial.
 
-const manualIndex = "docs/README.md"
+const (
+	repoRoot    = "../../.."
+	manualIndex = "docs/README.md"
+)
+
+var repository = os.DirFS(repoRoot)
 
 func read(t *testing.T, file string) string {
 	t.Helper()
-	b, err := os.ReadFile(file)
+	b, err := fs.ReadFile(repository, file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +38,7 @@ func read(t *testing.T, file string) string {
 func readAll(t *testing.T, suffix string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(repository, ".", func(file string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && file != "." && strings.HasPrefix(d.Name(), ".") {
 			return filepath.SkipDir
 		}
@@ -55,7 +60,7 @@ func pages(t *testing.T) map[string]string {
 	for _, pattern := range []string{
 		"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "docs/*.md", "docs/*/*.md", "examples/*/README.md",
 	} {
-		files, err := filepath.Glob(pattern)
+		files, err := fs.Glob(repository, pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("found %d files that match %s: %v", len(files), pattern, err)
 		}
@@ -112,7 +117,7 @@ func (c linkChecker) check(t *testing.T, file, dir, link string) {
 	}
 	target = filepath.Join(dir, target)
 
-	if _, err := os.Stat(target); err != nil || !filepath.IsLocal(target) {
+	if _, err := fs.Stat(repository, target); err != nil || !filepath.IsLocal(target) {
 		t.Errorf("%s: link %s does not lead to a file of the repository", file, link)
 		return
 	}
@@ -215,7 +220,8 @@ func TestManualIsShort(t *testing.T) {
 
 func TestDocsNameExistingCode(t *testing.T) {
 	inPages(t, "`((?:agent|docs|examples|executor|fold|internal|node|outbox|relay|testdata)/[\\w/.]+)`", func(page, path string) {
-		if _, err := os.Stat(path); err != nil && filepath.Ext(path) != ".db" { // the reader creates the databases
+		_, err := fs.Stat(repository, filepath.Clean(path))
+		if err != nil && filepath.Ext(path) != ".db" { // the reader creates the databases
 			t.Errorf("%s: %v", page, err)
 		}
 	})

@@ -1,4 +1,4 @@
-package main
+package repotest
 
 import (
 	"cmp"
@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "regenerate "+cliReference)
 func TestCLIReferenceIsCurrent(t *testing.T) {
 	want := generateCLIReference(t)
 	if *update {
-		if err := os.WriteFile(cliReference, []byte(want), 0o644); err != nil {
+		if err := os.WriteFile(repoRoot+"/"+cliReference, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package repotest
 
 import (
 	"go/parser"
@@ -23,7 +23,7 @@ type source struct {
 func sources(t *testing.T) map[string]*source {
 	t.Helper()
 	all := map[string]*source{}
-	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(repository, ".", func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -32,7 +32,7 @@ func sources(t *testing.T) map[string]*source {
 		case d.IsDir() || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
 			return nil
 		}
-		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly|parser.ParseComments)
+		f, err := parser.ParseFile(token.NewFileSet(), file, read(t, file), parser.ImportsOnly|parser.ParseComments)
 		if err != nil {
 			return err
 		}
@@ -239,6 +239,7 @@ var arrows = map[string][]string{
 	"internal/test/peerbench": {},
 	"internal/test/pgtest":    {"internal/freeport", "internal/test/testkit"},
 	"internal/test/released":  {"internal/test/testkit"},
+	"internal/test/repotest":  {},
 	"internal/test/sdktest":   {},
 	"internal/test/testkit":   {"internal/sqlite"},
 	"internal/units":          {},
