@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [browser, clients, dist, faults, fleet, models, sdk, vm]
+  build-tags: [browser, clients, dist, faults, fleet, models, sdk, vm, nethttpomithttp2] # ALL_TAGS in .ci/stages.sh
 
 linters:
   default: none

@@ -4,19 +4,22 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   ci:
     # This image includes Chromium. Ubuntu's own package is a snap, which cannot read the tests' temporary files.
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
@@ -34,7 +37,9 @@ jobs:
 
       # The fault and package tests mount file systems, so they need root. Git refuses a repository that another user
       # owns, so root gets its own copy.
-      - name: Run all stages
+      - name: Run the quick tier for a change, and the full tier at night or on request
+        env:
+          TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'full' || 'quick' }}
         run: |
           sudo cp -R "$GITHUB_WORKSPACE" /srv/postrider
-          sudo -H env "PATH=$PATH" /srv/postrider/.ci/run
+          sudo -H env "PATH=$PATH" /srv/postrider/.ci/run "$TIER"

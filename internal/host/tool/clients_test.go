@@ -114,12 +114,17 @@ func (e clientEnv) run(t *testing.T, client string, f fault) clientOutput {
 		clientCommand(client, f), f.serve(t, e.certificates), dir)
 	got := call(t, load(t, Options{Specs: []string{"t=exec:" + e.shell(command, ca)}}), "t", "")
 
+	// The libraries are links into the user's cache, which a stack trace may show.
+	venv, _ := os.Readlink(e.libraries() + "/venv")
+	modules, _ := os.Readlink(e.libraries() + "/node_modules")
+	paths := strings.NewReplacer(ca, "/app/ca.pem", e.libraries(), "/app", e.dir+"/testdata/clients", "/app",
+		venv, "/app/venv", modules, "/app/node_modules")
+
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err, got)
 		}
-		paths := strings.NewReplacer(ca, "/app/ca.pem", e.libraries(), "/app", e.dir+"/testdata/clients", "/app")
 		return loopbackPort.ReplaceAllString(paths.Replace(strings.TrimSpace(string(text))), "${1}8080")
 	}
 	o.Stderr = read("err")

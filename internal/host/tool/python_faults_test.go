@@ -3,26 +3,21 @@
 package tool
 
 import (
-	"context"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"postrider/internal/freeport"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/testkit"
 )
 
 // installPythonSDK returns the command of the server in testdata/mcp, after it has installed the SDK if necessary.
 func installPythonSDK(t *testing.T) (python, script string) {
 	root, _ := filepath.Abs("../../..")
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	if out, err := exec.CommandContext(ctx, "make", "-C", root, ".ci/mcp/venv/installed").CombinedOutput(); err != nil {
-		t.Fatalf("install the Python MCP SDK: %v\n%s", err, out)
-	}
+	bintest.Install(t, "mcp")
 	return filepath.Join(root, ".ci/mcp/venv/bin/python"), filepath.Join(root, "testdata/mcp/server.py")
 }
 

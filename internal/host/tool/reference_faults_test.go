@@ -3,44 +3,24 @@
 package tool
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"postrider/internal/freeport"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/testkit"
 )
-
-// installReferenceServers returns the directory with the servers that its lock file pins. It installs them if the lock file
-// is newer than the installation.
-func installReferenceServers(t *testing.T) string {
-	dir, _ := filepath.Abs("../../../.ci/mcp")
-	lock, err := os.Stat(filepath.Join(dir, "package-lock.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if installed, err := os.Stat(filepath.Join(dir, "node_modules/.package-lock.json")); err != nil || installed.ModTime().Before(lock.ModTime()) {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-		defer cancel()
-		cmd := exec.CommandContext(ctx, "npm", "ci", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund")
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("npm ci in %s: %v\n%s", dir, err, out)
-		}
-	}
-	return dir
-}
 
 // Never call gzip-file-as-resource here: it fetches a public URL.
 func TestReferenceMCPServers(t *testing.T) {
 	t.Setenv("CLOUD_KEY", "hunter2")
-	dir := installReferenceServers(t)
+	bintest.Install(t, "mcp")
+	dir, _ := filepath.Abs("../../../.ci/mcp")
 	script := func(name string) string {
 		return filepath.Join(dir, "node_modules/@modelcontextprotocol", name, "dist/index.js")
 	}

@@ -1,5 +1,5 @@
 // Package bintest gives tests the postrider binary of this checkout. It is built at most once per test process, and not
-// at all if TEST_BINARY has the absolute path of a binary from make build.
+// at all if TEST_BINARY has the absolute path of a binary from make build. It also installs the tools that .ci pins.
 package bintest
 
 import (
@@ -40,6 +40,14 @@ func Path(t testing.TB) string {
 func Release(t testing.TB) string {
 	t.Helper()
 	return binary(t, releaseBuild)
+}
+
+// Install provides the tools of the directory .ci/NAME, unless they are installed already.
+func Install(t testing.TB, name string) {
+	t.Helper()
+	if err := runInModule(".ci/install", name); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func binary(t testing.TB, build func() (string, error)) string {

@@ -3,15 +3,13 @@
 package e2e
 
 import (
-	"fmt"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/llmtest"
 )
 
@@ -42,19 +40,10 @@ func TestAssistantExampleCommands(t *testing.T) {
 	}
 }
 
-var installPythonTools = sync.OnceValue(func() error {
-	if out, err := exec.Command("make", "-C", "../../..", ".ci/python/venv/installed").CombinedOutput(); err != nil {
-		return fmt.Errorf("install the Python tools: %w\n%s", err, out)
-	}
-	return nil
-})
-
-// pythonTools returns the directory of the python3 that make test-sdk uses, which has pip and openai.
+// pythonTools returns the directory of the python3 that the SDK's tests use, which has pip and openai.
 func pythonTools(t *testing.T) string {
 	t.Helper()
-	if err := installPythonTools(); err != nil {
-		t.Fatal(err)
-	}
+	bintest.Install(t, "python")
 	return filepath.Join(repositoryRoot(t), ".ci/python/venv/bin")
 }
 

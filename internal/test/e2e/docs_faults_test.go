@@ -120,7 +120,7 @@ func followPage(t *testing.T, page string, env ...string) {
 			sh.poll(code, want)
 		default:
 			// .ci/run runs the test suite itself.
-			sh.expect(regexp.MustCompile(`(?m)^make test\b.*`).ReplaceAllString(code, "grep -q '^.make test ' .ci/run"), want)
+			sh.expect(regexp.MustCompile(`(?m)^make test\b.*`).ReplaceAllString(code, "make -n test"), want)
 		}
 	}
 	if blocks := strings.Count(string(text), "```text\n"); checked == 0 || checked != blocks {

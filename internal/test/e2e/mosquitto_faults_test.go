@@ -143,7 +143,7 @@ func TestMosquittoSettingsKeepQueuedInputs(t *testing.T) {
 	}
 
 	for version, prefix := range prefixes {
-		tool(t, "apt-get install mosquitto; make mosquitto", prefix+"/sbin/mosquitto")
+		tool(t, "apt-get install mosquitto; .ci/install mosquitto", prefix+"/sbin/mosquitto")
 		for name, setup := range mosquittoSetups {
 			t.Run(version+"/"+name, func(t *testing.T) {
 				t.Parallel()

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/testkit"
 	"postrider/internal/test/testsize"
 )
@@ -31,7 +32,7 @@ func TestAPIMatchesItsDocument(t *testing.T) {
 	if os.Getenv("POSTRIDER_TEST_CASES") != "" {
 		phases += ",stateful"
 	}
-	output(t, "make", "-C", repositoryRoot(t), "schemathesis")
+	bintest.Install(t, "api")
 
 	s := startAPISample(t)
 	for _, server := range []*apiServer{s.fold, s.node} {

@@ -232,6 +232,9 @@ func TestDocsNameExistingCode(t *testing.T) {
 		}
 	})
 	targets := matches(`(?m)^([\w-]+):`, read(t, "Makefile"))
+	for _, stage := range stagesOf(t, `\w+`) {
+		targets = append(targets, "test-"+stage)
+	}
 	inPages(t, "(?m)(?:^|`)make ([\\w-]+)", func(page, target string) {
 		if !slices.Contains(targets, target) {
 			t.Errorf("%s: the Makefile has no target %s", page, target)

@@ -4,7 +4,7 @@ package testsize
 
 import "os"
 
-// Full returns normal, or full if TEST_SIZE is "full", as it is for make test in CI.
+// Full returns normal, or full if TEST_SIZE is "full", as it is in .ci/run full.
 func Full(normal, full int) int {
 	switch size := os.Getenv("TEST_SIZE"); size {
 	case "":

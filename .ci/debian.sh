@@ -1,0 +1,57 @@
+# The Debian packages that the stages of .ci/run need. .ci/install provides all other tools.
+
+packages_of() {
+	local interpreters='python3 python3-venv nodejs npm' broker='mosquitto mosquitto-clients'
+	echo make
+
+	case $1 in
+	lint) echo "$interpreters shellcheck prometheus" ;;
+	race | race-rest) echo gcc libc6-dev ;;
+	interpreters | mcp | site | recipes | clients | workflows) echo "$interpreters" ;;
+	sdk | sdk-binary | frameworks | guides | schemathesis | models) echo "$interpreters $broker curl" ;;
+	contract | measuring | mosquitto | nats | cloud | gateway | small-disk) echo "python3 $broker curl" ;;
+	faults) echo "$interpreters $broker curl strace e2fsprogs postgresql python3-paho-mqtt python3-zstandard" ;;
+	browser) echo "$interpreters chromium nginx" ;;
+	dist) echo "$interpreters $broker curl systemd man-db qemu-user-static buildah" ;;
+	rabbitmq) echo "python3 $broker rabbitmq-server" ;;
+	fleet | scale) echo "$broker postgresql" ;;
+	systemd) echo qemu-system-x86 mmdebstrap fakeroot e2fsprogs socat ;;
+	esac
+}
+
+# A program from another source counts too.
+is_installed() {
+	case $1 in
+	libc6-dev) echo '#include <stdlib.h>' | gcc -E - ;;
+	python3-venv) python3 -c 'import ensurepip' ;;
+	python3-paho-mqtt) /usr/bin/python3 -c 'import paho.mqtt.client' ;; # the example consumer runs on Debian's Python
+	python3-zstandard) /usr/bin/python3 -c 'import zstandard' ;;
+	postgresql) compgen -G '/usr/lib/postgresql/*/bin/initdb' || command -v initdb ;; # the tests start private servers
+	e2fsprogs) command -v mkfs.ext4 ;;
+	man-db) command -v man ;;
+	mosquitto-clients) command -v mosquitto_pub ;;
+	nodejs) command -v node ;;
+	prometheus) command -v promtool ;;
+	qemu-system-x86) command -v qemu-system-x86_64 ;;
+	qemu-user-static) command -v qemu-arm-static ;;
+	systemd) command -v systemd-analyze ;;
+	*) command -v "$1" ;;
+	esac >/dev/null 2>&1
+}
+
+# A failure only causes a warning, so that the stages that do not need the missing packages still run.
+install_debian_packages() {
+	local stage package missing=() apt=(env DEBIAN_FRONTEND=noninteractive apt-get -q)
+	PATH=$PATH:/usr/sbin # Debian installs mosquitto outside an ordinary user's PATH
+
+	for package in $(for stage in $(selection); do packages_of "$stage"; done | tr ' ' '\n' | sort -u); do
+		is_installed "$package" || missing+=("$package")
+	done
+	((${#missing[@]})) || return 0
+
+	((EUID == 0)) || apt=(sudo "${apt[@]}")
+	if command -v apt-get >/dev/null && run "${apt[@]}" update; then
+		run "${apt[@]}" install -y --no-install-recommends "${missing[@]}" && return
+	fi
+	echo ".ci/run: some stages will fail until you install these Debian packages or their equivalents: ${missing[*]}" >&2
+}

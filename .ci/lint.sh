@@ -1,0 +1,103 @@
+# The stage lint of .ci/run. Files are selected by their extension, so a new file needs no entry.
+
+GOLANGCI=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+ACTIONLINT=github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+
+# The files that the console embeds, as paths in their npm packages.
+VENDORED=(htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css)
+VENDOR_DIR=internal/web/console/assets/vendor
+
+stage_lint() {
+	together lint_go lint_others
+}
+
+# The environment "types" has the frameworks' libraries, including the MCP SDK, for the system's Python.
+lint_others() {
+	run .ci/install python js types site
+	lint_python
+	lint_javascript
+	lint_packaging
+}
+
+# Usage: on_files PATHSPEC... -- COMMAND...
+# Runs a command on the matching files that git does not ignore. Pinned files cannot change, so they are left out.
+on_files() {
+	local specs=() files=() file
+	while [[ $1 != -- ]]; do
+		specs+=("$1")
+		shift
+	done
+	shift
+
+	while IFS= read -r -d '' file; do
+		[[ ! -f $file ]] || files+=("$file")
+	done < <(git ls-files -z --cached --others --exclude-standard -- "${specs[@]}" ':!testdata/compat/*/*')
+
+	if ((${#files[@]} == 0)); then
+		echo "git lists no file for ${specs[*]}"
+		return 1
+	fi
+	run "$@" "${files[@]}"
+}
+
+lint_go() {
+	export GOGC=400
+	for module in . examples/embed internal/test/peerbench; do
+		run go -C $module vet -tags "$ALL_TAGS" ./...
+		run go -C $module run $GOLANGCI run ./...
+	done
+}
+
+lint_python() {
+	local tools=.ci/python/venv/bin
+	on_files '*.py' .ci/install -- $tools/ruff check --no-cache --config .ci/ruff.toml
+	on_files '*.py' .ci/install -- $tools/ruff format --no-cache --config .ci/ruff.toml --check
+
+	# Each group has its own libraries, or repeats a module name of another. The SDK's own tests need no types.
+	local mypy=(env MYPYPATH=sdk/python "$tools/mypy" --cache-dir /dev/null)
+	local adapters=(sdk/python/postrider/{pydantic_ai,openai_agents}.py 'testdata/frameworks/*_app.py' 'testdata/mcp/*.py')
+	local scripts=(testdata/{agents,clients,consumer,openapi,tinymodel}'/*.py' 'internal/test/peerbench/*.py')
+	local feed='examples/feed/*.py' packaging='packaging/*.py'
+	local others=("${adapters[@]}" "${scripts[@]}" "$feed" "$packaging" sdk/python/tests testdata/frameworks)
+
+	on_files '*.py' .ci/install "${others[@]/#/:!}" -- "${mypy[@]}" --strict
+	on_files "${adapters[@]}" -- "${mypy[@]}" --strict --python-executable .ci/types/venv/bin/python
+	on_files "$packaging" -- "${mypy[@]}" --strict --python-executable .ci/site/venv/bin/python
+	on_files "${scripts[@]}" -- "${mypy[@]}" --no-site-packages --ignore-missing-imports
+	on_files "$feed" -- "${mypy[@]}"
+}
+
+lint_javascript() {
+	local modules=.ci/js/node_modules
+	local all=('*.js' '*.mjs' '*.cjs' ":!$VENDOR_DIR") browser=('internal/web/*.js' 'packaging/site/*.js')
+	on_files "${all[@]}" -- $modules/.bin/eslint --config .ci/js/eslint.config.mjs --max-warnings 0
+
+	# Generating the SDK's declarations also checks its types.
+	run make sdk-types TYPES="$scratch/types"
+	run diff -ru sdk/javascript/types "$scratch/types" || {
+		echo 'the declarations are out of date; run make sdk-types'
+		return 1
+	}
+
+	local tsc=("$modules/.bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022)
+	local node=(--lib es2023 --module nodenext --typeRoots "$modules/@types" --types node)
+	on_files "${all[@]}" "${browser[@]/#/:!}" :!{sdk,testdata/frameworks,.ci/js} -- \
+		"${tsc[@]}" "${node[@]}" sdk/javascript/test/inference.ts
+	on_files "${browser[@]}" ":!$VENDOR_DIR" -- \
+		"${tsc[@]}" --lib es2022,dom,dom.iterable --module preserve --baseUrl $modules .ci/js/globals.d.ts
+
+	create_vercel_project types
+	run "${tsc[@]}" "${node[@]}" "$scratch/postrider/lib/ai.js" "$scratch"/*_app.mjs
+
+	for file in "${VENDORED[@]}"; do
+		run cmp "$modules/$file" "$VENDOR_DIR/${file##*/}"
+	done
+}
+
+lint_packaging() {
+	run go run $ACTIONLINT .github/workflows/*.yml
+	run shellcheck --external-sources --check-sourced .ci/run
+	on_files '*.sh' ':!.ci/*.sh' .ci/race-exec .ci/mosquitto/unstable packaging/deb ':!*.yaml' -- shellcheck
+	run promtool check rules packaging/prometheus/alerts.yml
+	run promtool test rules packaging/prometheus/alerts_test.yml
+}
