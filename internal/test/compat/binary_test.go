@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/test/bintest"
 	"postrider/internal/test/testkit"
@@ -245,4 +246,16 @@ func startBroker(t *testing.T) string {
 	must(t, err)
 	t.Cleanup(broker.Close)
 	return broker.Addr()
+}
+
+// publish sends one message on its own connection, and waits for the PUBACK.
+func publish(t testing.TB, broker, topic string, retain bool, payload string) {
+	t.Helper()
+	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "test",
+		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout})
+	must(t, err)
+	defer c.Close()
+	sent := c.Publish(topic, retain, []byte(payload))
+	testkit.Receive(t, "the PUBACK", sent.Done())
+	must(t, sent.Error())
 }

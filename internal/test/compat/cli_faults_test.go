@@ -30,8 +30,8 @@ func TestEnvironmentVariables(t *testing.T) {
 	b, broker := v010.loadUpgraded(t), " --broker "+mqtttest.Port(t)
 	const noDB = " --db missing/x.db --listen off"
 	noVariable := strings.Fields(`help version status result error follow since until prefix search problems retired
-		skip allow-changes ignore max-age latest drop-older pending force`)
-	noVariable = append(noVariable, "all") // the releases read it, which could drop every dead letter
+		skip allow-changes ignore max-age latest drop-older pending force retained`)
+	noVariable = append(noVariable, "all") // releases before 0.4.0 read it, which could drop every dead letter
 	tested := []string{"dir", "approve", "idempotent"}
 
 	doctor := strings.Fields("doctor --db missing.db --tool t=exec:cat")
@@ -46,7 +46,7 @@ func TestEnvironmentVariables(t *testing.T) {
 			max-record route dedup-window keep-shipped keep-steps keep-for min-free-disk max-wal max-backlog token-file
 			admin-token-file keep-finished keep-idle mcp-config schedule tls-cert tls-key
 			tool tool-concurrency tool-max-result tool-timeout
-			agent-header app pure stop-timeout tool-header`,
+			agent-header app pure stop-timeout tool-header max-disk share-results unattended`,
 		"relay" + noDB + broker + " --device-broker " + mqtttest.Port(t): `device-broker-user device-broker-password-file
 			device-broker-ca device-broker-cert device-broker-key device-broker-client-id device-broker-alpn
 			device-broker-keepalive device-broker-timeout
@@ -55,7 +55,7 @@ func TestEnvironmentVariables(t *testing.T) {
 		"relay" + noDB + broker: `broker-user broker-password-file broker-ca broker-cert broker-key broker-client-id on-poison public
 			subscribe receipt-timeout topic-root legacy-topics broker-alpn broker-keepalive broker-timeout
 			broker-in-cert broker-in-key broker-in-password-file broker-in-user
-			broker-max-inflight broker-max-inflight-bytes broker-max-rate batch device-broker public-url`,
+			broker-max-inflight broker-max-inflight-bytes broker-max-rate batch device-broker public-url device-status`,
 		"serve --no-relay" + noDB:         "agent",
 		"relay" + noDB:                    "broker",
 		"fold" + noDB + broker:            "name partitions retry-marks postgres",

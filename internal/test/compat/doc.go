@@ -7,7 +7,7 @@
 //
 // Never edit those files. After extending a test or listing a new release, generate them from the git history:
 //
-//	go test -tags faults ./internal/test/compat -run TestPin -pin 0.3.0
+//	go test -tags faults ./internal/test/compat -run TestPin -pin 0.4.0
 //
 // For a new release, add -fixtures to also have it write its node and fold databases.
 //

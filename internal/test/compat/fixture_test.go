@@ -210,7 +210,8 @@ func TestReleasedNodeAndFoldContinue(t *testing.T) {
 		b.run("runs resume paused")
 		b.awaitStep("paused", 1)
 		b.run("outbox requeue --all")
-		b.awaitSQL(`SELECT count(*) = 0 FROM dead`)
+		b.awaitSQL(`SELECT count(*) = 0 FROM dead
+			WHERE branch NOT IN (SELECT live FROM run WHERE name IN ('dropped', 'expired'))`) // see leaveUnsentRecords
 		b.expect("rewind rewound --to 1 -o json", `"gen":3`)
 		b.expect("runs show rewound -o json", `"state":{"last":"kept"}`)
 		b.emit("rewound", "again")

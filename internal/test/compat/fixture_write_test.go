@@ -14,6 +14,9 @@ import (
 // toolFlags give a node the tool pay, whose calls need an approval, and the tool lost, whose calls become uncertain.
 const toolFlags = " --tool pay=exec:cat --approve pay --tool lost=exec:lost.sh "
 
+// unattendedFlags give a node the unattended agent u, and a disk budget.
+const unattendedFlags = " --agent u=exec:agent.sh --unattended u --max-disk 1GB "
+
 // This test is not parallel, so it finishes before any other test reads the databases.
 func TestPinDatabases(t *testing.T) {
 	if *released.Fixtures {
@@ -40,6 +43,11 @@ func writeFixtures(t *testing.T) {
 	if hasCalls {
 		serve += toolFlags
 	}
+	hasUnattended := pinned(t).atLeast(v040)
+	if hasUnattended {
+		serve += unattendedFlags
+	}
+
 	folder, node := b.start("fold --name f1 --broker "+broker), b.start(serve+"--broker "+proxy.Addr())
 	b.emit("rewound", "kept", "undone")
 	b.awaitFolded()
@@ -55,6 +63,10 @@ func writeFixtures(t *testing.T) {
 	b.awaitFolded()
 	b.emit("poison", "before", "undeliverable", "after")
 	b.awaitFolded()
+	if hasUnattended {
+		b.failUnattended()
+		b.reportProblem(broker)
+	}
 	if hasCalls {
 		b.makeCalls()
 		b.awaitFolded()
@@ -68,6 +80,9 @@ func writeFixtures(t *testing.T) {
 	b.run("rewind backlog --to 2")
 	b.emit("backlog", "three")
 	b.run("send a effects --wait --data " + allEffects)
+	if hasUnattended {
+		b.leaveUnsentRecords()
+	}
 	node.stop()
 	b.run("send b pending")
 
@@ -91,6 +106,37 @@ func (b binary) makeCalls() {
 	b.awaitStep("paid", 2)
 	b.awaitSQL(`SELECT count(*) = 3 FROM call WHERE status = 'uncertain'`)
 }
+
+// failUnattended gives agent u a dead letter in the run skipped, and a call with the outcome uncertain in the run unsure.
+func (b binary) failUnattended() {
+	b.run(`send u skipped --data {"error":{"code":"pause","message":"m"}}`)
+	b.run(`send u skipped --wait --data {"state":1}`)
+	b.run(`send u unsure --data {"calls":[{"id":"c","tool":"lost"}]}`)
+	b.awaitStep("unsure", 2)
+	b.awaitSQL(`SELECT count(*) = 2 FROM outbox WHERE type = 'postrider.agent.failure'`)
+}
+
+// reportProblem tells the fold that the node gw refuses inputs.
+func (b binary) reportProblem(broker string) {
+	publish(b.t, broker, "postrider/v1/nodes/gw/state", true, `{"node":"gw","instance":"i","epoch":1,"online":true,`+
+		`"problems":[{"check":"store","status":"refusing","reason":"the disk is full"}]}`)
+	b.awaitOutput("fold nodes -o json", `"health":"refusing"`)
+}
+
+// leaveUnsentRecords leaves a dropped message, a question with types, and the reports of two expired records. The node
+// must have no relay.
+func (b binary) leaveUnsentRecords() {
+	b.run(`send a expired --wait --data {"messages":[{"topic":"bell/set","text":"on","expires_in":"1ms"}],` +
+		`"commands":[{"agent":"a@n2","run":"r","type":"t","expires_in":"1ms"}]}`)
+	b.run(`send a dropped --wait --data {"messages":[{"topic":"valve/set","text":"on"}]}`)
+	b.run("outbox drop --pending --run dropped")
+	b.run("send u asking --wait --data " + remoteQuestion)
+	b.awaitSQL(`SELECT count(*) = 2 FROM outbox WHERE type LIKE 'postrider.%.expired'`)
+}
+
+// remoteQuestion makes agent.sh ask a run on the node n2, which refuses the question.
+const remoteQuestion = `{"commands":[{"id":"ask:1","agent":"a@n2","run":"asked","type":"question","types":{"py":"t"},` +
+	`"data":{"error":{"code":"terminal","message":"m"}}}]}`
 
 // saveVersion3 writes the databases of 0.1.0 to testdata/schema, where the tests of the upgrades also read them.
 func (b binary) saveVersion3(t *testing.T) {

@@ -103,7 +103,9 @@ func (f *facts) addValue(path string, v any) {
 			}
 		}
 		for key, value := range v {
-			f.addValue(path+"."+key, value)
+			if key != "late_ms" { // absent from a prompt step; TestLateTimerHasItsLateness covers it
+				f.addValue(path+"."+key, value)
+			}
 		}
 	case []any:
 		f.add("%s array", path)

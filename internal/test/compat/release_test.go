@@ -70,9 +70,14 @@ var (
 		createDatabases: func(b binary) { b.loadDumps(released.V030) },
 		packages:        v020.packages,
 	}
+	v040 = &release{
+		Release:         released.V040,
+		createDatabases: func(b binary) { b.loadDumps(released.V040) },
+		packages:        v030.packages,
+	}
 
 	// releases lists the oldest first.
-	releases = []*release{v010, v020, v030}
+	releases = []*release{v010, v020, v030, v040}
 )
 
 func (r *release) atLeast(other *release) bool {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
@@ -16,18 +15,6 @@ const (
 	serveSender   = "serve --node n1 --agent a=exec:agent.sh --route counter=n2 --route fast=n2,best-effort --broker "
 	serveReceiver = "serve --node n2 --agent counter=go:counter --agent fast=go:counter --broker "
 )
-
-// publish sends one message on its own connection, and waits for the PUBACK.
-func publish(t *testing.T, broker, topic string, retain bool, payload string) {
-	t.Helper()
-	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "test",
-		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout})
-	must(t, err)
-	defer c.Close()
-	sent := c.Publish(topic, retain, []byte(payload))
-	testkit.Receive(t, "the PUBACK", sent.Done())
-	must(t, sent.Error())
-}
 
 // The receiver is offline and has no retained state, so the sender cannot know its version. The sender stops before the
 // receiver returns, so no retry can help.
