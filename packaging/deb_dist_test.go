@@ -70,7 +70,8 @@ func TestDistOnlyANewInstallationGetsADiskBudget(t *testing.T) {
 	t.Parallel()
 
 	install := installCommand(t, distFile(t, native(t).debArch+".deb"), "")
-	old := installCommand(t, released.V030.Deb(t), "")
+	old := installCommand(t, released.V030.Deb(t), "") // the last release without a budget
+	budgeted := installCommand(t, released.V040.Deb(t), "")
 
 	const (
 		database = "mkdir -p /var/lib/postrider; touch /var/lib/postrider/postrider.db\n"
@@ -95,6 +96,8 @@ func TestDistOnlyANewInstallationGetsADiskBudget(t *testing.T) {
 		{"budget deleted", install + "rm /etc/postrider/disk.env\n", ""},
 		{"budget turned off", install + set("POSTRIDER_MAX_DISK=0"), "0"},
 		{"upgrade", old, ""},
+		{"upgrade with a budget", budgeted, "50%"},
+		{"upgrade of an upgrade", old + budgeted, ""},
 		{"upgrade with settings", old + set("POSTRIDER_NODE=a"), ""},
 		{"upgrade after a removal", old + remove, ""},
 		{"purge that left a database", old + database + purge, ""},
