@@ -18,7 +18,7 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// framework is an app in testdata/frameworks. make test-frameworks installs its libraries.
+// framework is an app in testdata/frameworks. .ci/install frameworks installs its libraries.
 type framework struct {
 	language
 	app, program string
@@ -40,21 +40,33 @@ type agentNode struct {
 
 func (f framework) start(t testing.TB, env ...string) *agentNode {
 	t.Helper()
-	installed := filepath.Join(repository, ".ci", "frameworks")
-	f.interpreter = func() (string, error) { return filepath.Join(installed, "venv", "bin", f.program), nil }
-
 	s := currentStack()
 	s.apps = filepath.Join(repository, "testdata", "frameworks")
+
+	n := f.newNode(t, s, s.binary, env...)
+	n.start()
+	return n
+}
+
+// installed returns a path in the frameworks' environment.
+func installed(path string) string { return filepath.Join(repository, ".ci", "frameworks", path) }
+
+// newNode prepares a node whose project has a copy of the SDK from the binary sdkOf.
+func (f framework) newNode(t testing.TB, s stack, sdkOf func(testing.TB) string, env ...string) *agentNode {
+	t.Helper()
+	f.interpreter = func() (string, error) { return installed("venv/bin/" + f.program), nil }
 	p := s.newProject(t, f.language)
-	p.cli(0, "sdk", ".")
-	must(t, os.Symlink(filepath.Join(installed, "node_modules"), filepath.Join(p.dir, "node_modules")))
+	must(t, os.Symlink(installed("node_modules"), filepath.Join(p.dir, "node_modules")))
+
+	installer := *p
+	installer.binary = sdkOf
+	installer.cli(0, "sdk", ".")
 
 	n := &agentNode{requests: map[string][]int{}, before: map[string]llmtest.Model{}}
 	server := llmtest.Start(t, n.reply)
 	n.node = p.newNode("serve", "--no-relay", "--app", p.program(f.app))
 	n.env = slices.Concat(env, []string{"MODEL_URL=" + server.URL, "PYTHONPATH=", "PYTHONPYCACHEPREFIX=",
 		"PYDANTIC_AI_NO_VERSION_CHECK=1", "PYDANTIC_AI_NO_BANNER=1", "OPENAI_AGENTS_DISABLE_TRACING=1"})
-	n.start()
 	return n
 }
 

@@ -4,16 +4,19 @@ package sdktest
 
 import (
 	"cmp"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
@@ -21,7 +24,8 @@ import (
 // wait is a run that a release has left unfinished. testdata/sdk/README.md describes the fields.
 type wait struct {
 	Run, Agent, Only       string
-	Before, Waiting, After []string
+	Earlier, Before, After []string
+	Waiting, Has           []string
 	Hangs                  bool
 }
 
@@ -35,7 +39,7 @@ func TestPinUnfinishedJournals(t *testing.T) {
 		}
 		if *released.Pin != "" && *released.Fixtures {
 			for _, l := range languages {
-				recordJournals(old.newProject(t, l), r)
+				t.Run("record "+l.name, func(t *testing.T) { recordJournals(old.newProject(t, l), r) })
 			}
 		}
 
@@ -53,16 +57,27 @@ func readWaits(p *project, r *released.Release) (waits []wait) {
 }
 
 // waitsNode finds the interpreter in PATH, because the node stores the app's command.
-func waitsNode(p *project) *scenario {
-	n := p.newNode("serve", "--no-relay", "--agent-procs", "2", "--app", p.either("python3 waits.py", "node waits.mjs"))
+func waitsNode(p *project, r *released.Release) *scenario {
+	n := p.newNode("serve", "--agent-procs", "2", "--app", p.either("python3 waits.py", "node waits.mjs"))
+	n.horizon = time.Minute // an unattended workflow waits five minutes for a cancelled child
+
+	if r == released.V030 { // its app has no subscription
+		n.args = append(n.args, "--no-relay")
+	} else {
+		n.broker = mqtttest.StartBroker(p.t).Addr()
+		n.args = append(n.args, "--broker", "tcp://"+n.broker)
+	}
 	return &scenario{node: n, where: "the console"}
 }
 
 // recordJournals brings each run to its wait, kills the node, and saves its database and the log of the actions.
 func recordJournals(p *project, r *released.Release) {
-	s, waits := waitsNode(p), readWaits(p, r)
+	s, waits := waitsNode(p, r), readWaits(p, r)
 	p.write("log", "")
 	p.write("recording", "")
+	if i := slices.Index(releases, r); i > 0 {
+		inheritJournals(p, releases[i-1], waits)
+	}
 	s.start()
 
 	// The node never settles while a function hangs, so those runs come last.
@@ -75,38 +90,93 @@ func recordJournals(p *project, r *released.Release) {
 			}
 			testkit.Eventually(p.t, w.Run+" hangs", func() bool { return slices.Contains(p.log(), w.Run+" hang") })
 		}
-
-		if got, _ := s.state(w.Run)["waiting"].([]any); fmt.Sprintf("%q", got) != fmt.Sprintf("%q", w.Waiting) {
-			p.t.Errorf("run %s waits for %q, want %q; its error is %q", w.Run, got, w.Waiting, s.run(w.Run).LastError)
-		}
+		s.checkRecorded(w)
 	}
 
 	s.stop(syscall.SIGKILL)
 	must(p.t, os.Remove(filepath.Join(p.dir, "recording"))) // lets any surviving process end
-	if p.t.Failed() {
-		p.t.FailNow()
-	}
-
-	db := released.Open(p.t, s.db())
-	defer db.Close()
-	dump := strings.Join(db.Dump(), "\n") + "\n"
-	for _, dir := range []string{p.dir, filepath.Dir(p.sdk)} { // they appear in tracebacks
-		dump = strings.ReplaceAll(dump, dir, "/app")
-	}
-
-	header := "-- Written by Postrider " + r.Version + ". See recordJournals in internal/test/sdktest.\n"
-	r.Write(p.t, "sdk/"+p.name+"/node.sql", header+dump)
-	r.Write(p.t, "sdk/"+p.name+"/node.db.epoch", released.PortableEpoch(p.read("node.db.epoch")))
-	r.Write(p.t, "sdk/"+p.name+"/log", p.read("log"))
+	s.saveRecording(r, "sdk/"+p.name)
 }
 
-// continueJournals starts a node as if two hours had passed since the recording, whatever the date, and ends each wait.
-func continueJournals(p *project, r *released.Release) {
-	s, stopped := waitsNode(p), time.Now().Add(-2*time.Hour)
+// inheritJournals gives a project the runs that begin with the app and the SDK of the previous release.
+func inheritJournals(p *project, previous *released.Release, waits []wait) {
+	old := stack{p.binary, filepath.Join(previous.Extract(p.t, "sdk"), "sdk"), previous.Path("sdk")}
+	s := waitsNode(old.newProject(p.t, p.language), previous)
+	s.write("log", "")
+	must(p.t, os.Remove(s.db()+".epoch"))
+
+	s.start()
+	s.performInRounds(waits, func(w wait) []string { return w.Earlier })
+	s.stop(syscall.SIGTERM)
+
+	for _, name := range []string{"node.db", "node.db.epoch", "log"} {
+		must(p.t, os.Rename(filepath.Join(s.dir, name), filepath.Join(p.dir, name)))
+	}
+}
+
+func (s *scenario) checkRecorded(w wait) {
+	r := s.run(s.nameOf(w))
+	state := s.state(r.Run)
+	if got, _ := state["waiting"].([]any); fmt.Sprintf("%q", got) != fmt.Sprintf("%q", w.Waiting) {
+		s.t.Errorf("run %s waits for %q, want %q; its error is %q", r.Run, got, w.Waiting, r.LastError)
+	}
+
+	text, err := json.Marshal(state)
+	must(s.t, err)
+	for _, word := range w.Has {
+		if !regexp.MustCompile(`"` + word + `[" ]`).Match(text) {
+			s.t.Errorf("the journal of run %s does not have %q: %s", r.Run, word, text)
+		}
+	}
+}
+
+// saveRecording writes the database and the log of a stopped node to one of a release's directories.
+func (n *node) saveRecording(r *released.Release, dir string) {
+	if n.t.Failed() {
+		n.t.FailNow()
+	}
+
+	// These rows have the host's name, paths and ports. A node writes them again when it starts.
+	db := released.Open(n.t, n.db())
+	defer db.Close()
+	for _, table := range []string{"setup", "subscription", "relay_lease"} {
+		if slices.Contains(db.Tables(), table) {
+			_, err := db.Exec("DELETE FROM " + table)
+			must(n.t, err)
+		}
+	}
+
+	dump := strings.Join(db.Dump(), "\n") + "\n"
+	for _, path := range []string{n.dir, filepath.Dir(n.sdk), repository} { // they appear in tracebacks and commands
+		dump = strings.ReplaceAll(dump, path, "/app")
+	}
+
+	header := "-- Written by Postrider " + r.Version + ". See saveRecording in internal/test/sdktest.\n"
+	r.Write(n.t, dir+"/node.sql", header+dump)
+	r.Write(n.t, dir+"/node.db.epoch", released.PortableEpoch(n.read("node.db.epoch")))
+	r.Write(n.t, dir+"/log", n.read("log"))
+}
+
+// loadRecording prepares a node as if two hours had passed since a recording, whatever the date.
+func (n *node) loadRecording(r *released.Release, dir string) {
+	for _, name := range []string{"node.db.epoch", "log"} {
+		n.write(name, r.Read(n.t, dir+"/"+name))
+	}
+
+	// Without an earlier boot, the downtime is final. Otherwise expiring work waits 45 s on an unsynchronized clock.
+	const forgetBoot = "; UPDATE meta SET boot = '', up_us = 0"
+
+	stopped := time.Now().Add(-2 * time.Hour)
 	moveTimers := fmt.Sprintf("UPDATE inbox SET at_us = at_us + %d - (SELECT wall_us FROM meta);", stopped.UnixMicro())
-	db := released.Open(p.t, s.db())
-	_, err := db.Exec(p.read("node.sql") + moveTimers + released.StoppedAt(stopped))
-	must(p.t, cmp.Or(err, db.Close()))
+	db := released.Open(n.t, n.db())
+	_, err := db.Exec(r.Read(n.t, dir+"/node.sql") + moveTimers + released.StoppedAt(stopped) + forgetBoot)
+	must(n.t, cmp.Or(err, db.Close()))
+}
+
+// continueJournals starts a node on the recording, and ends each wait.
+func continueJournals(p *project, r *released.Release) {
+	s := waitsNode(p, r)
+	s.loadRecording(r, "sdk/"+p.name)
 
 	p.cli(0, "replay", "--all", "--db", s.db(), "--app", p.program("waits"))
 	s.start()
@@ -118,7 +188,7 @@ func continueJournals(p *project, r *released.Release) {
 	waits := readWaits(p, r)
 	s.performInRounds(waits, func(w wait) []string { return w.After })
 	for _, w := range waits {
-		if got := s.run(w.Run); got.Status != "done" && got.Status != "failed" {
+		if got := s.run(s.nameOf(w)); got.Status != "done" && got.Status != "failed" {
 			p.t.Errorf("the run has not ended: %+v", got)
 		}
 	}
@@ -147,7 +217,18 @@ func (s *scenario) performInRounds(waits []wait, actions func(wait) []string) {
 	}
 }
 
+// nameOf returns the name of a wait's run. If the node chooses that name, it is empty until the run exists.
+func (s *scenario) nameOf(w wait) string {
+	if w.Run == "" {
+		if runs := list[run](s.node, "/runs?agent="+w.Agent); len(runs) > 0 {
+			return runs[0].Run
+		}
+	}
+	return w.Run
+}
+
 func (s *scenario) perform(w wait, action string) {
+	w.Run = s.nameOf(w)
 	if rest, ok := strings.CutPrefix(action, "child "); ok {
 		child := s.run(w.Run + "-child")
 		w.Run, w.Agent, action = child.Run, child.Agent, rest
@@ -160,10 +241,23 @@ func (s *scenario) perform(w wait, action string) {
 		s.post("/calls/"+calls[0].ID+"/"+decision, body)
 	}
 
-	switch verb, _, _ := strings.Cut(action, " "); verb {
+	switch verb, args, _ := strings.Cut(action, " "); verb {
 	case "start", "send":
 		typ, data, _ := strings.Cut(strings.TrimPrefix(action, "send "), " ")
 		s.send(w.Agent, w.Run, typ, json.RawMessage(cmp.Or(data, "null")))
+	case "form":
+		name, value, _ := strings.Cut(args, "=")
+		s.postForm(runPath(w.Agent, w.Run)+"/inputs?type=start", map[string]string{name: value})
+	case "publish":
+		topic, text, _ := strings.Cut(args, " ")
+		s.publishTo(w, topic, []byte(text))
+	case "bytes":
+		topic, digits, _ := strings.Cut(args, " ")
+		payload, err := hex.DecodeString(digits)
+		must(s.t, err)
+		s.publishTo(w, topic, payload)
+	case "tick":
+		testkit.Eventually(s.t, "a tick starts "+w.Agent, func() bool { return s.nameOf(w) != "" })
 	case "pause", "resume", "cancel":
 		s.post(runPath(w.Agent, w.Run)+"/"+verb, object{"reason": "test"})
 	case "approve", "reject":
@@ -177,6 +271,21 @@ func (s *scenario) perform(w wait, action string) {
 	default:
 		s.t.Fatalf("run %s: unknown action %q", w.Run, action)
 	}
+}
+
+// publishTo sends a device's message, and waits until it has reached a wait's run, even if that is paused.
+func (s *scenario) publishTo(w wait, topic string, payload []byte) {
+	type progress struct {
+		Run           string
+		Step, Pending int
+	}
+	read := func() []progress {
+		runs := list[progress](s.node, "/runs?agent="+w.Agent)
+		return slices.DeleteFunc(runs, func(p progress) bool { return w.Run != "" && p.Run != w.Run })
+	}
+
+	before := read()
+	s.publishUntil(func() bool { return !slices.Equal(read(), before) }, topic, payload)
 }
 
 // describeRuns lists all that each run has done since its start. A later SDK may add warnings, so it leaves those out.

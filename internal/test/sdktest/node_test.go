@@ -36,7 +36,8 @@ type node struct {
 	env     []string        // in addition to the project's
 	prepare func(*exec.Cmd) // may change the command before each start
 	addr    string
-	broker  string // of dev
+	broker  string        // its address, if the test publishes as a device
+	horizon time.Duration // settle waits for the timers that are due within this time
 	stderr  testkit.Log
 
 	cmd    *exec.Cmd
@@ -63,7 +64,7 @@ func (p *project) serve(flags ...string) *node {
 
 // newNode prepares a node that is named after the project's language.
 func (p *project) newNode(args ...string) *node {
-	n := &node{project: p, addr: mqtttest.Port(p.t)}
+	n := &node{project: p, addr: mqtttest.Port(p.t), horizon: 30 * time.Minute}
 	p.write("token", adminToken)
 	n.args = append(args, "--node", p.name, "--db", n.db(), "--listen", n.addr, "--admin-token-file", "token")
 
@@ -293,11 +294,11 @@ func (n *node) onlyCall(tool, status string) call {
 	return calls[0]
 }
 
-// settle waits until the node has nothing to do for the next half hour. What has not happened by then will not happen.
+// settle waits until the node has nothing to do within its horizon. What has not happened by then will not happen.
 func (n *node) settle() {
 	n.t.Helper()
 	testkit.Eventually(n.t, "the node has nothing to do", func() bool {
-		before, soon := n.runs(), time.Now().Add(30*time.Minute)
+		before, soon := n.runs(), time.Now().Add(n.horizon)
 		isBusyCall := func(c call) bool {
 			waits := c.Status == "awaiting_approval" || c.Status == "pending" && c.Held
 			return !waits || !c.ExpiresAt.IsZero() && c.ExpiresAt.Before(soon)

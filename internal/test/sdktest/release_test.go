@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,12 +14,16 @@ import (
 )
 
 // releases are those that have SDKs.
-var releases = []*released.Release{released.V030}
+var releases = []*released.Release{released.V030, released.V040}
 
 // eachRelease runs a subtest for each release, or with -pin only for that one. old has the release's own parts.
 func eachRelease(t *testing.T, test func(t *testing.T, r *released.Release, old stack)) {
+	eachReleaseSince(t, releases[0], test)
+}
+
+func eachReleaseSince(t *testing.T, first *released.Release, test func(*testing.T, *released.Release, stack)) {
 	t.Parallel()
-	for _, r := range releases {
+	for _, r := range releases[slices.Index(releases, first):] {
 		if *released.Pin != "" && *released.Pin != r.Version {
 			continue
 		}
@@ -50,6 +55,14 @@ func TestReleasedAppsRunOnTheCurrentNode(t *testing.T) {
 				}
 				s.testScenarios(t, nil)
 			})
+		}
+	})
+}
+
+func TestReleasedClientsRunOnTheCurrentNode(t *testing.T) {
+	eachReleaseSince(t, released.V040, func(t *testing.T, _ *released.Release, old stack) {
+		for name, s := range old.upgrades() {
+			t.Run(name, func(t *testing.T) { s.inBothLanguages(t, testClient) })
 		}
 	})
 }
@@ -94,13 +107,18 @@ func TestPinSDKAPI(t *testing.T) {
 	})
 }
 
+// The type checkers, as the start of a shell command in a source tree.
+const (
+	mypy = ".ci/python/venv/bin/mypy --cache-dir /dev/null --strict "
+	tsc  = ".ci/js/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022 " +
+		"--lib es2023 --module nodenext --typeRoots .ci/js/node_modules/@types --types node "
+)
+
 // Users' projects also have tests on Sim, and type checks.
 func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 	const (
 		templates = "internal/cli/starter/templates/"
 		inference = "sdk/javascript/test/inference.ts"
-		tsc       = ".ci/js/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022 " +
-			"--lib es2023 --module nodenext --typeRoots .ci/js/node_modules/@types --types node "
 	)
 
 	eachRelease(t, func(t *testing.T, r *released.Release, old stack) {
@@ -109,17 +127,29 @@ func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 		must(t, os.CopyFS(filepath.Join(tree, "sdk"), os.DirFS(currentStack().sdk)))
 		must(t, os.Rename(filepath.Join(filepath.Dir(old.sdk), inference), filepath.Join(tree, inference)))
 		must(t, os.Symlink(filepath.Join(repository, ".ci"), filepath.Join(tree, ".ci")))
+		removeProbes(t, filepath.Join(tree, "testdata", "sdk"))
 
 		for _, check := range []string{
 			".ci/python/venv/bin/pytest -q examples/*/test_*.py " + templates + "python/test_*.py",
-			".ci/python/venv/bin/mypy --cache-dir /dev/null --strict testdata/sdk/python " +
-				"examples/assistant/*.py examples/thermostat/*.py " + templates + "python/*.py",
+			mypy + "testdata/sdk/python $(ls examples/*/*.py | grep -v ^examples/feed/) " + templates + "python/*.py",
 			"node --test examples/*/*.test.mjs " + templates + "node/*.test.mjs",
 			tsc + inference + " testdata/sdk/javascript/*.mjs examples/*/*.mjs " + templates + "node/*.mjs",
 		} {
 			runTool(t, tree, "sh", "-c", check)
 		}
 	})
+}
+
+// removeProbes deletes lib/probe and the apps that import it, because it uses private modules of its own release.
+func removeProbes(t *testing.T, apps string) {
+	for _, l := range languages {
+		if _, err := os.Stat(filepath.Join(apps, l.name, "lib", "probe"+l.extension)); err != nil {
+			continue
+		}
+		for _, name := range []string{"lib/probe", "cached", "generated"} {
+			must(t, os.Remove(filepath.Join(apps, l.name, name+l.extension)))
+		}
+	}
 }
 
 // runTool runs a program in a source tree, with that tree's Python SDK, and returns its stdout.
@@ -131,7 +161,7 @@ func runTool(t *testing.T, tree, name string, args ...string) string {
 
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s: %v; make test-sdk installs the tools\n%s", cmd, err, out)
+		t.Fatalf("%s: %v; .ci/install python js frameworks installs the tools\n%s", cmd, err, out)
 	}
 	return string(out)
 }

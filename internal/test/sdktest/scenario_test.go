@@ -187,14 +187,17 @@ func (s *scenario) publish(topic string, payloads ...json.RawMessage) {
 		return n + len(s.deadLetters())
 	}
 	before := handled()
+	s.publishUntil(func() bool { return handled() > before }, topic, payloads...)
+}
 
+func (s *scenario) publishUntil(handled func() bool, topic string, payloads ...json.RawMessage) {
 	device, err := mqtt.Dial(s.t.Context(), mqtt.Options{Broker: s.broker, ClientID: "device", ConnectTimeout: testkit.Timeout})
 	must(s.t, err)
 	defer device.Close()
 	for _, payload := range payloads {
 		device.Publish(topic, false, payload)
 	}
-	testkit.Eventually(s.t, "the message is handled", func() bool { return handled() > before })
+	testkit.Eventually(s.t, "the message on "+topic+" is handled", handled)
 }
 
 func (s *scenario) check(key string, want json.RawMessage) {

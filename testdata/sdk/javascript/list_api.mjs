@@ -1,13 +1,18 @@
 // Prints the public API of the SDK in ./sdk/javascript, one fact on each line. A compatible change only adds lines.
+// The argument selects another entry point than "index". No fact may depend on the name of a private module.
 
+import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
 import ts from "../../../.ci/js/node_modules/typescript/lib/typescript.js";
 
-const DECLARATIONS = "sdk/javascript/index.d.ts";
+const ENTRY = process.argv[2] ?? "index";
+const IMPORT_PATH = ENTRY === "index" ? "postrider" : `postrider/${ENTRY}`;
+const DECLARATIONS = `sdk/javascript/${ENTRY}.d.ts`;
 const MAX_DEPTH = 4;
 
 // Only the SDK creates instances of these classes.
-const INTERNAL_CONSTRUCTORS = ["Agent", "Context", "Workflow"];
+const CLIENT_ERRORS = ["ClientError", "NeedsOperator", "ResultTimeout", "RunFailed", "Unavailable"];
+const INTERNAL_CONSTRUCTORS = ["Agent", "Context", "Workflow", ...CLIENT_ERRORS];
 
 const program = ts.createProgram([DECLARATIONS], { module: ts.ModuleKind.NodeNext, lib: ["lib.es2022.d.ts"], types: [] });
 const checker = program.getTypeChecker();
@@ -23,7 +28,7 @@ function print(fact) {
 
 /** @param {ts.Node | undefined} declaration */
 function inSDK(declaration) {
-  return declaration !== undefined && !program.isSourceFileDefaultLibrary(declaration.getSourceFile());
+  return declaration !== undefined && !declaration.getSourceFile().fileName.includes("node_modules/");
 }
 
 /**
@@ -34,6 +39,7 @@ function inSDK(declaration) {
  */
 function printType(path, type, depth) {
   if (depth > 0 && exported.includes(type.aliasSymbol ?? type.symbol)) return; // it has its own lines
+  if (depth > 0 && type.symbol?.name === "App") return; // the main entry point lists it
   if (depth > MAX_DEPTH) return;
 
   if (type.isUnion()) {
@@ -64,7 +70,9 @@ function printSignature(path, signature, depth) {
   const fixed = declaration.parameters.filter((parameter) => !parameter.dotDotDotToken);
   const required = fixed.filter((parameter) => !parameter.questionToken);
   for (let count = required.length; count <= fixed.length; count++) print(`${path} accepts ${count} arguments`);
-  if (fixed.length < declaration.parameters.length) print(`${path} is variadic`);
+
+  const rest = declaration.parameters[fixed.length]; // with the type never[], it only detects surplus arguments
+  if (rest && rest.type?.getText() !== "never[]") print(`${path} is variadic`);
 
   fixed.forEach((parameter, i) => printType(`${path}(${i})`, checker.getTypeAtLocation(parameter), depth + 1));
   printType(`${path}()`, signature.getReturnType(), depth + 1);
@@ -80,12 +88,18 @@ for (const symbol of exported) {
   }
 }
 
-const sdk = await import(pathToFileURL("sdk/javascript/index.js").href);
+// A project imports either the file in its copy of the SDK, or the installed package.
+const file = pathToFileURL(`sdk/javascript/${ENTRY}.js`).href;
+const sdk = await import(file);
+const packaged = await import(pathToFileURL(createRequire(file).resolve(IMPORT_PATH)).href);
+const errors = Object.keys(sdk).filter((name) => sdk[name].prototype instanceof Error);
+
 for (const [name, value] of Object.entries(sdk)) {
   print(`${name} is a ${typeof value}`);
-  if (!(value.prototype instanceof Error)) continue;
+  if (packaged[name] === value) print(`${name} is exported by "${IMPORT_PATH}" and "./postrider/${ENTRY}.js"`);
+}
 
-  for (const base of ["Failure", "Timeout", "Cancelled"]) {
-    print(`${name} is caught as ${base}: ${Object.create(value.prototype) instanceof sdk[base]}`);
-  }
+for (const name of errors) {
+  const error = Object.create(sdk[name].prototype);
+  for (const base of errors) print(`${name} is caught as ${base}: ${error instanceof sdk[base]}`);
 }

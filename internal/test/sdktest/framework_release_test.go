@@ -1,0 +1,189 @@
+//go:build sdk
+
+package sdktest
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"postrider/internal/test/llmtest"
+	"postrider/internal/test/released"
+	"postrider/internal/test/testkit"
+)
+
+// eachFrameworkRelease is eachRelease for the releases that have adapters. The apps of old are those of the frameworks.
+func eachFrameworkRelease(t *testing.T, test func(t *testing.T, r *released.Release, old stack)) {
+	eachReleaseSince(t, released.V040, func(t *testing.T, r *released.Release, old stack) {
+		old.apps = filepath.Join(r.Extract(t, "testdata/frameworks"), "testdata", "frameworks")
+		test(t, r, old)
+	})
+}
+
+// inEachFramework runs a test for each of a release's apps on each stack, with a node that has not started.
+func inEachFramework(t *testing.T, old stack, stacks map[string]stack, test func(framework, *agentNode)) {
+	for name, s := range stacks {
+		sdkOf := s.binary
+		if s.sdk == old.sdk {
+			sdkOf = old.binary
+		}
+
+		for _, f := range frameworks {
+			t.Run(name+"/"+f.app, func(t *testing.T) {
+				t.Parallel()
+				test(f, f.newNode(t, s, sdkOf))
+			})
+		}
+	}
+}
+
+// frameworkTree returns a source tree with a copy of the SDKs, from which the adapter finds the package ai.
+func frameworkTree(t *testing.T, sdk string) string {
+	tree := t.TempDir()
+	must(t, os.CopyFS(filepath.Join(tree, "sdk"), os.DirFS(sdk)))
+	must(t, os.Symlink(installed("node_modules"), filepath.Join(tree, "node_modules")))
+	must(t, os.Symlink(filepath.Join(repository, ".ci"), filepath.Join(tree, ".ci")))
+	return tree
+}
+
+func TestFrameworkPinAPI(t *testing.T) {
+	eachFrameworkRelease(t, func(t *testing.T, r *released.Release, s stack) {
+		if *released.Pin == "" {
+			s = currentStack()
+		}
+
+		tree := frameworkTree(t, s.sdk)
+		check := func(l language, program string, modules ...string) {
+			lister := filepath.Join(currentStack().apps, l.name, "list_api"+l.extension)
+			out := runTool(t, tree, installed("venv/bin/"+program), append([]string{lister}, modules...)...)
+			r.CheckPins(t, "sdk/frameworks/api-"+l.name+".txt", strings.Split(strings.TrimSpace(out), "\n"))
+		}
+
+		check(python, "python", "postrider.pydantic_ai", "postrider.openai_agents")
+		check(javascript, "node", "ai")
+	})
+}
+
+func TestFrameworkReleasedAppsPassTheirTypeChecksWithTheCurrentSDK(t *testing.T) {
+	const options = "--cache-dir .mypy --python-executable .ci/frameworks/venv/bin/python " // the libraries are large
+
+	eachFrameworkRelease(t, func(t *testing.T, r *released.Release, old stack) {
+		tree := frameworkTree(t, currentStack().sdk)
+		for dir, apps := range map[string]string{"released": old.apps, "recorded": r.Path("sdk/frameworks")} {
+			must(t, os.CopyFS(filepath.Join(tree, dir), os.DirFS(apps)))
+			must(t, os.CopyFS(filepath.Join(tree, dir, "javascript/postrider"), os.DirFS(tree+"/sdk/javascript")))
+			runTool(t, tree, "sh", "-c", mypy+options+dir+"/python/*_app.py")
+		}
+
+		runTool(t, tree, "sh", "-c", tsc+"*/javascript/*_app.mjs")
+	})
+}
+
+// Each restart takes seconds, so this leaves the kills to the next test.
+func TestFrameworkReleasedAppsRunOnTheCurrentNode(t *testing.T) {
+	eachFrameworkRelease(t, func(t *testing.T, _ *released.Release, old stack) {
+		inEachFramework(t, old, old.upgrades(), func(_ framework, n *agentNode) {
+			n.start()
+			n.checkParallelToolsAndApprovals()
+			n.checkUncertainCalls()
+			n.checkCancellations()
+			n.checkServerErrors()
+		})
+	})
+}
+
+// An agent that a release has left unfinished must repeat no answered request and no call.
+func TestFrameworkPinUnfinishedJournals(t *testing.T) {
+	eachFrameworkRelease(t, func(t *testing.T, r *released.Release, old stack) {
+		old.apps = r.Path("sdk/frameworks")
+		stacks := old.upgrades()
+		if *released.Pin != "" {
+			stacks = map[string]stack{"release": old}
+		}
+
+		inEachFramework(t, old, stacks, func(f framework, n *agentNode) {
+			dir := "sdk/frameworks/" + f.app
+			if *released.Pin != "" && *released.Fixtures {
+				recorder := f.newNode(n.t, old, old.binary)
+				recorder.recordAgents()
+				recorder.saveRecording(r, dir)
+			}
+
+			n.loadRecording(r, dir)
+			n.continueAgents()
+		})
+	})
+}
+
+// recordAgents leaves a run at each point where an agent can wait, and kills the node.
+func (n *agentNode) recordAgents() {
+	n.start()
+
+	// The last result of the second turn is queued, so the third request has not been sent.
+	n.prompt("support", "between-turns", "look a look b", "pay lost", "pay c")
+	n.settle()
+	n.post(runPath("support", "between-turns")+"/pause", nil)
+	n.decideOnly("pay", "uncertain", "resolve", object{"result": "paid"})
+	n.wantSeen("between-turns", []int{1, 2}, "look a", "look b", "pay lost")
+
+	n.intercept("approved", 2, llmtest.Script(llmtest.Error(http.StatusTooManyRequests, "slow down")))
+	n.prompt("support", "approved", "look a", "pay b refund c")
+	n.prompt("unattended", "rejected", "look a", "refund b")
+	n.settle()
+	n.wantSeen("approved", []int{1, 2, 2}, "look a", "pay b")
+	n.wantSeen("rejected", []int{1, 2}, "look a")
+
+	arrived := n.hold("unanswered", 2, nil)
+	n.prompt("support", "unanswered", "pay a", "pay b")
+	testkit.Receive(n.t, "the second request", arrived)
+	n.stop(syscall.SIGKILL)
+}
+
+// continueAgents ends the runs of recordAgents. The model server is new, but the log includes the recorded calls.
+// A result has the model's answer, and the orders that look and refund have added to the run's context.
+func (n *agentNode) continueAgents() {
+	n.expectResults("between-turns", 3, "look a ok", "look b ok", "paid")
+	n.expectResults("approved", 3, "look a ok", "pay b ok", "refund c ok")
+	n.expectResults("unanswered", 2, "pay a ok")
+	n.start()
+
+	s := &scenario{node: n.node}
+	s.perform(wait{Run: "between-turns", Agent: "support"}, "resume")
+	s.perform(wait{Run: "approved"}, "approve")
+	s.perform(wait{Run: "rejected"}, "reject")
+
+	n.wantResult("between-turns", `["pay c ok", ["a", "b"]]`)
+	n.wantSeen("between-turns", []int{3, 4}, "look a", "look b", "pay c", "pay lost")
+
+	n.wantResult("approved", `["refund c ok", ["a", "c"]]`)
+	n.wantSeen("approved", []int{3}, "look a", "pay b", "refund c")
+
+	n.wantStatus("rejected", "done")
+	wantText(n.t, "the model's answer", fmt.Sprint(n.state("rejected")["outcome"]), "rejected", "[a]")
+	n.wantSeen("rejected", []int{3}, "look a")
+
+	n.wantResult("unanswered", `["pay b ok", []]`)
+	n.wantSeen("unanswered", []int{2, 3}, "pay a", "pay b")
+}
+
+// expectResults checks the results of tools that a later request shows to the model.
+func (n *agentNode) expectResults(name string, turn int, want ...string) {
+	n.intercept(name, turn, func(r llmtest.Request) llmtest.Reply {
+		var got []string
+		for _, m := range r.Messages {
+			if m.Role == "tool" {
+				got = append(got, m.Content)
+			}
+		}
+
+		if !slices.Equal(got, want) {
+			n.t.Errorf("turn %d of run %s has the results %q, want %q", turn, name, got, want)
+		}
+		return llmtest.Reply{}
+	})
+}
