@@ -14,8 +14,8 @@ full-size     full     first  make test with the full number of cases, on the di
 race-rest     full     first  the race detector on the other packages
 sdk-binary    full     left   the other tests of the SDKs on the binary, and the released apps
 faults        full     left   kill loops, failing disks, power cuts, PostgreSQL and the released binaries; needs root
-interpreters  full     right  the SDKs' own tests on other versions of Python and Node.js
 frameworks    full     right  the adapters with the real agent frameworks
+interpreters  full     right  the SDKs' own tests on other versions of Python and Node.js
 mcp           full     right  the reference MCP servers, and one on the Python MCP SDK
 site          full     right  a strict build of the manual's site
 recipes       full     right  the tests of the example apps and of the apps of init
@@ -68,7 +68,6 @@ stage_demo() {
 }
 
 stage_test() {
-	build_binary
 	run make test
 }
 

@@ -32,7 +32,8 @@ func sourceDir(t testing.TB) string {
 // but it records the size and modification time of every file in a directory that the test lists.
 var trackSource = sync.OnceValue(func() error {
 	return filepath.WalkDir(repoRoot, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && path != repoRoot && strings.HasPrefix(d.Name(), ".") {
+		isOutput := path == repoRoot+"/site" || path == repoRoot+"/dist" // another stage of CI may be replacing it
+		if err == nil && d.IsDir() && path != repoRoot && (isOutput || strings.HasPrefix(d.Name(), ".")) {
 			return fs.SkipDir
 		}
 		return err

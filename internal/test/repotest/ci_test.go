@@ -169,8 +169,8 @@ func TestCISelectsStagesByChangedPaths(t *testing.T) {
 	all := strings.Join(stagesOf(t, "full"), " ")
 	for change, want := range map[string]string{
 		"true":                               "",
-		"add sdk/python/a.py":                "sdk-binary interpreters frameworks mcp site recipes guides",
-		"add internal/host/a.go":             "full-size race-rest sdk-binary faults interpreters frameworks mcp measuring",
+		"add sdk/python/a.py":                "sdk-binary frameworks interpreters mcp site recipes guides",
+		"add internal/host/a.go":             "full-size race-rest sdk-binary faults frameworks interpreters mcp measuring",
 		"add internal/web/a.js":              "schemathesis browser",
 		"add 'docs/a é.md'; add README.md":   "site recipes guides",
 		"add schema.sql":                     "full-size race-rest faults measuring",
@@ -212,6 +212,27 @@ func TestQuickTierRunsTheReadmesCommands(t *testing.T) {
 	out := newCheckout(t).sh(0, ".ci/run --dry-run demo test")
 	wantWords(t, "commands", matches(`(?m)^\+ (make \w+)$`, out), strings.Join(matches(`(?m)^(.+?) +#`, first), " "))
 	wantWords(t, "quick tier", stagesOf(t, "quick"), quickStages)
+}
+
+// With different settings, a newcomer would compile every dependency twice.
+func TestDemoAndSuiteShareTheirBuildSettings(t *testing.T) {
+	c := newCheckout(t)
+	c.append("main.go", `package main
+		import "runtime/debug"
+		func main() { info, _ := debug.ReadBuildInfo(); print(info.String()) }`)
+	c.append("main_test.go", `package main
+		import "testing"
+		func TestSettings(*testing.T) { main() }`)
+
+	settings := func(target string) []string {
+		out := c.sh(0, "unset GOFLAGS CGO_ENABLED; make BUILDVCS=false "+target)
+		return matches(`(?m)^build\t((?:-tags|-trimpath|-gcflags|CGO_ENABLED)=.*)`, out)
+	}
+	demo := settings("demo")
+	if len(demo) == 0 {
+		t.Fatal("make demo has not run the program")
+	}
+	wantWords(t, "settings of make test", settings("test 'PACKAGES=-v .'"), strings.Join(demo, " "))
 }
 
 func TestDocsNameExistingStages(t *testing.T) {
