@@ -52,6 +52,7 @@ lint_python() {
 	local tools=.ci/python/venv/bin
 	on_files '*.py' .ci/install -- $tools/ruff check --no-cache --config .ci/ruff.toml
 	on_files '*.py' .ci/install -- $tools/ruff format --no-cache --config .ci/ruff.toml --check
+	on_files '*.py' -- $tools/ruff check --no-cache --isolated --select E501 --line-length 160 # also the unformatted scripts
 
 	# Each group has its own libraries, or repeats a module name of another. The SDK's own tests need no types.
 	local mypy=(env MYPYPATH=sdk/python "$tools/mypy" --cache-dir /dev/null)
@@ -83,6 +84,7 @@ lint_javascript() {
 	local node=(--lib es2023 --module nodenext --typeRoots "$modules/@types" --types node)
 	on_files "${all[@]}" "${browser[@]/#/:!}" :!{sdk,testdata/frameworks,.ci/js} -- \
 		"${tsc[@]}" "${node[@]}" sdk/javascript/test/inference.ts
+	run "${tsc[@]}" "${node[@]/es2023/es2022}" internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
 	on_files "${browser[@]}" ":!$VENDOR_DIR" -- \
 		"${tsc[@]}" --lib es2022,dom,dom.iterable --module preserve --baseUrl $modules .ci/js/globals.d.ts
 

@@ -1,14 +1,18 @@
 # The rules of .ci/run --since, which CONTRIBUTING.md shows as a table.
 
 # A path gets the stages of every row whose pattern it matches, and all stages if it matches none.
-RULES='^(sdk|internal/host|internal/replay|internal/test/sdktest)/  sdk-binary interpreters frameworks mcp
-^internal/web/                                    browser schemathesis
-^packaging/                                       platforms dist
-^packaging/site/                                  site browser
-^(docs|examples|sdk|internal/cli/starter)/        site recipes guides
-^(README|CHANGELOG|CONTRIBUTING)\.md$             site recipes guides
-^internal/test/e2e/                               guides schemathesis faults measuring
-^internal/test/(bintest|released)/                full
+RULES='^(sdk|internal/(host|replay|test/sdktest))/   sdk-binary interpreters frameworks mcp
+^internal/web/                                       browser schemathesis
+^internal/cli/                                       recipes guides
+^packaging/                                          platforms dist
+^packaging/site/                                     site browser
+^(docs|examples|sdk)/                                site recipes guides
+^(README|CHANGELOG|CONTRIBUTING)\.md$                site recipes guides
+^examples/|^docs/(.*/)?(postgres|upgrading|brokers)  faults
+^docs/frameworks\.md$                                frameworks
+^docs/unattended\.md$                                sdk-binary
+^internal/test/e2e/                                  guides schemathesis faults measuring
+^internal/test/(bintest|released)/                   full
 \.go$|(^|/)schema\.sql$|^internal/sqlite/node\.sql$  full-size race-rest faults measuring'
 
 # The Go packages for the stages full-size and race-rest. If it is empty, they test all.

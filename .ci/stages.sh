@@ -181,6 +181,7 @@ stage_mcp() {
 }
 
 stage_guides() {
+	run go run . demo
 	run .ci/install python
 	test_faults $E2E -run "$GUIDE_TESTS"
 }

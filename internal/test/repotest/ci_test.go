@@ -173,6 +173,7 @@ func TestCISelectsStagesByChangedPaths(t *testing.T) {
 		"add internal/host/a.go":             "full-size race-rest sdk-binary faults frameworks interpreters mcp measuring",
 		"add internal/web/a.js":              "schemathesis browser",
 		"add 'docs/a é.md'; add README.md":   "site recipes guides",
+		"add examples/mosquitto/acl":         "faults site recipes guides",
 		"add schema.sql":                     "full-size race-rest faults measuring",
 		"rm packaging/unit":                  "platforms dist",
 		"git mv packaging/unit CHANGELOG.md": "site recipes guides platforms dist",
