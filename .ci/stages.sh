@@ -46,8 +46,9 @@ E2E=./internal/test/e2e
 SDKTEST=./internal/test/sdktest
 
 # Usage: go_test TAGS ARGUMENT...
+# The timeout allows for the other lane, which can double the time of a package.
 go_test() {
-	run go test -tags "$1,$RELEASE_TAGS" -vet=off -count 1 -parallel 4 -timeout 30m "${@:2}"
+	run go test -tags "$1,$RELEASE_TAGS" -vet=off -count 1 -parallel 4 -timeout 1h "${@:2}"
 }
 
 # Usage: pytest VENV ARGUMENT...
@@ -285,7 +286,7 @@ stage_scale() {
 }
 
 stage_soak() {
-	GOGC=400 go_test faults ./node -timeout 1h -v -run '^TestSoak$' -soak 1000000
+	GOGC=400 go_test faults ./node -v -run '^TestSoak$' -soak 1000000
 }
 
 stage_small_disk() {

@@ -19,7 +19,7 @@ jobs:
   ci:
     # This image includes Chromium. Ubuntu's own package is a snap, which cannot read the tests' temporary files.
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
         with:
