@@ -22,8 +22,8 @@ recipes       full     right  the tests of the example apps and of the apps of i
 guides        full     right  the commands of the README, the tutorial, the guides and the examples
 schemathesis  full     right  generated requests to the HTTP API
 browser       full     right  the console and the site in Chromium
-platforms     full     right  go vet for 32-bit ARM and macOS
-dist          full     right  the release files, installed and upgraded; needs root
+platforms     full     left   go vet for 32-bit ARM and macOS
+dist          full     left   the release files, installed and upgraded; needs root
 measuring     full     last   the fault tests that measure a duration, a rate or memory
 mosquitto     release  last   the contract suite on the Mosquitto of Debian unstable
 nats          release  last   the contract suite, and the kill and hand-over tests, on nats-server
