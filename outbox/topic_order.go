@@ -16,7 +16,7 @@ import (
 //	branch A    on(1)           off(3)        A's turn returns 1, passes to B for the event and 2, and returns 3
 //	branch B        event on(2)
 //
-// Drain waits for no PUBACK. The relay publishes in this order and commits a prefix of the acknowledgements, so the
+// No message waits for a PUBACK. The relay publishes in this order and commits a prefix of the acknowledgements, so the
 // next session repeats a suffix of each topic. TestMessagesAgreeWithTheirModel.
 //
 // A branch that is on probation or damaged is overtaken after a while, because nobody may come to repair it.
@@ -106,10 +106,6 @@ func (c *Cursor) lastInOrder(branch candidate, from int64, limit int) int64 {
 	for _, s := range following[:min(limit, len(following))] {
 		if s.firstLSN > branch.exportable {
 			break
-		}
-		if c.pausedTopics[s.topic] {
-			t.stop = nil
-			return s.firstLSN - 1
 		}
 		if c.ahead(s) != nil {
 			t.stop = s

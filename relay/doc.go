@@ -35,7 +35,6 @@
 //	session.go            one connection and its goroutines
 //	publish_read.go       reads and encodes the pending records
 //	publish.go            publishes them within the window
-//	publish_waitlist.go   keeps a message until the previous one on its topic has its PUBACK
 //	publish_ack.go        waits for PUBACKs
 //	publish_ack_batch.go  commits the shipped marks
 //

@@ -28,7 +28,6 @@ type simBroker struct {
 	rate      int           // bytes per second; default fastLink
 	roundTrip time.Duration // default roundTrip
 	dialDelay time.Duration // how long it takes to connect
-	reorders  bool          // it handles messages that are sent together in reverse, before it acknowledges them
 	decide    func(mqtttest.FakePublish) mqtttest.Response
 	published []mqtttest.FakePublish
 	conns     []*simConn
@@ -102,7 +101,6 @@ type simConn struct {
 	end       context.CancelCauseFunc
 	busyUntil time.Time // guarded by broker.mu
 	closing   bool      // likewise
-	sent      int       // likewise
 }
 
 func (c *simConn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
@@ -110,9 +108,6 @@ func (c *simConn) Publish(topic string, retain bool, payload []byte) mqtt.Delive
 	defer c.broker.mu.Unlock()
 	delay := max(time.Until(c.busyUntil), 0) + time.Duration(len(payload))*time.Second/time.Duration(cmp.Or(c.broker.rate, fastLink))
 	c.busyUntil = time.Now().Add(delay)
-	if c.sent++; c.broker.reorders {
-		delay += roundTrip / time.Duration(c.sent)
-	}
 	ackDelay := cmp.Or(c.broker.roundTrip, roundTrip)
 	d := &fakeDelivery{done: make(chan struct{})}
 	go func() {

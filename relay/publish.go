@@ -83,11 +83,11 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 		if trialTurn || idle {
 			tried, delay, err := s.runDueTrial(ctx, idle)
 			if err != nil || ctx.Err() != nil {
-				reader.giveBack(batch.items)
+				reader.cursor.Return(batch.items)
 				return err
 			}
 			if tried { // read the batch again, because the trial may have consumed the notice of a rewind
-				reader.giveBack(batch.items)
+				reader.cursor.Return(batch.items)
 				trialTurn = false
 				continue
 			}
@@ -95,7 +95,7 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 		}
 		trialTurn = true
 
-		if idle && s.waiting.empty() {
+		if idle {
 			delay := max(min(trialDelay, s.r.box.UntilRetry(reader.cursor)), s.r.o.Poll)
 			delay = min(delay, s.r.box.UntilBatch(reader.cursor))
 			linger := lingerAfter(reader.cursor.NewRecords()) // they all wait for their batches
@@ -105,7 +105,8 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 			continue
 		}
 
-		if batch.linger() == 0 && batch.limit == drainLimit {
+		linger := batch.linger()
+		if linger == 0 && batch.limit == drainLimit {
 			reader.start(ctx)
 		}
 		sent, err := s.publishBatch(ctx, batch)
@@ -119,102 +120,82 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 			}
 			continue
 		}
-		if err := s.awaitNextRead(ctx, reader, &batch); err != nil || ctx.Err() != nil {
-			return err
+		if reader.reading {
+			continue
 		}
-	}
-}
 
-// awaitNextRead waits after a batch until the next one should be read, or ctx ends.
-func (s *session) awaitNextRead(ctx context.Context, reader *batchReader, batch *outboundBatch) error {
-	if !s.waiting.empty() {
-		return s.serveWaitlist(ctx, reader, batch)
-	}
-
-	// Assume that the next message is like the last.
-	if !reader.reading && reader.linger(ctx, batch.linger()) && s.acquireWindow(ctx, 1, batch.lastSize()) {
+		nextSize := batch.lastSize() // assume that the next message is like the last
+		if !reader.linger(ctx, linger) || !s.acquireWindow(ctx, 1, nextSize) {
+			return nil
+		}
 		s.releaseSlots(1)
 	}
-	return nil
 }
 
-// publishBatch publishes each record or puts it on the waitlist, and returns how many it handled. It stops at the first
-// record that publishOne refuses.
+// publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends,
+// the link is too slow for the batch, the clock was set, or a rewind has been committed. At most one record or frame,
+// the one being published at that moment, is sent despite a rewind.
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
+	readBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
+
 	for i := range batch.items { // so that the commands for several new receivers share one wait for their states
 		if it := &batch.items[i]; it.Kind == record.Command {
 			s.r.o.Receiver.follow(it.ToNode)
 		}
 	}
 
-	batchBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
-	var readBytes int64 // the link is never too slow for the first record
+	inOrder := map[string]int64{}
 	for i := 0; i < len(batch.items); i += batch.span(i) {
-		p := publication{batch.items[i : i+batch.span(i)], batch.messages[i : i+1]}
-		if s.mustWait(&p.items[0]) {
-			s.waiting.addCopy(p)
-			continue
-		}
+		n := batch.span(i)
+		it := &batch.items[i]
+		messages := s.r.recordMessages(ctx, &it.Record, batch.messages[i:i+1])
+		size := wireSize(messages)
 
-		if i%16 == 15 || len(p.items) > 1 {
+		if i%16 == 15 || n > 1 {
 			s.r.box.GiveWay() // otherwise paho and this loop keep the processor between them, and steps are delayed
 		}
-		if ok, err := s.publishOne(ctx, p, readBytes); !ok {
+		s.awaitReceiver(ctx, it)
+		s.r.health.publisher.Beat()
+
+		order, err := s.orderInBatch(ctx, it, inOrder)
+		if err != nil && ctx.Err() == nil {
 			return i, err
 		}
-		readBytes = batchBytes
+		if err != nil || !s.acquireWindow(ctx, n, size) {
+			return i, nil
+		}
+
+		// An acknowledgement advances the shipped mark past all lower LSNs, so a record missing from the sequence would
+		// be lost.
+		if last, ok := s.lastPublished[it.Branch]; ok && it.LSN != last+1 {
+			s.releaseSlots(n)
+			return i, fmt.Errorf("record %d of branch %s is out of sequence: the previous record was %d",
+				it.LSN, it.Key.Branch, last)
+		}
+
+		rewound, err := s.watch.Rewound(ctx)
+		if err != nil && ctx.Err() == nil {
+			return i, err
+		}
+		expired, known := s.r.box.CheckExpiry(it)
+		if rewound || !known || ctx.Err() != nil || i > 0 && s.window.tooSlowFor(readBytes) {
+			s.releaseSlots(n)
+			return i, nil
+		}
+
+		for j := range n {
+			s.r.countRedelivery(&batch.items[i+j])
+		}
+		if !it.FromDeviceQueue {
+			s.lastPublished[it.Branch] = batch.items[i+n-1].LSN
+		}
+		if n > 1 {
+			s.publishFrame(batch.items[i:i+n], messages[0], size)
+		} else {
+			s.inFlight <- s.publishItem(it, order, expired, messages, size) // never blocks: its capacity equals that of slots
+		}
 	}
 	return len(batch.items), nil
-}
-
-// publishOne publishes p as soon as the window allows. It refuses if ctx ends, the link is too slow for a read of readBytes,
-// the clock was set, or a rewind has been committed. At most one record or frame, the one being published at that moment, is
-// sent despite a rewind.
-func (s *session) publishOne(ctx context.Context, p publication, readBytes int64) (ok bool, err error) {
-	it, n := &p.items[0], len(p.items)
-	messages := s.r.recordMessages(ctx, &it.Record, p.encoded)
-	size := wireSize(messages)
-
-	s.awaitReceiver(ctx, it)
-	s.r.health.publisher.Beat()
-
-	order, err := s.awaitMessageOrder(ctx, it)
-	if err != nil && ctx.Err() == nil {
-		return false, err
-	}
-	if err != nil || !s.acquireWindow(ctx, n, size) {
-		return false, nil
-	}
-
-	// An acknowledgement advances the shipped mark past all lower LSNs, so a record missing from the sequence would be lost.
-	if last, ok := s.lastPublished[it.Branch]; ok && it.LSN != last+1 {
-		s.releaseSlots(n)
-		return false, fmt.Errorf("record %d of branch %s is out of sequence: the previous record was %d",
-			it.LSN, it.Key.Branch, last)
-	}
-
-	rewound, err := s.watch.Rewound(ctx)
-	if err != nil && ctx.Err() == nil {
-		return false, err
-	}
-	expired, known := s.r.box.CheckExpiry(it)
-	if rewound || !known || ctx.Err() != nil || s.window.tooSlowFor(readBytes) {
-		s.releaseSlots(n)
-		return false, nil
-	}
-
-	for i := range p.items {
-		s.r.countRedelivery(&p.items[i])
-	}
-	if !it.FromDeviceQueue {
-		s.lastPublished[it.Branch] = p.items[n-1].LSN
-	}
-	if n > 1 {
-		s.publishFrame(p.items, messages[0], size)
-	} else {
-		s.inFlight <- s.publishItem(it, order, expired, messages, size) // never blocks: its capacity equals that of slots
-	}
-	return true, nil
 }
 
 // countRedelivery counts a record if an earlier session has already published it.

@@ -49,7 +49,6 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 			w.rate.sampleStart = time.Time{} // exclude idle time from the measured rate
 		}
 
-		s.releaseTopic(&f)
 		s.releaseWindow(f.size)
 		if err := w.accept(ctx, &f); err != nil {
 			return err

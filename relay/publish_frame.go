@@ -163,7 +163,7 @@ func (s *session) flushBatches(ctx context.Context, reader *batchReader, startGr
 			startGrace()
 			limit.Reset(flushGraces*s.r.o.Grace - s.r.o.Grace/2)
 		}
-		if batch.err != nil || len(batch.items) == 0 && s.waiting.empty() {
+		if batch.err != nil || len(batch.items) == 0 {
 			return batch.err
 		}
 
@@ -171,11 +171,7 @@ func (s *session) flushBatches(ctx context.Context, reader *batchReader, startGr
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
-		if sent < len(batch.items) {
-			reader.giveBack(batch.items[sent:])
-		} else if err := s.serveWaitlist(ctx, reader, &batch); err != nil || ctx.Err() != nil {
-			return err
-		}
+		reader.cursor.Return(batch.items[sent:])
 	}
 }
 

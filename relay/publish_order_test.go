@@ -19,6 +19,7 @@ import (
 	"postrider/internal/sqlite"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -49,10 +50,7 @@ type deviceStep struct {
 var deviceAgents = map[string]agent.Agent{"worker": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 	var step deviceStep
 	err := json.Unmarshal(s.Input.Data, &step)
-	var padding []agent.Message
-	for i := range step.Padding {
-		padding = append(padding, agent.Message{Topic: fmt.Sprint("p", s.Run, i), Payload: []byte("--")})
-	}
+	padding := slices.Repeat([]agent.Message{{Topic: "p" + s.Run, Payload: []byte("--")}}, step.Padding)
 	return agent.Effects{Messages: append(padding, step.Messages...)}, err
 })}
 
@@ -395,5 +393,49 @@ func TestRekeyKeepsTheCommitOrderOfMessages(t *testing.T) {
 		n.rekey()
 		n.drain()
 		n.expect(n.seen(""), "ON ON OFF", 0)
+	})
+}
+
+// Waiting for PUBACKs must not cost a round trip for each turn of a branch. The times are those of the simulated link.
+func TestSharedTopicCostsNoRoundTrips(t *testing.T) {
+	t.Parallel()
+	steps := testsize.Full(32, 128)
+	roundTrips := func(shared bool) (trips int) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newDeviceNode(t)
+			for i := range steps {
+				run := []string{"a", "c"}[i%2]
+				m := agent.Message{Topic: run, Payload: fmt.Appendf(nil, "%03d", i)}
+				if shared {
+					m.Topic = "s"
+				}
+				n.step(run, 0, slices.Repeat([]agent.Message{m}, 32)...)
+			}
+			begin := time.Now()
+			n.restart(relay.Options{})
+			n.awaitShipped()
+			trips = int(time.Since(begin) / roundTrip)
+		})
+		return trips
+	}
+	if own, shared := roundTrips(false), roundTrips(true); shared > own {
+		t.Errorf("%d round trips with a shared topic, %d without", shared, own)
+	}
+}
+
+func TestFastSeriesDoesNotDelayTheNextMessage(t *testing.T) {
+	brokersTest(t, func(t *testing.T, n *deviceNode) {
+		n.sim.roundTrip = 600 * time.Millisecond
+		n.restart(relay.Options{})
+		for range 100 {
+			n.step("a", 1)
+			<-time.After(100 * time.Millisecond)
+		}
+
+		n.step("a", 0, plain("STOP"))
+		<-time.After(n.sim.roundTrip)
+		if readings, stops := n.sim.count("pa"), n.sim.count(pump); readings != 100 || stops != 1 {
+			t.Errorf("%d of 100 readings and %d STOP have arrived within a round trip", readings, stops)
+		}
 	})
 }

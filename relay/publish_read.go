@@ -45,7 +45,6 @@ func (b *batchReader) start(ctx context.Context) {
 	}
 
 	b.s.pruneCursor(b.cursor)
-	b.cursor.Pause(b.s.waiting.items, b.s.waiting.long())
 	b.reading = true
 	b.startedAt = time.Now()
 
@@ -64,7 +63,6 @@ func (b *batchReader) start(ctx context.Context) {
 			}
 			return err
 		})()
-		batch.took = time.Since(b.startedAt)
 		b.result <- batch
 	}()
 }
@@ -86,20 +84,11 @@ func (b *batchReader) wait() outboundBatch {
 	return batch
 }
 
-// unread is giveBack that includes the batch that was read ahead.
+// unread returns unpublished records to the cursor, along with the batch that was read ahead.
 func (b *batchReader) unread(items []outbox.Item) error {
 	following := b.wait()
-	b.giveBack(append(items, following.items...))
+	b.cursor.Return(append(items, following.items...))
 	return following.err
-}
-
-// giveBack returns unpublished records to the cursor, along with the waitlist. No read may be in progress.
-func (b *batchReader) giveBack(items []outbox.Item) {
-	b.cursor.Return(items)
-	for _, p := range slices.Backward(b.s.waiting.entries) {
-		b.cursor.Return(p.items)
-	}
-	b.s.waiting = waitlist{}
 }
 
 // linger waits until d has passed since the last read started. It returns false if ctx ends first.
@@ -115,7 +104,6 @@ type outboundBatch struct {
 	messages []message // one per item
 	inFrame  []bool    // whether an earlier item's message carries the item; nil without Options.Batch
 	err      error
-	took     time.Duration
 
 	plainBytes int64 // the size of the messages before compress; 0 without Options.Batch
 }

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 
+	"postrider/internal/record"
 	"postrider/outbox"
 )
 
@@ -19,7 +20,7 @@ import (
 // awaitMessageOrder waits until the order of a record shows whether it is superseded. The order of anything but a
 // message is zero, which is not superseded. Only publishLoop may call it.
 func (s *session) awaitMessageOrder(ctx context.Context, it *outbox.Item) (outbox.RetainedOrder, error) {
-	if orderedTopic(it) == "" {
+	if it.Kind != record.Message || it.Withheld {
 		return outbox.RetainedOrder{}, nil
 	}
 
@@ -46,6 +47,24 @@ func (s *session) awaitMessageOrder(ctx context.Context, it *outbox.Item) (outbo
 		s.r.health.publisher.Beat()
 	}
 	return outbox.RetainedOrder{}, context.Cause(ctx)
+}
+
+// orderInBatch is awaitMessageOrder without the lookup for a message that continues a series of its branch. inOrder has,
+// by topic, the branch of the batch's last message, if that was neither superseded nor moved by a restore.
+func (s *session) orderInBatch(ctx context.Context, it *outbox.Item, inOrder map[string]int64) (outbox.RetainedOrder, error) {
+	if it.Kind != record.Message || it.Withheld {
+		return outbox.RetainedOrder{}, nil
+	}
+	if inOrder[it.Topic] == it.Branch {
+		return outbox.RetainedOrder{Position: it.ID}, nil
+	}
+
+	order, err := s.awaitMessageOrder(ctx, it)
+	delete(inOrder, it.Topic)
+	if order.Position == it.ID && !order.Superseded() {
+		inOrder[it.Topic] = it.Branch
+	}
+	return order, err
 }
 
 // skipOvertaken notes in shipped that a message is skipped for a later one. A retained message is a state, which the later
@@ -76,7 +95,6 @@ func (s *session) messageSent(it *outbox.Item, order outbox.RetainedOrder) []out
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.uncommitted[it.Topic] = order.Position
-	s.busyTopics[it.Topic] = true
 	return []outbox.Retained{{Topic: it.Topic, Position: order.Position}}
 }
 

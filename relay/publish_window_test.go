@@ -25,8 +25,8 @@ const (
 // newNodeWithSmallBacklog returns a node whose pending records all fit into the window of a new session.
 func newNodeWithSmallBacklog(t *testing.T) *node {
 	t.Helper()
-	n, keys := newNode(t), someRuns(1, 2)
-	n.feed(keys, 4, "go") // one message for each topic
+	n, keys := newNode(t), someRuns(2, 1)
+	n.feed(keys, 5, "go")
 	n.awaitStatus(keys, "idle")
 	return n
 }
@@ -44,11 +44,10 @@ func newUplink(t *testing.T, rate int, roundTrip time.Duration) *uplink {
 		var want struct{ Events, Size, Messages int }
 		err := json.Unmarshal(s.Input.Data, &want)
 		event := agent.Event{Type: s.Input.Type, Data: fmt.Appendf(nil, "%q", strings.Repeat("x", want.Size))}
-		effects := agent.Effects{Events: slices.Repeat([]agent.Event{event}, want.Events)}
-		for i := range want.Messages {
-			effects.Messages = append(effects.Messages, agent.Message{Topic: fmt.Sprint("l/", i)})
-		}
-		return effects, err
+		return agent.Effects{
+			Events:   slices.Repeat([]agent.Event{event}, want.Events),
+			Messages: slices.Repeat([]agent.Message{{Topic: "lamp"}}, want.Messages),
+		}, err
 	})
 
 	u.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {

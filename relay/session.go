@@ -48,7 +48,6 @@ type session struct {
 	outOfBand     channelLock     // held while sending outside the window
 	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
 	receiverLate  bool            // see awaitReceiver; likewise
-	waiting       waitlist        // likewise
 	acked         atomic.Bool     // at least one acknowledgement was committed
 	handledOwn    atomic.Bool     // a record that is not the Device's was acknowledged or skipped
 	unacked       map[int64]int64 // per branch, the highest LSN published but not acknowledged when the session ended
@@ -59,7 +58,6 @@ type session struct {
 	mu          sync.Mutex
 	committed   map[int64]int64  // per branch, the LSN acknowledged in the outbox since the last pruneCursor
 	uncommitted map[string]int64 // per topic, the position of the last message whose PUBACK is not yet committed
-	busyTopics  map[string]bool  // the topics with a message in flight
 }
 
 // runSession takes the lease, checks the node's retained state and connects. It then ships records until an error
@@ -153,7 +151,6 @@ func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session
 		unacked:       map[int64]int64{},
 		committed:     map[int64]int64{},
 		uncommitted:   map[string]int64{},
-		busyTopics:    map[string]bool{},
 	}
 
 	s.window.ceiling = maxWindowBytes
