@@ -5,9 +5,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
-	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,7 +12,7 @@ import (
 // Disk describes the file system that holds a database, or would hold a new one.
 type Disk struct {
 	Dir        string
-	FreeBytes  float64 // bytes available to this user; +Inf if the file system reports no size
+	FreeBytes  float64 // bytes available to ordinary users; +Inf if the file system reports no size
 	FileSystem string  // type of the file system if it has a known risk; otherwise empty
 	Risk       string  // description of that risk, for users
 	WriteErr   error   // why this user cannot create files in Dir; nil if Dir is writable
@@ -32,7 +29,7 @@ func DiskOf(path string) (Disk, error) {
 	if err := unix.Statfs(d.Dir, &disk); err != nil {
 		return d, &os.PathError{Op: "inspect file system of", Path: d.Dir, Err: err}
 	}
-	d.FreeBytes = usableBytes(d.Dir, &disk)
+	d.FreeBytes = freeBytes(&disk)
 	d.FileSystem, d.Risk = riskOf(uint32(disk.Type)) // magic numbers have 32 bits, but the field is signed on some platforms
 	d.WriteErr = unix.Access(d.Dir, unix.W_OK|unix.X_OK)
 	return d, nil
@@ -67,7 +64,7 @@ func riskOf(magic uint32) (kind, risk string) {
 	return "", ""
 }
 
-// Disk returns the bytes available to this user on the database's file system, and the file system's total size. If the
+// Disk returns the bytes available to any user on the database's file system, and the file system's total size. If the
 // file system reports no size, as some FUSE file systems do, left is +Inf and size is 0.
 func (s *Store) Disk() (left, size float64, err error) {
 	if left, size, err = s.disk(filepath.Dir(s.path)); err != nil {
@@ -81,48 +78,13 @@ func statfs(dir string) (free, size float64, err error) {
 	if err := unix.Statfs(dir, &disk); err != nil {
 		return 0, 0, err
 	}
-	return usableBytes(dir, &disk), float64(disk.Blocks) * float64(disk.Bsize), nil
+	return freeBytes(&disk), float64(disk.Blocks) * float64(disk.Bsize), nil
 }
 
-// usableBytes returns the bytes that this process can still write to the file system of dir.
-func usableBytes(dir string, disk *unix.Statfs_t) float64 {
-	const ext4 = 0xef53
-	superuser := os.Geteuid() == 0
-	if superuser && disk.Type == ext4 {
-		disk.Bfree -= min(disk.Bfree, ext4Reserve(dir, disk))
-	}
-	return max(freeBytes(disk, superuser), freeBytes(disk, false))
-}
-
-var ext4Reserves sync.Map // unix.Fsid → uint64
-
-// ext4Reserve returns the number of blocks that ext4 reports as free, but denies even to root.
-func ext4Reserve(dir string, disk *unix.Statfs_t) uint64 {
-	if blocks, ok := ext4Reserves.Load(disk.Fsid); ok {
-		return blocks.(uint64)
-	}
-
-	// If one of these calls fails, there is nothing to parse.
-	var file unix.Stat_t
-	_ = unix.Stat(dir, &file)
-	id := uint64(file.Dev) //nolint:unconvert // the type depends on the platform
-	device, _ := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(id), unix.Minor(id)))
-	text, _ := os.ReadFile("/sys/fs/ext4/" + filepath.Base(device) + "/reserved_clusters")
-
-	blocks, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
-	if err != nil {
-		blocks = min(disk.Blocks/50, 4096) // the kernel's default
-	}
-	ext4Reserves.Store(disk.Fsid, blocks)
-	return blocks
-}
-
-func freeBytes(disk *unix.Statfs_t, superuser bool) float64 {
-	switch {
-	case disk.Blocks == 0:
+// freeBytes leaves out the reserved blocks even for user 0, who cannot use them in a rootless container.
+func freeBytes(disk *unix.Statfs_t) float64 {
+	if disk.Blocks == 0 {
 		return math.Inf(1)
-	case superuser: // root may also use the reserved blocks
-		return float64(disk.Bfree) * float64(disk.Bsize)
 	}
 	return float64(disk.Bavail) * float64(disk.Bsize)
 }

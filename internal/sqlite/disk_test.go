@@ -8,18 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestFreeBytes(t *testing.T) {
+func TestReservedBlocksAreNotFree(t *testing.T) {
 	t.Parallel()
-	disk := unix.Statfs_t{Bsize: 4096, Blocks: 100, Bfree: 10, Bavail: 5}
-	for _, c := range []struct {
-		disk      unix.Statfs_t
-		superuser bool
-		want      float64
-	}{
-		{disk, false, 5 * 4096}, {disk, true, 10 * 4096}, {unix.Statfs_t{Bsize: 4096}, false, math.Inf(1)}, {unix.Statfs_t{Bsize: 4096, Blocks: 100}, false, 0},
+	for want, disk := range map[float64]unix.Statfs_t{
+		5 * 4096:    {Bsize: 4096, Blocks: 100, Bfree: 10, Bavail: 5},
+		0:           {Bsize: 4096, Blocks: 100, Bfree: 5},
+		math.Inf(1): {Bsize: 4096},
 	} {
-		if got := freeBytes(&c.disk, c.superuser); got != c.want {
-			t.Errorf("%+v: got %v, want %v", c, got, c.want)
+		if got := freeBytes(&disk); got != want {
+			t.Errorf("%+v: got %v, want %v", disk, got, want)
 		}
 	}
 }
