@@ -65,14 +65,12 @@ func (s *spareFile) resize(choose func(size, free int64) int64) {
 	}
 	defer f.Close()
 
-	switch {
-	case target < size:
-		_, _ = f.Truncate(target), f.Sync() // ext4 frees the blocks with its next journal commit
-	case allocate(int(f.Fd()), 0, target) == nil:
+	if target < size {
 		_ = f.Truncate(target)
-	default: // a file system may compress zeros
+	} else { // a file system may compress zeros, and fallocate holds no space on ZFS
 		_, _ = io.CopyN(io.NewOffsetWriter(f, size), rand.Reader, target-size)
 	}
+	_ = f.Sync() // ext4 delays both allocating and freeing blocks
 }
 
 // MakeRoom releases a little space from the spare file if the disk is full, for a small file next to the database. Write
