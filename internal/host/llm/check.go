@@ -50,8 +50,12 @@ func (a *Agent) Check(ctx context.Context) (tools int, _ *Problem) {
 		return len(t.tools), &Problem{"the model server refuses these tools, so they are simplified or withdrawn: " + strings.Join(refused, ", "),
 			"give them simpler parameters in " + a.file.path, false}
 	case a.client.dialect().has(noFormat):
-		return len(t.tools), &Problem{"the model server refuses response_format, so more answers may not match output",
-			"simplify output in " + a.file.path + ", or use a model that supports structured output", false}
+		hint := "simplify output in " + a.file.path + ", or use a model that supports structured output"
+		if !a.file.output.strict {
+			hint = "for strict mode, give each object additionalProperties: false and require all its properties; " +
+				"otherwise " + hint
+		}
+		return len(t.tools), &Problem{"the model server refuses response_format, so more answers may not match output", hint, false}
 	case len(undescribed) > 0:
 		return len(t.tools), &Problem{"the model responds, but knows only the names of these tools: " + strings.Join(undescribed, ", "),
 			"give them a description and parameters in " + a.file.path, false}

@@ -44,6 +44,8 @@ func (c *client) dialect() dialect {
 // learn adds d to the dialect of all later requests.
 func (c *client) learn(d dialect, refusal *failure) {
 	switch d &^ dialect(c.learned.Or(uint32(d))) {
+	case noStrict:
+		c.log.Warn("the model server refuses strict mode, so it may not enforce the output schema", "err", refusal)
 	case noFormat:
 		c.log.Warn("the model server refuses response_format, so only the prompt has the output schema", "err", refusal)
 	case noStream:

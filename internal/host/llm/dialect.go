@@ -10,11 +10,14 @@ const (
 	noStreamUsage                       // no stream_options
 	noStream
 	needsReasoning // see reasoningField
+	noStrict       // no strict in response_format
 	noFormat       // no response_format
 	callsNeedTools // a request without tools describes the earlier calls as text
 )
 
 func (d dialect) has(other dialect) bool { return d&other == other }
+
+const formatError = `(?i)response.format|json.(schema|mode)|structured.output|grammar`
 
 // dialectRequests holds the errors by which servers ask for each deviation. The first that matches applies.
 var dialectRequests = []struct {
@@ -27,7 +30,8 @@ var dialectRequests = []struct {
 	{noStream, regexp.MustCompile(`(?i)(support\w*|tools with|verified to|(unknown|unrecognized)[\w ]*)\W+stream(ing)?\b|` +
 		`\bstream(ing)?\b[^.]{0,60}(not (\w+ )?(support|allow|implement|available|permit)|unsupported|disabled)`)},
 	{callsNeedTools, regexp.MustCompile(`(?i)calling without .?tools|toolConfig field must be|must define .?tools`)},
-	{noFormat, regexp.MustCompile(`(?i)response.format|json.(schema|mode)|structured.output|grammar`)},
+	{noStrict, regexp.MustCompile(formatError + `|\bstrict\b`)},
+	{noFormat, regexp.MustCompile(formatError)},
 }
 
 // askedFor returns the deviation that a failure asks for and d lacks, or 0.

@@ -18,6 +18,7 @@ import (
 type output struct {
 	schema    json.RawMessage // in the file's order, because servers make the model write the properties in that order
 	validator *jsonschema.Resolved
+	strict    bool // the schema qualifies for strict mode
 }
 
 func (f *File) setOutput(n *yaml.Node) error {
@@ -32,7 +33,7 @@ func (f *File) setOutput(n *yaml.Node) error {
 		return err
 	}
 
-	f.output = &output{schema: appendInOrder(nil, map[string]any(schema), n)}
+	f.output = &output{schema: appendInOrder(nil, map[string]any(schema), n), strict: isClosed(schema)}
 	if len(f.output.schema) > maxSchema {
 		return fmt.Errorf("the schema has %d bytes; at most %d are allowed", len(f.output.schema), maxSchema)
 	}
@@ -45,13 +46,42 @@ func (f *File) setOutput(n *yaml.Node) error {
 	if err := checkKeywords(f.output.validator.Schema()); err != nil {
 		return err
 	}
-	if !schema.hasAny("type", "enum", "const") && !schema.hasAny(combiningKeywords...) {
+	if isUntyped(schema) {
 		return errors.New("the schema has no type, so any answer would match; put the fields under properties")
 	}
 	return nil
 }
 
 var combiningKeywords = []string{"$ref", "allOf", "anyOf", "oneOf", "if"}
+
+func isUntyped(schema object) bool {
+	return !schema.hasAny("type", "enum", "const") && !schema.hasAny(combiningKeywords...)
+}
+
+// isClosed reports whether every object that a schema or its definitions allow has exactly the listed properties.
+func isClosed(schema object) bool {
+	allows := func(name any) bool { return schema["type"] == name || slices.Contains(schema.list("type"), name) }
+	switch {
+	case isUntyped(schema), schema.hasAny("patternProperties"),
+		allows("array") && len(schema.object("items")) == 0,
+		(allows("object") || schema.hasAny("properties")) && schema["additionalProperties"] != false:
+		return false
+	}
+	for name := range schema.object("properties") {
+		if !slices.Contains(schema.list("required"), any(name)) {
+			return false
+		}
+	}
+
+	var children []any
+	for _, key := range subschemaKeywords {
+		children = append(children, schema.list(key)...)
+	}
+	for _, key := range append([]string{"$defs", "definitions"}, schemaMapKeywords...) {
+		children = slices.AppendSeq(children, maps.Values(schema.object(key)))
+	}
+	return !slices.ContainsFunc(children, func(child any) bool { return !isClosed(asObject(child)) })
+}
 
 // completeObjects adds the type object where a schema, its properties or its items imply it. Without it, any string or number
 // would match.
@@ -134,8 +164,14 @@ func (o *output) instruction() string {
 	return "Give your final answer as JSON that matches this JSON Schema, with no other text:\n" + string(o.schema)
 }
 
-func (o *output) responseFormat() object {
-	return object{"type": "json_schema", "json_schema": object{"name": "answer", "schema": o.schema}}
+func (o *output) isStrict(d dialect) bool { return o.strict && !d.has(noStrict) }
+
+func (o *output) responseFormat(d dialect) object {
+	format := object{"name": "answer", "schema": o.schema}
+	if o.isStrict(d) {
+		format["strict"] = true
+	}
+	return object{"type": "json_schema", "json_schema": format}
 }
 
 var codeFence = regexp.MustCompile("(?is)^```(?:json)?\\s*(.*?)\\s*```$")

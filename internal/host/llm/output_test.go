@@ -125,8 +125,68 @@ func TestOutputWorksIfTheServerRefusesTheFormat(t *testing.T) {
 		})
 		c.expect(c.say("go") + " answer: " + stop)
 		contains(t, "the log", c.log.String(), "refuses response_format")
-		if _, p := c.agent.Check(t.Context()); p == nil || p.Fatal {
+		if _, p := c.agent.Check(t.Context()); p == nil || p.Fatal || !strings.Contains(p.Hint, "additionalProperties") {
 			t.Errorf("%s: the check reports %+v", refusal.Body, p)
+		}
+	}
+}
+
+const closedVerdict = "output: {properties: {stop: {type: boolean}}, required: [stop], additionalProperties: false}"
+
+func isStrict(r llmtest.Request) bool { return strings.Contains(r.Body, `"strict":true`) }
+
+func TestFormatIsStrictOnlyIfEveryObjectIsClosed(t *testing.T) {
+	t.Parallel()
+	for inner, want := range map[string]bool{
+		"{enum: [a, b]}": true,
+		"{type: object, properties: {a: {type: string}}, required: [a], additionalProperties: false}": true,
+		"{type: object, properties: {a: {type: string}}, additionalProperties: false}":                false,
+		"{type: object, properties: {a: {type: string}}, required: [a]}":                              false,
+		"{type: object, patternProperties: {a: {type: string}}, additionalProperties: false}":         false,
+		`{type: [object, "null"]}`: false,
+		"{type: array}":            false,
+		"{}":                       false,
+		"true":                     false,
+	} {
+		for _, outer := range []string{
+			"{properties: {x: %s}, required: [x], additionalProperties: false}",
+			"{type: array, items: %s}",
+			"{anyOf: [{type: string}, %s]}",
+			`{$ref: "#/$defs/x", $defs: {x: {type: array, items: %s}}}`,
+			"{type: string, definitions: {unused: %s}}",
+		} {
+			c := newChat(t, "output: "+fmt.Sprintf(outer, inner), llmtest.Script(llmtest.Text(stop)))
+			if c.say("go"); isStrict(c.lastRequest()) != want {
+				t.Errorf("want strict to be %v: %s", want, c.lastRequest().Body)
+			}
+		}
+	}
+}
+
+func TestRefusedStrictModeIsDroppedBeforeTheFormat(t *testing.T) {
+	t.Parallel()
+	for _, refusal := range []llmtest.Reply{
+		llmtest.Error(400, "Invalid schema for response_format: oneOf is not permitted"),
+		llmtest.Error(400, "Invalid schema for response_format: an enum is too long, and exceeds the maximum length"),
+		llmtest.Error(400, "The compiled grammar is too large"),
+		llmtest.Error(400, "unknown field strict"),
+		llmtest.Error(404, "No provider has these parameters"),
+		llmtest.Error(500, "Internal error"),
+	} {
+		for keepsFormat, refuses := range map[bool]func(llmtest.Request) bool{true: isStrict, false: hasFormat} {
+			server := func(r llmtest.Request) llmtest.Reply {
+				if refuses(r) {
+					return refusal
+				}
+				return llmtest.Text(stop)
+			}
+
+			c := newChat(t, closedVerdict, server)
+			c.expect(c.say("go") + " answer: " + stop)
+			_, p := newChat(t, closedVerdict, server).agent.Check(t.Context())
+			if hasFormat(c.lastRequest()) != keepsFormat || (p == nil) != keepsFormat || p != nil && p.Fatal {
+				t.Errorf("%s: the check reports %+v; the last request: %s", refusal.Body, p, c.lastRequest().Body)
+			}
 		}
 	}
 }
@@ -136,12 +196,12 @@ func TestFormatSurvivesABriefFault(t *testing.T) {
 	for _, status := range []int{404, 500} {
 		for n := range 6 {
 			faults := slices.Repeat([]llmtest.Reply{llmtest.Error(status, "no")}, n)
-			c := newChat(t, verdict, llmtest.Script(append(faults, llmtest.Text(stop))...))
+			c := newChat(t, closedVerdict, llmtest.Script(append(faults, llmtest.Text(stop))...))
 			for c.say("go"); c.paused != ""; {
 				c.resume()
 			}
-			if c.expect("in-1 answer"); !hasFormat(c.lastRequest()) {
-				t.Errorf("no format after %d times status %d", n, status)
+			if c.expect("in-1 answer"); !isStrict(c.lastRequest()) {
+				t.Errorf("no strict format after %d times status %d", n, status)
 			}
 		}
 	}

@@ -227,7 +227,9 @@ func (t *attempt) send(ctx context.Context, req request, extra dialect) (*reply,
 	for t.requests < maxRequests {
 		d := t.client.dialect() | extra
 		if !req.hasFormat(t.file, d) {
-			d |= noFormat // so that no error is blamed on that field
+			d |= noFormat | noStrict // so that no error is blamed on these fields
+		} else if !t.file.output.strict {
+			d |= noStrict
 		}
 		r, f := t.client.send(ctx, req, d)
 		if !f.is(unavailable) {
@@ -269,6 +271,10 @@ func (t *attempt) checkFormat(ctx context.Context, f *failure) *failure {
 
 	if again := t.probe(ctx, nil, 0); !again.is(f.cause) { // the server may just have recovered
 		return again
+	}
+	if t.file.output.isStrict(t.client.dialect()) {
+		t.client.learn(noStrict, f)
+		return t.checkFormat(ctx, t.probe(ctx, nil, 0))
 	}
 	t.client.learn(noFormat, f)
 	return nil

@@ -47,7 +47,7 @@ func (r request) body(f *File, d dialect) []byte {
 	}
 
 	if r.hasFormat(f, d) {
-		body["response_format"] = f.output.responseFormat()
+		body["response_format"] = f.output.responseFormat(d)
 	}
 	if choice := body["tool_choice"]; choice != nil && r.hasCalled {
 		body["tool_choice"] = unforced(choice)
