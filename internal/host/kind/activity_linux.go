@@ -22,7 +22,8 @@ func inspectGroups(groups map[int]*process) (active map[int]bool, size int64) {
 			active[group] = hasActiveThread("/proc/" + name + "/task/")
 
 			var resident, shared int64
-			scanFile("/proc/"+name+"/statm", new(int64), &resident, &shared)
+			statm, _ := os.ReadFile("/proc/" + name + "/statm")
+			_, _ = fmt.Sscan(string(statm), new(int64), &resident, &shared)
 			sizes[group] += (resident - shared) * int64(os.Getpagesize())
 		}
 	}
@@ -33,22 +34,6 @@ func inspectGroups(groups map[int]*process) (active map[int]bool, size int64) {
 		}
 	}
 	return active, size
-}
-
-// totalMemory returns the bytes of memory that the machine or the container has, or 0.
-func totalMemory() int64 {
-	var kib int64
-	scanFile("/proc/meminfo", new(string), &kib)
-
-	limit := kib << 10
-	scanFile("/sys/fs/cgroup/memory.max", &limit)
-	return min(limit, kib<<10)
-}
-
-// scanFile reads the first words of a file. It leaves the values unchanged that it cannot read.
-func scanFile(path string, values ...any) {
-	text, _ := os.ReadFile(path)
-	_, _ = fmt.Sscan(string(text), values...)
 }
 
 // hasActiveThread reads the threads in a process's task directory. A thread that exits meanwhile counts as active.

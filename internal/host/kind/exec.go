@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
 	"runtime"
 	"slices"
 	"sync"
@@ -51,7 +52,7 @@ type Exec struct {
 	o             ExecOptions
 	log           *slog.Logger
 	baseProcs     int   // the size of the pool before it grows
-	memory        int64 // of the machine, in bytes; 0: unknown
+	memory        int64 // of the machine or cgroup, in bytes; 0: unknown
 	watcher       *watcher
 	stopping      sync.WaitGroup // counts the pending or running call of shrink, and the stops of outdated processes
 	slots         chan struct{}  // holds one token per step in flight, and so per process in use
@@ -97,7 +98,7 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 	}
 	e := &Exec{
 		baseProcs: baseProcs,
-		memory:    totalMemory(),
+		memory:    totalMemory(os.DirFS("/")),
 		name:      name,
 		command:   command,
 		source:    DescribeCommand(command),

@@ -9,7 +9,7 @@ import (
 
 // Without an explicit limit, an Exec has one slot per core, and one more for each process whose steps wait instead of
 // computing. More processes would not speed up an agent that is fast or CPU-bound, and would cost memory. The pool grows
-// to at most half of the machine's memory.
+// to at most half of the memory of the machine or cgroup.
 const (
 	maxGrownProcs = 16
 
