@@ -434,8 +434,6 @@ func TestFastSeriesDoesNotDelayTheNextMessage(t *testing.T) {
 
 		n.step("a", 0, plain("STOP"))
 		<-time.After(n.sim.roundTrip)
-		if readings, stops := n.sim.count("pa"), n.sim.count(pump); readings != 100 || stops != 1 {
-			t.Errorf("%d of 100 readings and %d STOP have arrived within a round trip", readings, stops)
-		}
+		n.expect(n.seen(""), "STOP", 0)
 	})
 }

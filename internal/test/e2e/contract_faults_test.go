@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"testing"
 
-	"postrider/internal/mqtt"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
@@ -27,6 +26,7 @@ func TestContract(t *testing.T) {
 	shared := newContractBroker(t)
 	for name, check := range map[string]func(*testing.T, *fleet){
 		"ShipsInOrder":              shipsInOrder,
+		"TopicKeepsCommitOrder":     topicKeepsCommitOrder,
 		"BatchesArrive":             batchesArrive,
 		"LateFoldCatchesUp":         lateFoldCatchesUp,
 		"CommandsCountOnce":         commandsCountOnce,
@@ -51,18 +51,7 @@ func TestContract(t *testing.T) {
 func shipsInOrder(t *testing.T, f *fleet) {
 	const each = 80
 	runs := []string{"a", "b", "c"}
-	consumer, err := mqtt.Subscribe(t.Context(), clientOptions(f.broker.url, f.name+"-consumer"),
-		mqtt.Subscription{Filters: []string{f.name + "/v1/default/events/#", f.name + "-devices/probe"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer consumer.Close()
-	f.await("the subscription has taken effect", func() error {
-		if f.publish(f.name+"-devices/probe", "{}"); len(consumer.C()) == 0 {
-			return fmt.Errorf("nothing has arrived")
-		}
-		return nil
-	})
+	consumer := f.subscribe(f.name + "/v1/default/events/#")
 	fold, node := f.fold().start(), f.node("n")
 	node.launch("--no-relay")
 	node.post(each*len(runs), runs...)
@@ -105,6 +94,49 @@ func shipsInOrder(t *testing.T, f *fleet) {
 		if len(counts) != each+1 || !slices.Equal(counts, want) {
 			t.Errorf("the fold shows the counts %v for run %s, want 0 to %d", counts, run, each)
 		}
+	}
+}
+
+// Three runs take turns on one topic. Their backlog is in flight together, and a plain subscriber gets it in commit order.
+func topicKeepsCommitOrder(t *testing.T, f *fleet) {
+	const steps, each = 12, 20
+	topic, script := f.name+"-devices/valve", filepath.Join(f.dir, "series.py")
+	agent := fmt.Sprintf(`import json, sys
+for line in sys.stdin:
+    step = json.loads(line)
+    messages = [{"topic": %q, "data": step["input"]["data"] + i} for i in range(%d)]
+    print(json.dumps({"id": step["id"], "messages": messages}), flush=True)
+`, topic, each)
+	if err := os.WriteFile(script, []byte(agent), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	device, node := f.subscribe(topic), f.node("n", "--agent", "series=exec:python3 "+script)
+	node.launch("--no-relay")
+	awaitReady(t, node.http)
+	for i := range steps {
+		run := "r" + strconv.Itoa(i%3)
+		node.run("send", "series", run, "--data", strconv.Itoa(i*each))
+		node.awaitSteps(run, i/3+1)
+	}
+	node.stop()
+	node.start()
+
+	var arrived []int // in the order of their first arrival
+	for len(arrived) < steps*each {
+		m := testkit.Receive(t, "a message", device.C())
+		if m.Ack == nil {
+			t.Fatalf("the subscriber was disconnected: %v", device.Err())
+		}
+		m.Ack()
+		if n, err := strconv.Atoi(string(m.Payload)); err == nil && !slices.Contains(arrived, n) {
+			arrived = append(arrived, n)
+		}
+	}
+
+	discarded := f.broker.cloud != nil && f.broker.cloud.Exceeded()[mqtttest.PublishRate] > 0 // as in shipsInOrder
+	if !slices.IsSorted(arrived) && !discarded {
+		t.Errorf("the messages arrived in the order %v", arrived)
 	}
 }
 

@@ -237,3 +237,21 @@ func (m *member) awaitSubscribed(topic, run string) {
 		return nil
 	})
 }
+
+// subscribe returns a plain subscriber, once its subscription has taken effect. It also receives some probes.
+func (f *fleet) subscribe(filter string) *mqtt.Subscriber {
+	consumer, err := mqtt.Subscribe(f.t.Context(), clientOptions(f.broker.url, f.name+"-consumer"),
+		mqtt.Subscription{Filters: []string{filter, f.name + "-devices/probe"}})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.t.Cleanup(consumer.Close)
+
+	f.await("the subscription has taken effect", func() error {
+		if f.publish(f.name+"-devices/probe", "{}"); len(consumer.C()) == 0 {
+			return fmt.Errorf("nothing has arrived")
+		}
+		return nil
+	})
+	return consumer
+}
