@@ -29,7 +29,7 @@
 --                   except in relay_lease.
 --   observed time   Steady time minus meta.skip_us, so that a long downtime counts as one day. Retention and
 --                   deduplication windows use it: age.seen_us, fold.seen_us, seen.at_us, size_sample.seen_us,
---                   tombstone.seen_us, response.seen_us.
+--                   tombstone.seen_us, response.seen_us, receipt.at_us (recorded time if written before 0.5.0).
 --   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us, rule_count.since_us, rule_count.last_us.
 --
 -- meta.up_us, meta.skip_us, checkpoint.now_delta_us, checkpoint.late_us, inbox.waited_us, revision.shift_us, the columns
@@ -553,7 +553,8 @@ CREATE TABLE fold (
 --   1   checkpoints, with the inputs that their steps consumed or cancelled
 --   2   like 1, for steps that a rewind abandoned
 --   3   records
---   4   records that are kept for now, because one of them is a dead letter, awaits a receipt or is in a device queue
+--   4   records that are kept for now, because one of them is a dead letter, is in a device queue, or is a command
+--       that awaits a receipt or has a recent one
 --   5   the inputs, input IDs and calls of a removed run
 --   6   only the inputs of steps; their checkpoints stay as bases of later states
 CREATE TABLE remains (
@@ -847,6 +848,7 @@ CREATE TABLE audit (
 -- holder has the process's lock file. A report contains no secret; package internal/setup defines it.
 -- One more row, named expiry, has no holder and says how far the node has reported expired records.
 -- Likewise, a row named "session BROKER" lists the rules that have had the retained messages of a session in subscription.
+-- The row named uplink says whether the node runs with --broker off, and which backlog it had before.
 CREATE TABLE setup (
   process     TEXT PRIMARY KEY,                       -- node or relay
   holder      TEXT    NOT NULL,                       -- pid@host, as in the lock file

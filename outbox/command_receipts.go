@@ -92,11 +92,11 @@ type receiptRange struct {
 // store ends the wait of the commands in the range that were sent to r.from, and returns their number.
 func (r receiptRange) store(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 	_, _, err = tx.Exec(ctx, `INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us, db, instance)
-		SELECT branch, lsn, lsn, receiver, ?, ?, ?, ?, ?
+		SELECT branch, lsn, lsn, receiver, ?2, ?3, `+sqlite.ObservedNowSQL+`, ?4, ?5
 		FROM unreceipted
-		WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?
+		WHERE branch = ?6 AND lsn BETWEEN ?7 AND ?8 AND receiver = ?9
 		ON CONFLICT DO NOTHING`,
-		string(r.outcome), r.epoch, tx.NowUS, r.db, r.instance, r.branch, r.lo, r.hi, r.from)
+		tx.SteadyUS, string(r.outcome), r.epoch, r.db, r.instance, r.branch, r.lo, r.hi, r.from)
 	if err != nil {
 		return 0, fmt.Errorf("store receipt from node %s: %w", r.from, err)
 	}

@@ -50,6 +50,7 @@ type Cleaner struct {
 	budget      setup.Budget
 	stored      *setup.Budget // as last read or saved; nil: not read yet
 	exhaustedAt int64         // size of the data after the last pass, if that could free no more
+	refusedAt   int64         // size of the data when the disk began to refuse inputs
 	diskFull    bool          // a transaction of this pass or the last did not fit on the disk
 	warning     atomic.Value
 }
@@ -75,6 +76,10 @@ type passState struct {
 	tight                bool // the pass deletes for the disk budget
 	exhausted            bool // its horizon has reached the present
 	deadInputs, deadWork deadScan
+
+	receiptsUS  int64 // observed time after which a receipt keeps its command
+	otherData   int64 // see Cleaner.otherData; 0: not estimated in this stage
+	unconfirmed bool  // the last batch has deleted unconfirmed records
 }
 
 // NewCleaner returns a Cleaner whose first pass is due at once. It counts the runs that expire in expired.
@@ -104,7 +109,7 @@ var stages = []struct {
 	{run: (*Cleaner).sweepAll, tight: true},
 	{run: (*Cleaner).removeConfirmed, tight: true},
 	{run: (*Cleaner).thinDeadWork, tight: true},
-	{run: (*Cleaner).removeUnconfirmed, tight: true},
+	{run: (*Cleaner).removeRecoveryRecords, tight: true},
 	{run: (*Cleaner).reclaim},
 	{run: (*Cleaner).expireRemoved},
 }
@@ -141,7 +146,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 		return true, nil
 	}
 
-	p.stage, p.run = p.stage+1, 0
+	p.stage, p.run, p.otherData = p.stage+1, 0, 0
 	for p.stage < len(stages) && stages[p.stage].tight && !p.tight {
 		p.stage++
 	}
@@ -154,7 +159,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 }
 
 func (c *Cleaner) startPass(ctx context.Context) (more bool, err error) {
-	return false, errors.Join(c.checkSpace(ctx), c.recordWatermarks(ctx))
+	return false, errors.Join(c.checkSpace(ctx), c.recordWatermarks(ctx), c.ageReceipts(ctx))
 }
 
 // endPass schedules the next pass, and reports whether that is due at once.

@@ -11,7 +11,6 @@ import (
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/internal/units"
-	"postrider/outbox"
 )
 
 // The disk budget adds no way to delete steps, records or runs. It moves a horizon, and the stages treat the rows up to
@@ -22,7 +21,7 @@ import (
 //	                    one pass
 //
 // A pass starts as soon as the data exceeds high, and moves the horizon far enough to reach low. The headroom takes the
-// inputs that arrive meanwhile. If no history is left, the pass goes on to dead timers, and then to unconfirmed records.
+// inputs that arrive meanwhile. If no history is left, the pass goes on to dead timers, and then to recovery.go.
 
 const (
 	minDisk    = 1_000_000 // bytes; an empty database and the smallest WAL take about a quarter of it
@@ -32,12 +31,6 @@ const (
 	measureInterval = 20 * time.Millisecond
 	readerPause     = 500 * time.Millisecond
 	exhaustedPause  = 15 * time.Second // between passes while nothing is left to delete
-
-	// While other data exceeds the budget, a record would be deleted as soon as it is shipped, before a fold could ask
-	// for it again. So a fold gets the time for a poll, or for catching up with the backlog of an outage.
-	pollGrace    = 2 * time.Minute
-	backlogGrace = time.Hour
-	backlogAge   = 10 * time.Second // of a pending record that shows an outage
 )
 
 // space is one measurement of the database and its disk, in bytes.
@@ -45,12 +38,15 @@ type space struct {
 	at       time.Time
 	used     int64   // pages that hold data; without a budget, the whole file
 	headroom float64 // how much more data fits before inputs are refused; may be +Inf
+	free     int64
 	runs     int64
 
 	budget, wal int64 // 0 without a budget
 	walLimit    int64 // the part of wal that is in effect
-	history     marks // leaves enough of the disk free that health reports nothing
-	lastResort  marks // leaves enough that no input is refused
+	inBudget    marks // ignores the disk
+	intake      marks // ignores the budget, and leaves enough of the disk free that no input is refused
+	lastResort  marks // the lower of those two
+	history     marks // also leaves enough of the disk free that health reports nothing
 }
 
 // marks are the sizes in the drawing above.
@@ -62,6 +58,13 @@ func marksFor(limit, runs int64) marks {
 	limit = max(limit, 0)
 	high := setup.CapacityOf(limit)
 	return marks{low: high - min(max(1<<20, 512*runs), limit/smallShare), high: high, limit: limit}
+}
+
+// intakeMarks leaves only the headroom that the inputs between two passes need.
+func intakeMarks(limit int64) marks {
+	limit = max(limit, 0)
+	margin := min(limit/8, 4<<20)
+	return marks{low: limit - 2*margin, high: limit - margin, limit: limit}
 }
 
 func (p *Policy) hasBudget() bool { return p.MaxDisk > 0 || p.MaxDiskPercent > 0 }
@@ -79,7 +82,7 @@ func (c *Cleaner) measure(ctx context.Context) error {
 		return fmt.Errorf("measure the database: %w", err)
 	}
 
-	s := space{at: time.Now(), used: file.Size()}
+	s := space{at: time.Now(), used: file.Size(), free: int64(min(free, unlimited))}
 	limit, room, reserve := float64(unlimited), free+float64(file.Size()), c.policy.Limits.Reserve(size)
 	if c.policy.hasBudget() {
 		if err := c.store.Get(ctx, usageQuery, nil, &s.used, &s.runs); err != nil {
@@ -97,7 +100,14 @@ func (c *Cleaner) measure(ctx context.Context) error {
 	}
 
 	s.history = marksFor(int64(min(limit, room-2*reserve)), s.runs)
-	s.lastResort = marksFor(int64(min(limit, room-1.125*reserve)), s.runs)
+	s.inBudget, s.intake = marksFor(int64(limit), s.runs), intakeMarks(int64(min(room-reserve, unlimited)))
+	s.lastResort = marks{
+		low: min(s.inBudget.low, s.intake.low), high: min(s.inBudget.high, s.intake.high),
+		limit: min(s.inBudget.limit, s.intake.limit),
+	}
+	if s.headroom > 0 || c.refusedAt == 0 {
+		c.refusedAt = s.used
+	}
 
 	if s.budget > 0 {
 		wal := s.wal
@@ -184,21 +194,21 @@ func (c *Cleaner) removeConfirmed(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if len(folds) == 0 { // the first may appear with the uplink
-		return c.removeAfterGrace(ctx, min(c.budget.Grace, pollGrace))
+	if len(folds) > 0 {
+		return c.removeShipments(ctx, c.horizon().ship, folds, c.pass.receiptsUS)
 	}
-	return c.removeShipments(ctx, c.horizon().ship, folds)
-}
 
-// removeAfterGrace deletes a batch of the records up to the horizon that were shipped at least grace ago.
-func (c *Cleaner) removeAfterGrace(ctx context.Context, grace time.Duration) (more bool, err error) {
-	old := c.horizon()
-	if grace > 0 {
-		if old, err = c.watermarksAt(ctx, grace); err != nil {
+	// A first fold may yet appear, so the records stay if they cannot make up for what another program has taken.
+	if s := &c.space; s.used > s.history.limit && s.used <= s.inBudget.high {
+		if other, err := c.otherData(ctx); err != nil || other > s.history.limit {
 			return false, err
 		}
 	}
-	return c.removeShipments(ctx, min(old.ship, c.horizon().ship), nil)
+	lastSeq, err := c.lastPastGrace(ctx, min(c.budget.Grace, pollGrace))
+	if err != nil {
+		return false, err
+	}
+	return c.removeShipments(ctx, lastSeq, nil, c.pass.receiptsUS)
 }
 
 // lastResort reports whether the data would exceed a size even without any history, including that which has been added
@@ -213,43 +223,6 @@ func (c *Cleaner) lastResort(ctx context.Context, size int64) (bool, error) {
 
 	_, all, err := advance(ctx, c.store, c.horizon(), c.space.used-size)
 	return all, err
-}
-
-// removeUnconfirmed deletes the oldest shipped records although a fold may still need them.
-func (c *Cleaner) removeUnconfirmed(ctx context.Context) (more bool, err error) {
-	if needed, err := c.lastResort(ctx, c.space.lastResort.high); err != nil || !needed {
-		return false, err
-	}
-
-	grace := c.budget.Grace
-	if c.space.headroom <= 0 {
-		grace = min(grace, pollGrace)
-	}
-
-	// The last records before an outage are the likeliest to be missing at a fold, and too few to make a difference.
-	few := (c.space.lastResort.limit - c.space.lastResort.high) / 4
-	_, size, err := sumRows(ctx, c.store, rowSizeQueries[2], 0, unlimited, few)
-	if err == nil && size >= few {
-		more, err = c.removeAfterGrace(ctx, grace)
-	}
-	if more && c.throttle.Allow("unconfirmed") {
-		c.log.Warn("deleting shipped records that a fold may still need, to stay within --max-disk; " +
-			"see postrider outbox folds")
-	}
-	if err != nil || more && c.budget.Grace != backlogGrace {
-		return more, err
-	}
-
-	// The long grace ends once the backlog is shipped, and a record has used it up.
-	switch unsent, err := outbox.New(c.store, "").Summary(ctx); {
-	case err != nil:
-		return false, err
-	case unsent.Pending > unsent.DevicePending && c.store.NowUS()-unsent.OldestUS > backlogAge.Microseconds():
-		c.budget.Grace = backlogGrace
-	case more || c.budget.Grace == 0:
-		c.budget.Grace = pollGrace
-	}
-	return more, nil
 }
 
 // saveBudget reports the result of the pass, and stores it for doctor and the next process.

@@ -10,8 +10,8 @@
 // cleaner.go runs the stages of a pass. watermarks.go measures age. records.go, steps.go, inputs.go (with calls) and
 // runs.go (with tombstones) find the expired rows, and sweep.go deletes the queued ones. abandoned.go shortens the
 // branches that rewinds have left. heads.go keeps the heads of expired runs for the folds that have not confirmed them.
-// workflows.go keeps unfinished workflows from expiring.
+// workflows.go keeps unfinished workflows from expiring, and pins.go keeps single records that are still needed.
 //
 // disk.go applies the disk budget, and disk_report.go reports on it. horizon.go finds the oldest history. dead_letters.go
-// and outcomes.go delete what only the budget may.
+// and outcomes.go delete what only the budget may. recovery.go decides about the records that others may still need.
 package retention

@@ -33,13 +33,16 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return c.removeShipments(ctx, old.ship, nil)
+	return c.removeShipments(ctx, old.ship, nil, noReceipts)
 }
 
 // removeShipments deletes a batch of records in shipping order, up to lastSeq and except for those that folds await. A
-// record that is still needed pins its whole block, because it is found through the block's later records.
-func (c *Cleaner) removeShipments(ctx context.Context, lastSeq int64, folds knownFolds) (more bool, err error) {
-	list, err := c.planShipments(ctx, lastSeq, folds)
+// record that is still needed pins its whole block, because it is found through the block's later records. That
+// includes a command with a receipt after the observed time receiptsUS.
+func (c *Cleaner) removeShipments(
+	ctx context.Context, lastSeq int64, folds knownFolds, receiptsUS int64,
+) (more bool, err error) {
+	list, err := c.planShipments(ctx, lastSeq, folds, receiptsUS)
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
@@ -76,7 +79,7 @@ const maxAwaited = 2048
 
 // planShipments reads the ship log up to lastSeq, and chooses the records that one transaction deletes or pins.
 func (c *Cleaner) planShipments(
-	ctx context.Context, lastSeq int64, folds knownFolds,
+	ctx context.Context, lastSeq int64, folds knownFolds, receiptsUS int64,
 ) (list []*shipment, err error) {
 	left := c.batch()
 	err = sqlite.EachRow(ctx, c.store, "read ship log",
@@ -116,7 +119,7 @@ func (c *Cleaner) planShipments(
 		s.from = max(s.from, deletedLSN[s.branch])
 		s.to = s.from
 		for full := false; s.to < s.upto && !full; {
-			if full, err = s.read(ctx, c.store, &left); err != nil {
+			if full, err = s.read(ctx, c.store, &left, receiptsUS); err != nil {
 				return nil, err
 			}
 		}
@@ -132,33 +135,13 @@ func (c *Cleaner) planShipments(
 var (
 	// recordsQuery lists records (?2, ?3] of branch ?1, and neededQuery the needed ones in their blocks.
 	recordsQuery = "SELECT o.id, o.lsn, length(o.data) FROM " + chain.Records.Range("?1", "?2", "?3") + "ORDER BY o.lsn"
-	neededQuery  = neededRecordsSQL("?1", chain.FloorSQL("?2"), chain.CeilSQL("?3"))
+	neededQuery  = neededRecordsSQL("?1", chain.FloorSQL("?2"), chain.CeilSQL("?3"), "?4")
 )
 
-// UndeliveredSQL is true for a row d of table dead whose record may still be requeued.
-const UndeliveredSQL = "d.reason = 'poison' AND d.dropped_us IS NULL"
-
-// neededRecordsSQL lists the records (lo, hi] of a branch that must outlive their retention: dead letters, commands
-// without a receipt, and pending device messages.
-func neededRecordsSQL(branch, lo, hi string) string {
-	return fmt.Sprintf(`SELECT d.lsn
-		FROM dead d
-		WHERE d.branch = %[1]s AND d.lsn > %[2]s AND d.lsn <= %[3]s AND `+UndeliveredSQL+`
-		UNION ALL
-		SELECT u.lsn
-		FROM unreceipted u
-		WHERE u.branch = %[1]s AND u.lsn > %[2]s AND u.lsn <= %[3]s
-		UNION ALL
-		SELECT m.lsn
-		FROM device_queue q
-		CROSS JOIN device_message m ON m.branch = q.id
-		WHERE q.id = %[1]s AND m.lsn > max(%[2]s, q.shipped) AND m.lsn <= min(%[3]s, q.exportable)`, branch, lo, hi)
-}
-
 // read chooses the next records to delete or pin, and advances s.to. It reports whether the batch is full.
-func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *batch) (full bool, err error) {
+func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *batch, receiptsUS int64) (full bool, err error) {
 	lo, hi := s.to, min(s.upto, chain.Floor(s.to+batchRows))
-	needed, err := sqlite.RowIDs(ctx, store, "list dead letters", neededQuery, s.branch, lo, hi)
+	needed, err := sqlite.RowIDs(ctx, store, "list needed records", neededQuery, s.branch, lo, hi, receiptsUS)
 	if err != nil {
 		return false, err
 	}
@@ -225,7 +208,7 @@ func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err e
 		}
 	}
 	for _, b := range s.pinned {
-		if err := b.queue(ctx, tx); err != nil {
+		if err := b.pin(ctx, tx, s.branch); err != nil {
 			return false, err
 		}
 	}
@@ -268,47 +251,6 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 	}
 
 	return nil
-}
-
-// unpinRecords queues pinned blocks for deletion once none of their records is needed.
-func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
-	var list []pendingDelete
-	err = sqlite.EachRow(ctx, c.store, "list pinned records",
-		`SELECT r.run, r.row, r.low
-		FROM remains r
-		LEFT JOIN outbox o ON o.id = r.row
-		WHERE r.what = 4
-			AND NOT EXISTS (
-				`+neededRecordsSQL("o.branch", chain.FloorSQL("o.lsn - 1"), chain.CeilSQL("o.lsn"))+`
-			)
-		LIMIT ?`,
-		[]any{batchRows},
-		func(rows *sql.Rows) error {
-			d := pendingDelete{kind: kindRecords}
-			err := rows.Scan(&d.run, &d.row, &d.low)
-			list = append(list, d)
-			return err
-		})
-	if err != nil || len(list) == 0 {
-		return false, err
-	}
-
-	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for _, d := range list {
-			n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = 4 AND row = ?", d.run, d.row)
-			if err != nil {
-				return fmt.Errorf("unpin records: %w", err)
-			}
-			if n != 1 {
-				continue
-			}
-			if err := d.queue(ctx, tx); err != nil {
-				return fmt.Errorf("unpin records: %w", err)
-			}
-		}
-		return nil
-	})
-	return err == nil, err
 }
 
 // pruneRetained deletes the rows that order messages, once the relay no longer needs them.

@@ -53,6 +53,7 @@ const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = '
 			WHERE i.run IS NULL AND i.tenant = r.tenant AND i.run_name = r.name AND ` + inbox.PendingSQL + `
 		)
 		AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead')
+		AND NOT EXISTS (SELECT 1 FROM remains p WHERE p.run = r.id AND p.what = 4)
 		AND NOT EXISTS (SELECT 1 FROM call c WHERE c.run = r.id AND c.finished = 0)
 		AND NOT EXISTS (
 			SELECT 1

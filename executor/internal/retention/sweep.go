@@ -17,7 +17,7 @@ const (
 	kindSteps          = 1 // checkpoints, with the inputs that their steps consumed or cancelled
 	kindAbandonedSteps = 2 // likewise, but inputs from another run stay, because its rewind must free their IDs
 	kindRecords        = 3
-	kindPinnedRecords  = 4 // records kept for a dead letter or a missing receipt
+	kindPinnedRecords  = 4 // records kept for one that is still needed; see neededRecordsSQL
 	kindRunInputs      = 5 // inputs of a removed run, with their IDs and its calls
 	kindStepInputs     = 6 // only the inputs of steps whose checkpoints stay as bases of later states
 )
