@@ -118,6 +118,10 @@ func (b Broker) validate() error {
 
 // redactedURL is the URL for logs, without the secrets of any address.
 func (b Broker) redactedURL() string {
+	if b.URL == BrokerOff {
+		return BrokerOff
+	}
+
 	addresses, err := mqtt.ParseBrokers(b.URL)
 	if err != nil {
 		return "?"

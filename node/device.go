@@ -21,7 +21,7 @@ func (o *Options) validateDeviceBroker() error {
 		return nil
 	}
 	if o.Broker.URL == "" && o.Dev == nil {
-		return optionError("DeviceBroker", errors.New("needs a Broker for the events; both may have the same URL"))
+		return optionError("DeviceBroker", errors.New("needs a Broker for the events; both may have the same URL, or Broker may be BrokerOff"))
 	}
 
 	if bad, ok := errors.AsType[*OptionError](d.validate()); ok {
@@ -101,7 +101,7 @@ func (o *Options) connects() (list []executor.Connect) {
 
 // warnOfBacklogLimit logs that the limit lets an outage of the uplink stop the devices.
 func (o *Options) warnOfBacklogLimit(limit int64) {
-	if o.DeviceBroker.URL != "" && limit > 0 {
+	if o.DeviceBroker.URL != "" && limit > 0 && !o.brokerOff() {
 		o.Logger.Warn("--max-backlog also stops device inputs once an outage of the uplink has filled the backlog",
 			"limit", limit)
 	}

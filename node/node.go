@@ -72,6 +72,10 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 		return nil, errors.Join(err, n.Close())
 	}
 
+	if err := n.storeBrokerOff(ctx); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+
 	n.wire()
 	if err := n.executor.Register(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start executor: %w", err), n.Close())
@@ -147,6 +151,8 @@ func (n *Node) wire() {
 		n.relay = newRelay(n.db, &n.o, n.receive, n.folds, n.http)
 		n.device = newDevice(n.db, &n.o, n.relay, n.http)
 		o.Notify = n.relay.Notify
+	}
+	if n.relay != nil && !n.o.brokerOff() || n.device != nil {
 		o.ConnectWait = presence.StartupWait + 2*time.Second // a device broker may have to wait for the state check
 	}
 
@@ -172,6 +178,9 @@ func (n *Node) wire() {
 	n.http.watch("blocked", n.checkBlocked)
 	n.http.watch("failures", n.checkFailures)
 	n.http.watch("damage", damageCheck(n.db))
+	if n.o.brokerOff() {
+		n.http.watch("backlog", n.checkEarlierBacklog)
+	}
 	if n.dev != nil {
 		n.http.check("fold", n.dev.health)
 	}

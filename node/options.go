@@ -44,6 +44,7 @@ type Options struct {
 	Schedules []Schedule
 
 	// Broker is where records are published. Without a URL the node runs no relay, and records wait in the outbox.
+	// A node that will have no relay later either should use BrokerOff.
 	Broker Broker
 
 	// DeviceBroker is an optional second broker, for Messaging.Subscriptions and for messages without Uplink. Either
@@ -205,6 +206,7 @@ func (o *Options) topics() record.Topics {
 func (o *Options) executorOptions() executor.Options {
 	routes := map[string]executor.Route{}
 	for name, r := range o.Routes {
+		r.BestEffort = r.BestEffort && !o.brokerOff() // the outbox makes a dead letter of the input
 		routes[name] = executor.Route(r)
 	}
 	schedules, _ := o.parseSchedules() // validate has reported any error

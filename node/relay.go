@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oklog/run"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/executor"
 	"postrider/internal/mqtt"
@@ -139,6 +140,11 @@ func newRelay(
 		return c
 	}
 
+	var metrics prometheus.Registerer
+	if !o.brokerOff() { // an alert would take the missing connections for an outage
+		metrics = http.metrics
+	}
+
 	log := o.Logger.With("broker", o.Broker.redactedURL())
 	box := outbox.New(db.store, db.id.Name)
 	box.OnDeadCommand(executor.AnswerDeadCommand)
@@ -147,7 +153,7 @@ func newRelay(
 	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"), self, o.Messaging.Public, log)
 	receiver := relay.NewReceiver(box, o.countedIngress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
 		relay.ReceiverOptions{
-			Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth,
+			Session: o.Broker.ClientID, Logger: log, Metrics: metrics, Birth: birth,
 			MaxAge: setup.ShortestMaxAge(o.skips()), ReadMaxAge: o.Agents == nil, // a separate relay has no agents
 		})
 
@@ -158,7 +164,8 @@ func newRelay(
 		HoldPoison:     o.Messaging.HoldPoison,
 		ReceiptTimeout: o.Messaging.ReceiptTimeout,
 		Logger:         log,
-		Metrics:        http.metrics,
+		Metrics:        metrics,
+		BrokerOff:      o.brokerOff(),
 		Receiver:       receiver,
 		Birth:          birth,
 		Folds:          folds,
@@ -169,7 +176,9 @@ func newRelay(
 	})
 
 	http.check("relay", func(context.Context) (string, error) { return r.Health() })
-	http.check("inbound", func(context.Context) (string, error) { return receiver.Health() })
+	if !o.brokerOff() {
+		http.check("inbound", func(context.Context) (string, error) { return receiver.Health() })
+	}
 	if o.DeviceBroker.URL == "" {
 		addDeviceStatus(o, r, client(o.Broker, ""), log, http)
 	}

@@ -141,7 +141,11 @@ func (o *Options) validateRoutes(self string) error {
 
 // validateRelay checks the options that a node shares with a separate relay.
 func (o *Options) validateRelay() error {
-	if o.Broker != (Broker{}) {
+	if o.brokerOff() {
+		if err := o.validateBrokerOff(); err != nil {
+			return optionError("Broker", err)
+		}
+	} else if o.Broker != (Broker{}) {
 		if err := o.Broker.validate(); err != nil {
 			return err
 		}

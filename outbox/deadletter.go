@@ -42,16 +42,24 @@ const causeOvertaken = "a later message on its topic was sent first"
 // buryOvertaken turns skipped messages into dead letters.
 func buryOvertaken(ctx context.Context, tx *sqlite.Tx, branch int64, list []Overtaken) error {
 	for _, m := range list {
-		_, _, err := tx.Exec(ctx, `INSERT INTO dead
-				(branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us)
-			VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5)
-			ON CONFLICT DO NOTHING`,
-			branch, m.LSN, m.ID, causeOvertaken, tx.NowUS)
-		if err != nil {
-			return fmt.Errorf("store overtaken message %d as a dead letter: %w", m.ID, err)
+		if _, err := buryUnsent(ctx, tx, branch, m.LSN, m.ID, causeOvertaken); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// buryUnsent makes a dead letter of a record that is skipped without a delivery, unless it has been dropped meanwhile.
+func buryUnsent(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, cause string) (buried bool, err error) {
+	n, _, err := tx.Exec(ctx, `INSERT INTO dead
+			(branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us)
+		VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5)
+		ON CONFLICT DO NOTHING`,
+		branch, lsn, id, cause, tx.NowUS)
+	if err != nil {
+		return false, fmt.Errorf("store record %d as a dead letter: %w", id, err)
+	}
+	return n > 0, nil
 }
 
 // DropPending drops a pending message anywhere in its queue, which skips the message when it gets there. lsn and id are

@@ -46,5 +46,6 @@
 //	repair    replies to folds that request heads or missing events, and announces new heads
 //	command   sends and applies receipts, retries commands, and forwards the inputs of best-effort routes
 //	device    runs a second publisher and receiver for a device broker, moves the rules' subscriptions, and keeps the status
+//	broker    settles the records of a node whose broker is off
 //	topic     probes the broker's ACL, and chooses the named or the legacy topic
 package relay

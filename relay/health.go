@@ -94,7 +94,7 @@ func (r *Relay) CheckProgress() error {
 	r.health.mu.Lock()
 	err := r.health.checkProgress()
 	r.health.mu.Unlock()
-	if err != nil || r.o.Receiver == nil {
+	if err != nil || r.o.Receiver == nil || r.o.BrokerOff {
 		return err
 	}
 
@@ -126,6 +126,9 @@ func (r *Relay) Health() (trouble string, err error) {
 	}
 
 	if s != nil && (failed == nil || s.acked.Load() || s.inFlightBytes.Load() == 0) {
+		return "", nil
+	}
+	if failed == nil && r.o.BrokerOff {
 		return "", nil
 	}
 	if failed == nil {

@@ -65,6 +65,8 @@ type Options struct {
 	Birth *Birth
 	// Monitor stores the state of the connections for postrider status, while Run holds the lock. It may be nil.
 	Monitor *setup.Monitor
+	// BrokerOff makes the relay call outbox.Outbox.Settle instead of connecting. Receiver and Birth then serve only a Device.
+	BrokerOff bool
 }
 
 func (o Options) withDefaults() Options {

@@ -62,7 +62,9 @@ func (h *heldLock) acquire(ctx context.Context) (err error) {
 		return err
 	}
 
-	if b := r.o.Birth; b != nil {
+	if b := r.o.Birth; b != nil && r.o.BrokerOff {
+		b.checkedOnce.Do(func() { close(b.checked) }) // there is no state to wait for
+	} else if b != nil {
 		if _, err := b.readStanding(ctx); err != nil {
 			return err
 		}
@@ -72,7 +74,7 @@ func (h *heldLock) acquire(ctx context.Context) (err error) {
 
 	stopMonitor := r.o.Monitor.Start(ctx)
 	h.stops = append(h.stops, r.device.start(ctx))
-	if r.o.Receiver != nil {
+	if r.o.Receiver != nil && !r.o.BrokerOff {
 		h.stops = append(h.stops, startLoop(ctx, r.o.Receiver.run))
 	}
 	if r.status != nil {
@@ -101,7 +103,11 @@ func (r *Relay) supervise(ctx context.Context, prepare func() error) {
 		if err := prepare(); err != nil {
 			return err
 		}
-		*end = r.runSession(ctx)
+		if r.o.BrokerOff {
+			*end = r.settle(ctx)
+		} else {
+			*end = r.runSession(ctx)
+		}
 		return end.err
 	}
 
@@ -157,6 +163,8 @@ func (r *Relay) reportRestart(ctx context.Context, end sessionResult, reason str
 		r.log.Info("another relay holds the lock on this database; waiting", "err", end.err)
 	case reason == "copy", reason == "name_in_use":
 		log.Error("shipping is blocked; steps continue")
+	case r.o.BrokerOff:
+		log.Log(ctx, end.logLevel(), "cannot mark records as shipped; will retry")
 	case end.connected:
 		log.Log(ctx, end.logLevel(), "session ended; records wait in the outbox",
 			"first_in_flight", end.firstUnacked.String())

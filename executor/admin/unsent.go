@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"postrider/executor/internal/validate"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -57,4 +59,25 @@ func DropMessages(ctx context.Context, store *sqlite.Store, tenant, run, reason 
 		return rows[first:min(first+batchSize, len(rows))], nil
 	}
 	return applyToSelection(ctx, store, Selection{Tenant: tenant, Run: run}, reason, dropRecord, next)
+}
+
+// ReleaseBacklog makes a node whose broker is off treat its earlier backlog like new records. It returns the number of runs
+// that had one, or ErrConflict if the node was last started in another mode.
+func ReleaseBacklog(ctx context.Context, store *sqlite.Store) (runs int64, err error) {
+	switch mode, err := setup.ReadUplinkMode(ctx, store); {
+	case err != nil:
+		return 0, err
+	case !mode.Off:
+		return 0, fmt.Errorf("%w: the node was not last started with --broker off", validate.ErrConflict)
+	}
+	if runs, _, err = outbox.New(store, "").EarlierBacklog(ctx); runs == 0 {
+		return 0, err
+	}
+
+	return runs, store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		if err := (setup.UplinkMode{Off: true}).Save(ctx, tx); err != nil {
+			return err
+		}
+		return audit(ctx, tx, "release", "backlog", fmt.Sprint("runs: ", runs))
+	})
 }

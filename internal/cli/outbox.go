@@ -21,7 +21,8 @@ func (a *app) outboxCommand() *cobra.Command {
 		Use:     "outbox",
 		Short:   "List, count, requeue and drop outgoing records",
 		Example: "  postrider outbox ls\n  postrider outbox stats -o json\n  postrider outbox dead\n  postrider outbox requeue 17\n  postrider outbox drop --run run-1",
-	}, a.outboxLs(), a.outboxDead(), a.outboxRequeue(), a.outboxDrop(), a.outboxStats(), a.outboxFolds(), a.outboxForget())
+	}, a.outboxLs(), a.outboxDead(), a.outboxRequeue(), a.outboxDrop(), a.outboxRelease(),
+		a.outboxStats(), a.outboxFolds(), a.outboxForget())
 }
 
 // maxListed is the maximum --limit. A list is read in one snapshot and held in memory.

@@ -16,6 +16,7 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	"postrider/internal/ops"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -60,7 +61,7 @@ reads the node's last epoch from the broker.`,
 		}
 
 		r := restoreFlags{File: given[0]}
-		if s.Broker.URL != "" {
+		if s.Broker.URL != "" && s.Broker.URL != setup.BrokerOff {
 			if r.Known, err = epochLookup(s.Broker, s.Topics()); err != nil {
 				return err
 			}

@@ -42,7 +42,7 @@ After you edit the files of an app or an agent, run postrider reload.
 			"  postrider serve --broker tcp://broker:1883 --node line-1 --agent counter=exec:'python3 counter.py'\n" +
 			"  postrider serve --broker tls://broker --broker-user line-1 --broker-password-file /etc/postrider/password \\\n" +
 			"    --agent counter=go:counter\n" +
-			"  postrider serve --no-relay --node line-1 --agent counter=go:counter",
+			"  postrider serve --broker off --node line-1 --agent counter=go:counter",
 		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
 	return a.service(c, config.Serve, a.serve)

@@ -181,6 +181,9 @@ func ParseBroker(s string) (*url.URL, error) {
 			return nil, bad("contains a space or control character")
 		}
 	}
+	if strings.EqualFold(s, "off") {
+		return nil, bad("only a node's --broker can be off, and then has no other address; for a host of that name, write tcp://off")
+	}
 	scheme, rest, ok := strings.Cut(s, "://")
 	if !ok {
 		scheme, rest = "tcp", s

@@ -7,6 +7,7 @@ import (
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/internal/units"
+	"postrider/outbox"
 )
 
 // PendingReason says why the running relay is not shipping pending records at once. It returns "" if the relay has
@@ -18,6 +19,11 @@ func PendingReason(ctx context.Context, store *sqlite.Store) (string, error) {
 	}
 
 	switch uplink := relay.Report.Brokers[0]; {
+	case uplink.Address == setup.BrokerOff:
+		if runs, _, err := outbox.New(store, "").EarlierBacklog(ctx); runs == 0 {
+			return "", err
+		}
+		return "a backlog from before --broker off stays pending; see postrider outbox release --help", nil
 	case !uplink.Publishing:
 		return "the relay is not connected to its broker; run postrider status to see why", nil
 	case uplink.BatchUS > 0:

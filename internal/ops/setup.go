@@ -167,6 +167,8 @@ func (r *setupReader) addBrokers(q *Queues) {
 	for _, b := range r.relay.Report.Brokers {
 		state, effect := "connected", ""
 		switch {
+		case b.Address == setup.BrokerOff:
+			state = "off"
 		case !b.Publishing && !b.Receiving:
 			state, effect = "disconnected", "is not connected"
 		case !b.Receiving:

@@ -210,6 +210,13 @@ func (c *cut) split(ctx context.Context, tx *sqlite.Tx, b *branchRow, reason str
 		if err := outbox.ResetAttempts(ctx, tx, b.Branch); err != nil {
 			return fmt.Errorf("end branch %d at %d: %w", b.Branch, c.lsn, err)
 		}
+
+		// The whole backlog has moved, and is no newer for that. TestRestoreKeepsTheBacklogFromBeforeBrokerOff.
+		_, _, err := tx.Exec(ctx, "UPDATE branch SET backlog_id = (SELECT backlog_id FROM branch WHERE id = ?) WHERE id = ?",
+			b.Branch, c.replaced[b.Branch])
+		if err != nil {
+			return fmt.Errorf("end branch %d at %d: %w", b.Branch, c.lsn, err)
+		}
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func feedOf(b setup.Broker) uint32 {
 
 func brokersBehind(report setup.Relay) (feeds uint32) {
 	for _, b := range report.Brokers {
-		if !b.CaughtUp {
+		if !b.CaughtUp && b.Address != setup.BrokerOff {
 			feeds |= feedOf(b)
 		}
 	}

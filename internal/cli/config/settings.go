@@ -87,6 +87,10 @@ func (s *Settings) Parse(log *slog.Logger) error {
 		}
 	}
 
+	if strings.EqualFold(strings.TrimSpace(s.Broker.URL), node.BrokerOff) {
+		s.Broker.URL = node.BrokerOff
+	}
+
 	// A flag's 0 turns these off. In node.Options, 0 is the default and a negative value is off.
 	s.Retention.KeepShipped = cmp.Or(s.Retention.KeepShipped, -1)
 	s.Limits.MinFree = cmp.Or(s.Limits.MinFree, -1)
@@ -129,9 +133,15 @@ func (s *Settings) OnCommandLine(name string) bool { return OnCommandLine(s.cmd,
 
 func (s *Settings) hostsAgents() bool { return len(s.AgentSpecs)+len(s.Apps) > 0 }
 
+const noBrokerHint = "use --no-relay if postrider relay ships the records, or --broker off if there is no fleet"
+
 var errNoBroker = cmdkit.Usagef("--broker URL is required")
 
 func (s *Settings) checkCombinations() error {
+	if s.NoRelay && s.Broker.URL == node.BrokerOff {
+		return cmdkit.WithHint(cmdkit.Usagef("--broker off cannot be used with --no-relay"), noBrokerHint)
+	}
+
 	for _, d := range s.declared {
 		switch given := s.Given(d.name); {
 		case given && d.relay && s.NoRelay:
@@ -173,9 +183,9 @@ func (s *Settings) Missing() error {
 		return nil
 	case s.DeviceBroker.URL != "":
 		return cmdkit.WithHint(cmdkit.Usagef("--device-broker needs --broker URL for the events"),
-			"both flags may name the same broker")
+			"both flags may name the same broker; without a fleet, use --broker off")
 	case s.command&nodes != 0:
-		return cmdkit.WithHint(errNoBroker, "use --no-relay to run without a broker, and postrider relay to ship the records")
+		return cmdkit.WithHint(errNoBroker, noBrokerHint)
 	}
 	return errNoBroker
 }

@@ -20,6 +20,7 @@ func connectionSettings(b *node.Broker) []setting {
 			brief: "MQTT broker, such as tls://broker:8883",
 			help:  url,
 			helpIn: map[Command]string{
+				Serve:   url + "; off for a node without a fleet",
 				Relay:   url + " (required)",
 				Fold:    url + " (required)",
 				Bench:   url + " (default: an embedded broker)",
@@ -104,7 +105,7 @@ func (s *Settings) relaySettings() []setting {
 			brief: "address of the embedded broker",
 			help:  "run the embedded broker on `ADDR`; port 0 picks a free port"},
 		{name: "no-relay", in: Serve | Doctor, env: true, value: &s.NoRelay,
-			brief: "run without a broker",
+			brief: "keep records for a separate relay",
 			help:  "do not connect to a broker; run postrider relay separately to ship records"},
 		{name: "on-poison", in: relays, env: true, value: new("dead-letter"), relay: true,
 			choices: []string{"dead-letter", "hold"}, parse: setIf("hold", &s.Messaging.HoldPoison),

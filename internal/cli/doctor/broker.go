@@ -13,6 +13,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record/control"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -22,6 +23,9 @@ const nameInUseHint = "check --db and --node; if this database replaces the othe
 // checkBroker checks one address. It returns the finding "broker", followed by those about the broker's sessions,
 // features and topics.
 func (ch *checker) checkBroker(ctx context.Context, d Options, node sqlite.Node) []Finding {
+	if d.Broker.URL == setup.BrokerOff {
+		return []Finding{{"broker", StateSkip, "the broker is off", ""}}
+	}
 	if d.Broker.URL == "" {
 		return []Finding{ch.checkLastFailure(ctx, node, "no broker specified", "use --broker URL to check a broker")}
 	}

@@ -715,7 +715,7 @@ StatusBroker:
     role: {type: string, enum: [uplink, device]}
     address: {type: string, description: "The scheme, host and port of each server."}
     embedded: {type: boolean, description: The broker of `postrider dev`.}
-    state: {type: string, enum: [connected, disconnected, not_receiving, not_publishing, stopped, unknown]}
+    state: {type: string, enum: [connected, disconnected, not_receiving, not_publishing, stopped, unknown, "off"]}
     since: &statusTime {$ref: "#/components/schemas/OptionalTime"}
     last_error: {type: string, description: It stays after the connection has recovered.}
     last_error_time: *statusTime

@@ -12,6 +12,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"postrider/internal/setup"
 	"postrider/internal/units"
 	"postrider/internal/web/httpapi"
 )
@@ -151,6 +152,8 @@ func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sa
 	switch {
 	case c.Node.Broker == "":
 		brokerTone, brokerStatus = "", "No relay"
+	case c.Node.Broker == setup.BrokerOff:
+		brokerTone, brokerStatus = "", "No fleet"
 	case !passes(checks, "relay"):
 		brokerTone, brokerStatus = "bad", "Unavailable"
 	}
