@@ -69,3 +69,21 @@ func (g growthCheck) budgetFinding() Finding {
 	}
 	return f
 }
+
+// restoreFindings warns if a restore may not fit next to the database, now or at its budget. A restore copies the data,
+// and needs about as much again if that is mostly small runs or pending records, or if a salvage is on the same disk.
+func (g growthCheck) restoreFindings() []Finding {
+	data, free, when := float64(g.set.Used), g.diskFree, ""
+	if growth := float64(g.set.MaxDisk - g.set.Used); growth > 0 && free >= 2*data {
+		data, free = max(data, float64(g.set.Capacity)), min(free, max(2*g.reserve, g.FreeBytes-growth))
+		when = " once the database has grown to --max-disk"
+	}
+	if free >= 2*data {
+		return nil
+	}
+
+	detail := fmt.Sprintf("a restore may not fit%s: it needs %s to about %s, with %s free", when,
+		units.RoughSize(data), units.RoughSize(2*data), units.RoughSize(free))
+	return []Finding{{"restore", StateWarn, detail,
+		"set a lower --max-disk, free up disk space, or have another disk ready for a restore"}}
+}

@@ -78,6 +78,7 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	store.growth.assume(&d.Retention)
 	all := append(store.findings, ch.checkLocks(store.processes), ch.checkDisk(), store.growth.finding(),
 		checkEpoch(checkClock(time.Now(), store.wallUS), time.Now(), node.Epoch))
+	all = append(all, store.growth.restoreFindings()...)
 	if node.Name == "" {
 		node.Name = d.Name
 	}

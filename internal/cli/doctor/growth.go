@@ -26,10 +26,11 @@ const (
 // growthCheck holds the facts behind the finding "growth".
 type growthCheck struct {
 	sqlite.Growth
-	reserve float64 // free bytes at which a node refuses inputs
-	bounds  []bound // those that are not known to be set
-	advice  string  // format of the hint, with a verb for the list of bounds
-	set     query.Bounds
+	reserve  float64 // free bytes at which a node refuses inputs
+	bounds   []bound // those that are not known to be set
+	advice   string  // format of the hint, with a verb for the list of bounds
+	set      query.Bounds
+	diskFree float64 // FreeBytes without the free pages
 
 	unknown Finding // replaces the result if its check is set
 }
@@ -60,6 +61,10 @@ func checkNodeGrowth(ctx context.Context, store *sqlite.Store) growthCheck {
 		advice:  "to bound the size, start the node with --max-disk, or with %s",
 		set:     set,
 	}
+	if g.diskFree, _, err = store.Disk(); err != nil {
+		return growthUnknown(StateWarn, err.Error())
+	}
+
 	add := func(unset bool, data string, flags ...string) {
 		if unset {
 			g.bounds = append(g.bounds, bound{data, flags})
