@@ -110,6 +110,10 @@ func (a *app) salvage(ctx context.Context, file string) error {
 		return errors.New("backup interrupted; no backup was written")
 	case sqlite.IsDamage(err):
 		return cmdkit.WithHint(err, "%s", doctor.RestoreHint)
+	case sqlite.IsDiskFull(err): // even reading needs a little space, and the node recreates its spare file
+		return cmdkit.WithHint(err, "set DIR to a directory on another disk with 1.5 times the database's size free, "+
+			`and run: rm -f %[1]s.spare && %[2]s backup --salvage "${DIR:?}"/salvaged.db --db %[1]s`,
+			shellQuote(sqlite.SidePath(a.db, "")), programName())
 	case err != nil:
 		return err
 	case a.output != "table":

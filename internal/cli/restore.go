@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -100,6 +101,8 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		return cmdkit.WithHint(err, "run the same postrider restore again")
 	case err != nil && ctx.Err() != nil:
 		return errors.New("restore interrupted; nothing was changed")
+	case sqlite.IsDiskFull(err):
+		return cmdkit.WithHint(err, "%s", restoreSpaceHint(r.File, sqlite.SidePath(a.db, "")))
 	case errors.Is(err, sqlite.ErrOtherNode):
 		return cmdkit.WithHint(err, "set --db to the database of the backup's node, or to a new file")
 	case errors.Is(err, sqlite.ErrNotFound) && backupErr == nil:
@@ -140,6 +143,28 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	}
 	return a.fields(append(fields, "next", "run postrider doctor, start the node, then resend any inputs that it received "+
 		"after the backup; their calls will be performed again, or be uncertain in a restored workflow")...)
+}
+
+// restoreSpaceHint returns the remedy for a restore that does not fit next to the database db.
+//
+// Moving db away would hide its epoch and a possible rollback from the restore, so the commands restore over a copy.
+// They then overwrite db, which keeps its owner and mode. Its old WAL must be gone by then, or SQLite would apply it.
+// TestRestoreWithoutSpaceGivesStepsThatLoseNothing.
+func restoreSpaceHint(file, db string) string {
+	const freeSpace = "free up to 2.5 times the backup's size on the database's disk, and retry"
+	backup, backupErr := os.Stat(file)
+	old, oldErr := os.Stat(db)
+	disk, diskErr := sqlite.DiskOf(db)
+	if errors.Join(backupErr, oldErr, diskErr) != nil || os.SameFile(backup, old) ||
+		float64(backup.Size()-old.Size()) > disk.FreeBytes {
+		return freeSpace
+	}
+
+	return fmt.Sprintf(freeSpace+"; or keep the node stopped, open a shell as root or the database's owner, "+
+		"set DIR to an unused path on another disk, add your --broker flags, if any, and run: "+
+		`mkdir "$DIR" && cp -R %[1]s* "$DIR" && %[2]s restore %[3]s --db "$DIR"/%[4]s && sync && `+
+		`rm -f %[1]s-wal %[1]s-shm && cp "$DIR"/%[4]s %[1]s && sync`,
+		shellQuote(db), programName(), shellQuote(file), shellQuote(filepath.Base(db)))
 }
 
 // countUncertain counts the uncertain calls in the restored database.
