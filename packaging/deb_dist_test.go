@@ -89,10 +89,10 @@ func TestDistOnlyANewInstallationGetsADiskBudget(t *testing.T) {
 	}
 
 	for _, c := range []struct{ name, before, want string }{
-		{"new", "", "50%"},
-		{"new with a mount point", "mkdir -p /var/lib/postrider/lost+found\n", "50%"},
-		{"new after deleting everything", install + purge + "rm -r /var/lib/postrider\n", "50%"},
-		{"reinstall with a budget", install + database + remove, "50%"},
+		{"new", "", "20%"},
+		{"new with a mount point", "mkdir -p /var/lib/postrider/lost+found\n", "20%"},
+		{"new after deleting everything", install + purge + "rm -r /var/lib/postrider\n", "20%"},
+		{"reinstall with a budget", install + database + remove, "20%"},
 		{"budget deleted", install + "rm /etc/postrider/disk.env\n", ""},
 		{"budget turned off", install + set("POSTRIDER_MAX_DISK=0"), "0"},
 		{"upgrade", old, ""},

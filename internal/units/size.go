@@ -72,7 +72,7 @@ func ParseShare(s string) (bytes int64, percent float64, err error) {
 			return 0, percent, nil
 		}
 	}
-	return 0, 0, invalid("a percentage of at most 100, such as 50% or 12.5%", s, "")
+	return 0, 0, invalid("a percentage of at most 100, such as 20% or 12.5%", s, "")
 }
 
 // unitBytes returns the size of a unit that is given in upper case, or 0 if it is unknown.
