@@ -259,7 +259,7 @@ func (s *Settings) parseMaxDisk(value string) (err error) {
 	r := &s.Retention
 	r.MaxDisk, r.MaxDiskPercent, err = units.ParseShare(value)
 	if err == nil && r.MaxDisk != 0 && r.MaxDisk < node.MinDisk {
-		return fmt.Errorf("%s is below the minimum of %s; write a size with its unit, such as 2GB, or a percentage, such as 50%%",
+		return fmt.Errorf("%s is below the minimum of %s; write a size with its unit, such as 2GB, or a percentage, such as 20%%",
 			value, units.FormatSize(node.MinDisk))
 	}
 	return err

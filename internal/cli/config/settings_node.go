@@ -118,8 +118,8 @@ func (s *Settings) retentionSettings() []setting {
 	r := &s.Retention
 	return []setting{
 		{name: "max-disk", in: nodes, env: true, value: new(""), parse: s.parseMaxDisk,
-			brief: "delete old history beyond this: 2GB or 50%",
-			help: "keep the database and its write-ahead log within `LIMIT`, such as 2GB or 50% of the disk, by deleting " +
+			brief: "delete old history beyond this: 2GB or 20%",
+			help: "keep the database and its write-ahead log within `LIMIT`, such as 2GB or 20% of the disk, by deleting " +
 				"the oldest history; states, pending work and unsent records stay (default: 0, which sets no limit)"},
 		{name: "dedup-window", in: nodes, env: true, value: &r.DedupWindow, min: minute,
 			help: "remember input IDs for `DURATION` to detect duplicates"},
