@@ -279,7 +279,7 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		defer after.afterTurn(c)
 	}
 
-	if from.lsn >= c.exportable || c.held {
+	if from.lsn >= c.exportable || c.held || after.pausedBranches[c.id] {
 		return nil, nil
 	}
 	if c.parent.Valid && max(c.parentShipped.Int64, after.branches[c.parent.Int64].lsn) < c.parentExportable.Int64 {
