@@ -206,6 +206,8 @@ func TestKeptCommandsStillExpire(t *testing.T) {
 	withCard(t, testBudget, func(n *onCard) {
 		n.command("r", "1", "")
 		n.turnOver()
+		n.o.MaxDisk = 0
+		n.resetCleaner()
 		n.clean(19 * time.Hour)
 		n.wantCount(1, "outbox WHERE type = 'open'")
 

@@ -77,9 +77,10 @@ type passState struct {
 	exhausted            bool // its horizon has reached the present
 	deadInputs, deadWork deadScan
 
-	receiptsUS  int64 // observed time after which a receipt keeps its command
-	otherData   int64 // see Cleaner.otherData; 0: not estimated in this stage
-	unconfirmed bool  // the last batch has deleted unconfirmed records
+	receiptsUS  int64           // observed time after which a receipt keeps its command
+	otherData   int64           // see Cleaner.otherData; 0: not estimated in this stage
+	pins        []pendingDelete // those that the stage has found and not yet unpinned
+	unconfirmed bool            // the last batch has deleted unconfirmed records
 }
 
 // NewCleaner returns a Cleaner whose first pass is due at once. It counts the runs that expire in expired.
@@ -146,7 +147,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 		return true, nil
 	}
 
-	p.stage, p.run, p.otherData = p.stage+1, 0, 0
+	p.stage, p.run, p.otherData, p.pins = p.stage+1, 0, 0, nil
 	for p.stage < len(stages) && stages[p.stage].tight && !p.tight {
 		p.stage++
 	}

@@ -47,7 +47,7 @@ const noReceipts = math.MaxInt64
 // ageReceipts decides which receipted commands the pass keeps when the disk budget deletes the records around them.
 func (c *Cleaner) ageReceipts(ctx context.Context) error {
 	switch {
-	case !c.policy.hasBudget():
+	case !c.policy.hasBudget() && c.budget.Horizon == [3]int64{}: // no budget has ever deleted anything
 		c.pass.receiptsUS = noReceipts
 	case c.policy.KeepShipped > 0:
 		return c.store.Get(ctx, "SELECT "+observedNow+" - ?2",
@@ -73,39 +73,46 @@ func (d pendingDelete) pin(ctx context.Context, tx *sqlite.Tx, branch int64) err
 
 // unpinRecords queues pinned blocks for deletion once none of their records is needed.
 func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
-	return c.unpin(ctx, c.pass.receiptsUS, maxBatchRows/4)
+	return c.unpin(ctx, "r.run, r.row", c.pass.receiptsUS, batchRows)
 }
 
-// unpin does that for up to limit blocks, oldest first.
-func (c *Cleaner) unpin(ctx context.Context, receiptsUS int64, limit int) (more bool, err error) {
-	var list []pendingDelete
-	err = sqlite.EachRow(ctx, c.store, "list pinned records",
-		`SELECT r.run, r.row, r.low
-		FROM remains r
-		LEFT JOIN outbox p ON p.id = r.row
-		WHERE r.what = 4 AND NOT `+stillPinnedSQL("?1")+`
-		ORDER BY r.row LIMIT ?2`,
-		[]any{receiptsUS, limit},
-		func(rows *sql.Rows) error {
-			d := pendingDelete{kind: kindRecords}
-			err := rows.Scan(&d.run, &d.row, &d.low)
-			list = append(list, d)
-			return err
-		})
-	if err != nil || len(list) == 0 {
-		return false, err
+// unpinOldestCommands queues the oldest blocks that only receipted commands pin.
+func (c *Cleaner) unpinOldestCommands(ctx context.Context) (more bool, err error) {
+	return c.unpin(ctx, "r.row", noReceipts, c.batch().rows/chain.BlockSize)
+}
+
+// maxListedPins is the number of pins that one search returns. It examines all pins, so it must serve many batches.
+const maxListedPins = 16384
+
+// unpinStatement checks again, because a receiver may have been restored since the search.
+var unpinStatement = `DELETE FROM remains
+	WHERE run = ?1 AND what = 4 AND row = ?2
+		AND NOT EXISTS (SELECT 1 FROM outbox p WHERE p.id = ?2 AND ` + stillPinnedSQL("?3") + `)`
+
+func (c *Cleaner) unpin(ctx context.Context, order string, receiptsUS int64, limit int) (more bool, err error) {
+	p := &c.pass
+	if len(p.pins) == 0 {
+		p.pins, err = sqlite.All(ctx, c.store, "list pinned records", `SELECT r.run, r.row, r.low
+			FROM remains r INDEXED BY remains_held
+			LEFT JOIN outbox p ON p.id = r.row
+			WHERE r.what = 4 AND NOT `+stillPinnedSQL("?1")+`
+			ORDER BY `+order+` LIMIT ?2`,
+			[]any{receiptsUS, maxListedPins}, func(d *pendingDelete) []any { return []any{&d.run, &d.row, &d.low} })
+		if err != nil || len(p.pins) == 0 {
+			return false, err
+		}
 	}
 
+	list := p.pins[:min(len(p.pins), limit)]
+	p.pins = p.pins[len(list):]
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, d := range list {
-			n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = 4 AND row = ?", d.run, d.row)
+			n, _, err := tx.Exec(ctx, unpinStatement, d.run, d.row, receiptsUS)
+			if n == 1 {
+				d.kind = kindRecords
+				err = d.queue(ctx, tx)
+			}
 			if err != nil {
-				return fmt.Errorf("unpin records: %w", err)
-			}
-			if n != 1 {
-				continue
-			}
-			if err := d.queue(ctx, tx); err != nil {
 				return fmt.Errorf("unpin records: %w", err)
 			}
 		}

@@ -124,7 +124,7 @@ func (c *Cleaner) removeCommandsOrUnconfirmed(ctx context.Context) (more bool, e
 		return false, err
 	}
 
-	if more, err = c.unpin(ctx, noReceipts, c.batch().rows/chain.BlockSize); more || err != nil {
+	if more, err = c.unpinOldestCommands(ctx); more || err != nil {
 		if more && c.throttle.Allow("receipted") {
 			c.log.Warn("deleting receipted commands that a restored receiver may still need, to stay within --max-disk")
 		}
