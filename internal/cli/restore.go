@@ -17,7 +17,6 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	"postrider/internal/ops"
-	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -62,7 +61,7 @@ reads the node's last epoch from the broker.`,
 		}
 
 		r := restoreFlags{File: given[0]}
-		if s.Broker.URL != "" && s.Broker.URL != setup.BrokerOff {
+		if s.Broker.URL != "" && s.Broker.URL != node.BrokerOff {
 			if r.Known, err = epochLookup(s.Broker, s.Topics()); err != nil {
 				return err
 			}
