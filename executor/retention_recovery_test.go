@@ -251,3 +251,14 @@ func TestReceiptedCommandsOutlastAnOutageThatExceedsTheBudget(t *testing.T) {
 		n.wantResent(1)
 	})
 }
+
+func TestBudgetWaitsForNoFoldWhileTheBrokerIsOff(t *testing.T) {
+	withCard(t, testBudget, func(n *onCard) {
+		n.must(nil, n.newOutbox().SetBrokerOff(n.t.Context(), true))
+		n.feed(90, false, n.emit) // a burst
+		n.ackPending(1000, nil)
+		n.clean(20 * time.Second)
+		n.mustFit()
+		n.wantLogged(unconfirmedDeleted, false)
+	})
+}

@@ -35,9 +35,6 @@ func (o *Options) validateBrokerOff() error {
 	return nil
 }
 
-const backlogHint = "to ship the backlog, start the node with --broker URL; " +
-	"if no broker needs it, run postrider outbox release"
-
 // storeBrokerOff separates the records of this start from an earlier backlog, and reports that backlog.
 func (n *Node) storeBrokerOff(ctx context.Context) error {
 	box := outbox.New(n.db.store, n.Name())
@@ -45,9 +42,12 @@ func (n *Node) storeBrokerOff(ctx context.Context) error {
 		return err
 	}
 
+	if n.o.brokerOff() {
+		n.o.Logger.Info("the broker is off, so events count as shipped, and any known folds are forgotten")
+	}
 	if runs, _, _ := box.EarlierBacklog(ctx); runs > 0 { // checkEarlierBacklog reports an error
 		n.o.Logger.Warn("records from before --broker off stay pending, and so do the later records of their runs",
-			"runs", runs, "hint", backlogHint)
+			"runs", runs, "hint", setup.BacklogHint)
 	}
 	return nil
 }
@@ -56,7 +56,8 @@ func (n *Node) storeBrokerOff(ctx context.Context) error {
 func (n *Node) checkEarlierBacklog(ctx context.Context) (degraded string, err error) {
 	_, growing, err := outbox.New(n.db.store, n.Name()).EarlierBacklog(ctx)
 	if growing > 0 {
-		degraded = fmt.Sprintf("new records wait behind a backlog from before --broker off (runs: %d); %s", growing, backlogHint)
+		degraded = fmt.Sprintf("new records wait behind a backlog from before --broker off (runs: %d); %s",
+			growing, setup.BacklogHint)
 	}
 	return degraded, err
 }

@@ -23,7 +23,7 @@ func PendingReason(ctx context.Context, store *sqlite.Store) (string, error) {
 		if runs, _, err := outbox.New(store, "").EarlierBacklog(ctx); runs == 0 {
 			return "", err
 		}
-		return "a backlog from before --broker off stays pending; see postrider outbox release --help", nil
+		return "a backlog from before --broker off stays pending; " + setup.BacklogHint, nil
 	case !uplink.Publishing:
 		return "the relay is not connected to its broker; run postrider status to see why", nil
 	case uplink.BatchUS > 0:

@@ -10,6 +10,10 @@ import (
 // BrokerOff is the address of the uplink of a node without a fleet.
 const BrokerOff = "off"
 
+// BacklogHint is the remedy for a backlog from before the broker was turned off.
+const BacklogHint = "to ship the backlog, start the node with --broker URL; " +
+	"if no broker needs it, run postrider outbox release"
+
 // UplinkMode says whether the node was last started with --broker off.
 type UplinkMode struct {
 	Off       bool  `json:"off"`

@@ -194,7 +194,7 @@ func (c *Cleaner) removeConfirmed(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if len(folds) > 0 {
+	if uplink, _ := setup.ReadUplinkMode(ctx, c.store); uplink.Off || len(folds) > 0 { // after an error, a fold is expected
 		return c.removeShipments(ctx, c.horizon().ship, folds, c.pass.receiptsUS)
 	}
 

@@ -147,6 +147,9 @@ func (s *Settings) checkCombinations() error {
 		case given && d.relay && s.NoRelay:
 			return cmdkit.WithHint(cmdkit.Usagef("--%s cannot be used with --no-relay", d.name),
 				"pass it to postrider relay instead")
+		case given && s.Broker.URL == node.BrokerOff && strings.HasPrefix(d.name, "broker-") && d.name != "broker-client-id":
+			return cmdkit.WithHint(cmdkit.Usagef("--%s cannot be used with --broker off", d.name),
+				"remove the flag or its variable, or use --device-%s", d.name)
 		case given && d.needs != "" && !s.Given(d.needs):
 			return cmdkit.Usagef("--%s needs --%s", d.name, d.needs)
 		case d.with != "" && given != s.Given(d.with):

@@ -15,6 +15,7 @@ import (
 	"postrider/executor/query"
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/internal/units"
 	"postrider/outbox"
@@ -142,6 +143,12 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []Finding {
 	if stuck.Held+s.Dead+s.Unreceipted > 0 {
 		box.State, box.Hint = StateWarn,
 			"run postrider outbox ls --tenant '' to see the causes, then outbox requeue or outbox drop"
+	}
+	if held, _, err := outbox.New(store, "").EarlierBacklog(ctx); err != nil {
+		box = failedCheck("outbox", err)
+	} else if held > 0 {
+		box.Detail += fmt.Sprint(", runs with a backlog from before --broker off: ", held)
+		box.State, box.Hint = StateWarn, strings.TrimPrefix(box.Hint+"; "+setup.BacklogHint, "; ")
 	}
 	return []Finding{checkQueues(ctx, store, runs), box}
 }

@@ -34,7 +34,7 @@ func topicRate(b *testing.B, bin binary, roundTrip time.Duration) float64 {
 	const steps, messages = 200, 200 * 100
 
 	bin.write("series.py", seriesAgent)
-	node := bin.start("serve --node n --no-relay --agent", "series=exec:python3 series.py")
+	node := bin.start("serve --node n --no-relay", "--agent", "series=exec:python3 series.py")
 	node.awaitHealthy()
 	for range steps {
 		bin.run("send series r")
