@@ -192,6 +192,7 @@ func TestReceiptedCommandsOutlastOtherHistory(t *testing.T) {
 		n.command("finished", "3", `, "next": "done"`)
 		n.turnOver()
 
+		n.clean(time.Hour) // the finished run's deduplication window starts at this pass
 		n.clock.ShiftWall(30 * day)
 		n.clean(2 * time.Hour)
 		n.resetCleaner()
