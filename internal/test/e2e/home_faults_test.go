@@ -30,7 +30,10 @@ func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
 
 	python, meterAddr := filepath.Join(pythonTools(t), "python3"), mqtttest.Port(t)
 	_, meterPort, _ := net.SplitHostPort(meterAddr)
-	dir := copyHomeExample(t, strings.NewReplacer("5020", meterPort, `"5m"`, `"1s"`, `"3h"`, `"1s"`, `"10s"`, `"1h"`))
+
+	// The meter is read at each start. The call of a tick that fell due before the restore would be uncertain.
+	dir := copyHomeExample(t, strings.NewReplacer("5020", meterPort, `"5m"`, `"1s"`, `"3h"`, `"1s"`, `"10s"`, `"1h"`,
+		"@every 30s", "@every 1h"))
 	listening(t, spawn(t, python, filepath.Join(dir, "fake_meter.py"), meterPort), meterAddr)
 
 	_, url := mosquitto(t)
@@ -99,15 +102,17 @@ func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
 	expect(valve, `{"system_mode":"heat"}`)
 }
 
-// copyHomeExample returns a directory with the recipes, the SDK and the edited settings.
+// copyHomeExample returns a directory with the recipes, the SDK and the edited settings and meter.
 func copyHomeExample(t *testing.T, edits *strings.Replacer) string {
 	t.Helper()
 	dir := t.TempDir()
 	output(t, "cp", "-RL", "../../../examples/home/.", dir)
 
-	settings := filepath.Join(dir, "settings.toml")
-	if err := os.WriteFile(settings, []byte(edits.Replace(output(t, "cat", settings))), 0o644); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"settings.toml", "modbus.py"} {
+		file := filepath.Join(dir, name)
+		if err := os.WriteFile(file, []byte(edits.Replace(output(t, "cat", file))), 0o644); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return dir
 }
