@@ -107,7 +107,7 @@ func (n *onCard) turnOver() {
 	n.mustFit()
 }
 
-func TestLowDiskDeletesNoRecordsInVain(t *testing.T) {
+func TestLowDiskKeepsRecordsThatCannotFreeEnough(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		free      int64

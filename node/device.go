@@ -21,7 +21,8 @@ func (o *Options) validateDeviceBroker() error {
 		return nil
 	}
 	if o.Broker.URL == "" && o.Dev == nil {
-		return optionError("DeviceBroker", errors.New("needs a Broker for the events; both may have the same URL, or Broker may be BrokerOff"))
+		return optionError("DeviceBroker",
+			errors.New("needs a Broker for the events; both may have the same URL, or Broker may be BrokerOff"))
 	}
 
 	if bad, ok := errors.AsType[*OptionError](d.validate()); ok {

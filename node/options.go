@@ -44,7 +44,7 @@ type Options struct {
 	Schedules []Schedule
 
 	// Broker is where records are published. Without a URL the node runs no relay, and records wait in the outbox.
-	// A node that will have no relay later either should use BrokerOff.
+	// If no relay will ever run, use BrokerOff.
 	Broker Broker
 
 	// DeviceBroker is an optional second broker, for Messaging.Subscriptions and for messages without Uplink. Either

@@ -55,7 +55,7 @@ func (c *Cleaner) otherData(ctx context.Context) (int64, error) {
 }
 
 // recoveryLimit returns the size above which the records for recovery are deleted. Where other data alone exceeds the budget
-// or the disk, deleting them is in vain. They then only must not grow without end behind a fold that is gone.
+// or the disk, deleting them cannot free enough. The limit then only bounds their growth, in case a fold never returns.
 func (c *Cleaner) recoveryLimit(ctx context.Context) (int64, error) {
 	s := &c.space
 	if s.used <= s.lastResort.limit {
