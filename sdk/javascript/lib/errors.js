@@ -1,12 +1,8 @@
 // The errors of the SDK, and how an error is reported to the node.
 
 import { constants } from "node:os";
-import { basename, dirname, sep } from "node:path";
-import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
-
-const SDK_DIRECTORY = dirname(dirname(fileURLToPath(import.meta.url ?? "file:///bundle/lib/"))) + sep; // CommonJS has no URL
-const FRAME = /^\s+at (?:async |.*? \()?((?:file:\/)?\/.*):(\d+):\d+\)?$/gm;
+import { location } from "./stack.js";
 
 // The codes, besides those of the operating system, that DNS, fetch, axios and the SQLite drivers give transient errors.
 const TRANSIENT_CODE =
@@ -161,56 +157,6 @@ export function isTransient(error) {
     for (const inner of [cause, errors].flat()) chain.add(inner);
   }
   return false;
-}
-
-/**
- * Reports whether a source file is the user's own, and not part of the SDK or of an installed package.
- * @param {string} path
- */
-export function inApplication(path) {
-  const inSDK = path.startsWith(`${SDK_DIRECTORY}lib${sep}`) || path === `${SDK_DIRECTORY}index.js`;
-  return !inSDK && !path.split(sep).includes("node_modules");
-}
-
-/**
- * Creates an error with a stack of that many frames. By default, the SDK's own frames can crowd out the application's.
- * @template {Error} E
- * @param {() => E} create
- */
-export function withStack(create, frames = 1000) {
-  // A limit of Infinity crashes Node.js 26 while a debugger is attached.
-  const limit = Error.stackTraceLimit;
-  Reflect.set(Error, "stackTraceLimit", frames);
-  try {
-    return create();
-  } finally {
-    Reflect.set(Error, "stackTraceLimit", limit);
-  }
-}
-
-/** Returns FILE:LINE for the application's code that is running. */
-export function runningLine() {
-  return synchronousLocation(withStack(() => new Error()));
-}
-
-/**
- * Is like location, but ignores the frames that only await the code, such as the test that drives a Sim.
- * @param {unknown} error
- */
-export function synchronousLocation(error) {
-  return location({ stack: String(Object(error).stack).split(/^\s+at async /m, 1)[0] });
-}
-
-/**
- * Returns FILE:LINE for the innermost frame of the application in an error's stack.
- * @param {unknown} error
- */
-export function location(error) {
-  for (const [, file, line] of String(Object(error).stack).matchAll(FRAME)) {
-    const path = file.startsWith("file:") ? decodeURI(file.replace(/^file:\/\/|\?.*/g, "")) : file;
-    if (inApplication(path)) return `${basename(path)}:${line}`;
-  }
-  return undefined;
 }
 
 /**

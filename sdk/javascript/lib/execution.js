@@ -18,6 +18,7 @@ import { notesIn } from "./notes.js";
 import { Races } from "./races.js";
 import { Operation } from "./scheduler.js";
 import { Signatures } from "./signatures.js";
+import { stableFrames } from "./stack.js";
 import { Invalid } from "./validate.js";
 import { Reading } from "./values.js";
 
@@ -26,9 +27,6 @@ import { Reading } from "./values.js";
 const MAX_REFUSALS = 10_000;
 const MAX_BACKOFF = 300; // in seconds
 const LONG_SLEEP_MS = 60_000;
-
-/** The frames that differ between the operations of one loop. */
-const INCIDENTAL_FRAME = /\n.*\((?:node:|index \d).*/g;
 
 /** How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable. */
 const PERFORMED = /^(the tool ran|the call was performed), but /;
@@ -128,7 +126,7 @@ export class Execution {
   noteSite(operation, origin) {
     if (this.sites === undefined) return origin;
 
-    const site = `${operation} ${String(origin.stack).replace(INCIDENTAL_FRAME, "")}`;
+    const site = `${operation} ${stableFrames(origin)}`;
     if (this.scheduler.live) this.latestSites?.add(site);
     if (!this.sites.has(site)) this.sites.set(site, { stack: site });
     return this.sites.get(site) ?? origin;

@@ -3,6 +3,7 @@
 
 import { inspect } from "node:util";
 import { promiseHooks } from "node:v8";
+import { isThenInExecutor } from "./stack.js";
 
 /** @import { Candidate, Take } from "./races.js" */
 
@@ -51,7 +52,7 @@ export class Trace {
 
   /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
   get inExecutor() {
-    return /^\s+at Promise\.then [^]*^\s+at new Promise /m.test(this.site?.stack ?? "");
+    return this.site !== undefined && isThenInExecutor(this.site);
   }
 
   /**

@@ -2,12 +2,13 @@
 
 import { readPayload } from "./devices.js";
 import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
-import { Broken, Failure, Refused, Stuck, failureText, location, log, summary } from "./errors.js";
+import { Broken, Failure, Refused, Stuck, failureText, log, summary } from "./errors.js";
 import * as failure from "./failure.js";
 import { checkReturned } from "./ignored.js";
 import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { detach, notesIn } from "./notes.js";
+import { location } from "./stack.js";
 import { State } from "./state.js";
 import { OPTIONS, readOptions } from "./subscription.js";
 import * as time from "./time.js";

@@ -1,9 +1,9 @@
 // Describes the code that would have no effect. These are warnings, because the rest of such an app may work.
 
-import { runningLine } from "./errors.js";
 import * as json from "./json.js";
 import { assignedParameter } from "./parameters.js";
 import { get, kindOf, same, walk } from "./places.js";
+import { runningLine } from "./stack.js";
 import { covers } from "./topics.js";
 import { isValidator, probe } from "./validate.js";
 import { warn } from "./warnings.js";

@@ -1,7 +1,7 @@
 // JSON in which integers beyond 2^53 are BigInts.
 
 import crypto from "node:crypto";
-import { withStack } from "./errors.js";
+import { withStack } from "./stack.js";
 
 /** @typedef {Record<string, any>} Fields */
 /** @typedef {"typed" | "state" | "exact" | "canonical"} Mode */

@@ -1,12 +1,12 @@
 // A workflow's function from its start to its end: a result, a restart, or the undo list and a failure.
 
 import { ANSWER, FAILED_ANSWER } from "./effects.js";
-import { Cancelled, Failure, Refused, Restart, Timeout, Uncertain, Untraced } from "./errors.js";
-import { isExpected, location, synchronousLocation } from "./errors.js";
+import { Cancelled, Failure, Refused, Restart, Timeout, Uncertain, Untraced, isExpected } from "./errors.js";
 import * as failure from "./failure.js";
 import { INTERRUPTED } from "./gathers.js";
 import * as json from "./json.js";
 import { FOREIGN_AWAIT } from "./scheduler.js";
+import { location, synchronousLocation } from "./stack.js";
 import { performUndo } from "./undo.js";
 import { Invalid } from "./validate.js";
 import { Workflow } from "./workflow.js";

@@ -1,11 +1,11 @@
 // What an App has declared, as the server and Sim use it.
 
 import { Broken, Refused, RunFailed, StepError, Stuck, detail, isTransient, lastLine, log, summary } from "./errors.js";
-import { runningLine } from "./errors.js";
 import { Ignored } from "./ignored.js";
 import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { within } from "./scope.js";
+import { runningLine } from "./stack.js";
 import { Tools, checkName } from "./tool.js";
 import { WorkflowAgent } from "./workflowagent.js";
 

@@ -6,6 +6,7 @@
 import { Member } from "./combinators.js";
 import { Misled } from "./errors.js";
 import { Operation } from "./scheduler.js";
+import { isInExecutor } from "./stack.js";
 
 /** @import { Trace } from "./flow.js" */
 /** @import { Fields } from "./json.js" */
@@ -109,7 +110,7 @@ export class Races {
    */
   #hasLostInExecutor({ operation: { callback }, outlasted }) {
     if (!outlasted || !callback || settlesAnother(callback.trace)) return false;
-    return /^\s+at new Promise /m.test(String(callback.site.stack));
+    return isInExecutor(callback.site);
   }
 
   /**

@@ -1,9 +1,9 @@
 // Runs a workflow's code until all of it waits, and halts it after a bug.
 
-import { Cancelled, Misled, Restart, Stuck } from "./errors.js";
-import { detail, isExpected, isFailed, location, log, runningLine, synchronousLocation } from "./errors.js";
+import { Cancelled, Misled, Restart, Stuck, detail, isExpected, isFailed, log } from "./errors.js";
 import { Flow } from "./flow.js";
 import { microtasks, watchMissingMembers } from "./scope.js";
+import { ensureLocation, location, runningLine, synchronousLocation } from "./stack.js";
 
 export const FOREIGN_AWAIT =
   "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
@@ -246,7 +246,7 @@ export class Scheduler {
     try {
       return body();
     } catch (bug) {
-      if (bug instanceof Error && synchronousLocation(bug) === undefined) Error.captureStackTrace(bug);
+      if (bug instanceof Error) ensureLocation(bug);
       this.halt(bug);
       return undefined;
     }

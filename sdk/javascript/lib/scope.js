@@ -4,8 +4,8 @@
 // change the order in which its branches run.
 
 import { AsyncLocalStorage, createHook } from "node:async_hooks";
-import { withStack } from "./errors.js";
 import { tracePromises } from "./flow.js";
+import { isPromised, withStack } from "./stack.js";
 
 const { nextTick } = process;
 const { setImmediate } = globalThis; // a test may replace both with fakes
@@ -176,12 +176,6 @@ export function replace(object, name, wrapper) {
   return () => void Reflect.set(object, name, original);
 }
 
-// A timer or I/O with a plain callback is tolerated, because loggers use those.
-const PROMISED = /^\s+at (new Promise |.*node:.*(promises|undici|webcrypto))/m;
-
-// Node.js schedules its own work when a promise is resolved twice, as in Promise.race.
-const BOOKKEEPING = "node:internal/process/promises";
-
 let watchers = 0;
 let stopTracing = () => {};
 let watching = true;
@@ -198,8 +192,7 @@ const hook = createHook({
     const stack = withStack(() => new Error(), 30);
     if (type === "PROMISE") return workflow.promised(stack);
 
-    const frames = String(stack.stack);
-    if (type.endsWith("PROMISE") || (PROMISED.test(frames) && !frames.includes(BOOKKEEPING))) workflow.foreign(stack);
+    if (type.endsWith("PROMISE") || isPromised(stack)) workflow.foreign(stack);
   },
 });
 

@@ -5,10 +5,11 @@ import { relative } from "node:path";
 import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
 import { Cache } from "./cache.js";
-import { detail, inApplication, log } from "./errors.js";
+import { detail, log } from "./errors.js";
 import * as failure from "./failure.js";
 import { VERSION } from "./journal.js";
 import * as json from "./json.js";
+import { inApplication } from "./stack.js";
 import { readLines, takeOutput } from "./stdio.js";
 
 /** @import { Program } from "./program.js" */

@@ -3,8 +3,8 @@
 import childProcess from "node:child_process";
 import { createRequire, syncBuiltinESMExports } from "node:module";
 import { Socket } from "node:net";
-import { runningLine } from "./errors.js";
 import { currentScope, replace } from "./scope.js";
+import { runningLine } from "./stack.js";
 
 export const REMEDY = "every step repeats it, so move it into a tool, or into ctx.run if it only reads";
 

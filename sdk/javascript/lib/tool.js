@@ -1,13 +1,14 @@
 // Functions that the node performs as calls.
 
 import { Conversions } from "./conversions.js";
-import { Failure, Stuck, detail, failureText, lastLine, runningLine } from "./errors.js";
+import { Failure, Stuck, detail, failureText, lastLine } from "./errors.js";
 import * as json from "./json.js";
 import { attach, detach, isDiscreet, typeNotes } from "./notes.js";
 import { matchByStem, readDefaults, readParameters, signatureOf } from "./parameters.js";
 import { same } from "./places.js";
 import { currentScope, misuse, within } from "./scope.js";
 import { isShort } from "./source.js";
+import { runningLine } from "./stack.js";
 import { Invalid, checkOptions, checkText, isValidator, jsonSchema, optionalValidator, validate } from "./validate.js";
 import { Reading } from "./values.js";
 import { warn } from "./warnings.js";

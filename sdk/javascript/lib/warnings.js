@@ -1,7 +1,8 @@
 // Warnings at run time.
 
-import { log, runningLine } from "./errors.js";
+import { log } from "./errors.js";
 import { currentScope } from "./scope.js";
+import { runningLine } from "./stack.js";
 
 const MAX_WARNINGS = 1000; // the keys of a record make the number of fields unbounded
 

@@ -2,11 +2,12 @@
 
 import { Checksums } from "./checksums.js";
 import { ASK_PREFIX, Effects, command } from "./effects.js";
-import { Restart, Stuck, location, log } from "./errors.js";
+import { Restart, Stuck, log } from "./errors.js";
 import * as json from "./json.js";
 import { uncovered } from "./messages.js";
 import { Operation } from "./scheduler.js";
 import { currentScope, misuse, watchMissingMembers } from "./scope.js";
+import { location } from "./stack.js";
 import * as time from "./time.js";
 import { checkOptions, checkText, isValidator, optionalValidator } from "./validate.js";
 

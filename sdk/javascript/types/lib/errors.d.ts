@@ -14,29 +14,6 @@ export function isExpected(error: unknown): error is Failure | Uncertain | Cance
  */
 export function isTransient(error: unknown): boolean;
 /**
- * Reports whether a source file is the user's own, and not part of the SDK or of an installed package.
- * @param {string} path
- */
-export function inApplication(path: string): boolean;
-/**
- * Creates an error with a stack of that many frames. By default, the SDK's own frames can crowd out the application's.
- * @template {Error} E
- * @param {() => E} create
- */
-export function withStack<E extends Error>(create: () => E, frames?: number): E;
-/** Returns FILE:LINE for the application's code that is running. */
-export function runningLine(): string | undefined;
-/**
- * Is like location, but ignores the frames that only await the code, such as the test that drives a Sim.
- * @param {unknown} error
- */
-export function synchronousLocation(error: unknown): string | undefined;
-/**
- * Returns FILE:LINE for the innermost frame of the application in an error's stack.
- * @param {unknown} error
- */
-export function location(error: unknown): string | undefined;
-/**
  * Returns an error's type and location. Its text is left out, because a summary may be published.
  * @param {unknown} error
  */
