@@ -89,7 +89,7 @@ lint_javascript() {
 		"${tsc[@]}" --lib es2022,dom,dom.iterable --module preserve --baseUrl $modules .ci/js/globals.d.ts
 
 	create_vercel_project types
-	run "${tsc[@]}" "${node[@]}" "$scratch/postrider/lib/ai.js" "$scratch"/*_app.mjs
+	run "${tsc[@]}" "${node[@]}" "$scratch/postrider/lib/adapters/vercel.js" "$scratch"/*_app.mjs
 
 	for file in "${VENDORED[@]}"; do
 		run cmp "$modules/$file" "$VENDOR_DIR/${file##*/}"

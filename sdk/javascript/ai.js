@@ -1,3 +1,3 @@
 // The adapter for Vercel's AI SDK. Only this entry point needs the package "ai".
 
-export { durable } from "./lib/ai.js";
+export { durable } from "./lib/adapters/vercel.js";

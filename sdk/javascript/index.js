@@ -2,23 +2,23 @@
 //
 // Declare them on an App, call app.main(import.meta), and run the program with: postrider dev --app 'node app.mjs'
 
-export { App } from "./lib/app.js";
-export { Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Unavailable } from "./lib/client.js";
-export { Cancelled, Failure, Timeout, Uncertain } from "./lib/errors.js";
-export { Agent, Context } from "./lib/handler.js";
-export { Paused, Sim } from "./lib/sim.js";
-export { currentCall } from "./lib/tool.js";
-export { Workflow } from "./lib/workflow.js";
+export { App } from "./lib/host/app.js";
+export { Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Unavailable } from "./lib/client/client.js";
+export { Cancelled, Failure, Timeout, Uncertain } from "./lib/base/errors.js";
+export { Agent, Context } from "./lib/agents/handler.js";
+export { Paused, Sim } from "./lib/sim/sim.js";
+export { currentCall } from "./lib/agents/tool.js";
+export { Workflow } from "./lib/workflow/context.js";
 
 export const version = "0.5.0";
 
-/** @typedef {import("./lib/tool.js").Call} Call */
-/** @typedef {import("./lib/client.js").Status} Status */
+/** @typedef {import("./lib/agents/tool.js").Call} Call */
+/** @typedef {import("./lib/client/client.js").Status} Status */
 /**
  * @template [T=any]
- * @typedef {import("./lib/handler.js").Result<T>} Result
+ * @typedef {import("./lib/agents/handler.js").Result<T>} Result
  */
 /**
  * @template [T=any]
- * @typedef {import("./lib/validate.js").Validator<T>} Validator
+ * @typedef {import("./lib/values/validators.js").Validator<T>} Validator
  */

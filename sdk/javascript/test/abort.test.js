@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Failure, Paused, Sim } from "../index.js";
-import { programs } from "../lib/program.js";
+import { programs } from "../lib/host/program.js";
 import { Shop, act, appWith, held, step, z } from "./support.js";
 
 const START = { type: "start", data: null };

@@ -4,11 +4,11 @@ import { mock, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { Failure } from "../index.js";
-import { Cache } from "../lib/cache.js";
-import * as json from "../lib/json.js";
-import { programs } from "../lib/program.js";
-import { Step } from "../lib/step.js";
-import { assignsShared, changesCaller } from "../lib/variables.js";
+import * as json from "../lib/base/json.js";
+import { programs } from "../lib/host/program.js";
+import { Cache } from "../lib/workflow/cache/cache.js";
+import { assignsShared, changesCaller } from "../lib/workflow/cache/isolation.js";
+import { Step } from "../lib/workflow/step.js";
 import { MIB, answer, assertSameReplies, withPool } from "./pool.js";
 import { appWith, assertPaused, request, start, z } from "./support.js";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Failure, Sim } from "../index.js";
-import { programs } from "../lib/program.js";
+import { programs } from "../lib/host/program.js";
 import { load, step, warningsOf, z } from "./support.js";
 
 const [fc, v] = [load("fast-check"), load("valibot")];

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { App, Paused, Sim } from "../index.js";
-import * as json from "../lib/json.js";
-import { FEATURES, programs } from "../lib/program.js";
+import * as json from "../lib/base/json.js";
+import { FEATURES, programs } from "../lib/host/program.js";
 import { appWith, step } from "./support.js";
 
 const CASES = JSON.parse(readFileSync(new URL("../../../testdata/sdk/downtime.json", import.meta.url), "utf8"));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Failure, Sim, Timeout } from "../index.js";
-import { describe, restore } from "../lib/failure.js";
+import { describe, restore } from "../lib/values/failure.js";
 import { appWith, start } from "./support.js";
 
 class Declined extends Failure {

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Checksums } from "../lib/checksums.js";
-import { JournalText, findMember } from "../lib/journaltext.js";
-import * as json from "../lib/json.js";
-import { typeNotes } from "../lib/notes.js";
-import { State } from "../lib/state.js";
-import { splitLines } from "../lib/stdio.js";
-import { isPlain, verbatimTest } from "../lib/verbatim.js";
+import { State } from "../lib/agents/state.js";
+import * as json from "../lib/base/json.js";
+import { splitLines } from "../lib/host/stdio.js";
+import { typeNotes } from "../lib/values/notes.js";
+import { isPlain, verbatimTest } from "../lib/values/verbatim.js";
+import { Checksums } from "../lib/workflow/checksums.js";
+import { JournalText, findMember } from "../lib/workflow/journaltext.js";
 import { random, warningsOf, z } from "./support.js";
 
 const next = random(1);

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Sim } from "../index.js";
-import * as json from "../lib/json.js";
-import { Program } from "../lib/program.js";
+import * as json from "../lib/base/json.js";
+import { Program } from "../lib/host/program.js";
 
 const LIMIT = 900;
 const TOO_DEEP = [LIMIT + 1, 3000, 6000, 9999];

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Sim } from "../index.js";
-import { sha256 } from "../lib/json.js";
-import { programs } from "../lib/program.js";
+import { sha256 } from "../lib/base/json.js";
+import { programs } from "../lib/host/program.js";
 import { step, warningsOf, z } from "./support.js";
 
 const Masked = z.string().transform((card) => `*${card.slice(-4)}`);

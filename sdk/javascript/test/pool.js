@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { Cache, Slot } from "../lib/cache.js";
-import * as json from "../lib/json.js";
-import { Program } from "../lib/program.js";
-import { Step } from "../lib/step.js";
+import * as json from "../lib/base/json.js";
+import { Program } from "../lib/host/program.js";
+import { Cache, Slot } from "../lib/workflow/cache/cache.js";
+import { Step } from "../lib/workflow/step.js";
 import { random } from "./support.js";
 
 export const MIB = 2 ** 20;

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import * as json from "../lib/json.js";
+import * as json from "../lib/base/json.js";
 import { request } from "./support.js";
 
 const SOURCE = `

@@ -7,9 +7,9 @@ import { build as garden } from "../../../testdata/sdk/javascript/garden.mjs";
 import { build as home } from "../../../testdata/sdk/javascript/home.mjs";
 import { build } from "../../../testdata/sdk/javascript/shop.mjs";
 import { App, Paused, Sim } from "../index.js";
-import * as json from "../lib/json.js";
-import { programs } from "../lib/program.js";
-import { SimNode } from "../lib/simnode.js";
+import * as json from "../lib/base/json.js";
+import { programs } from "../lib/host/program.js";
+import { SimNode } from "../lib/sim/node.js";
 import { assertSameReplies } from "./pool.js";
 import { step } from "./support.js";
 

@@ -18,8 +18,8 @@ function install(t, from, to) {
 test("a location is the innermost frame outside the SDK and the installed packages", async (t) => {
   const project = install(t, "..", "postrider");
   const url = (file) => pathToFileURL(join(project, file));
-  const { location, synchronousLocation } = await import(url("postrider/lib/stack.js"));
-  const foreign = ["postrider/index.js", "postrider/lib/json.js", "postrider/lib/flow.js", "node_modules/a/a.js"];
+  const { location, synchronousLocation } = await import(url("postrider/lib/base/stack.js"));
+  const foreign = ["postrider/index.js", "postrider/lib/workflow/runtime/causes.js", "node_modules/a/a.js"];
   const inner = foreign.map((file) => `    at f (${url(file)}:1:1)\n`).join("");
 
   for (const folder of [".", "lib", "lib/base", "postrider", "postrider/library", "postrider-shop/lib"]) {
@@ -34,7 +34,7 @@ test("a location is the innermost frame outside the SDK and the installed packag
 
 test("a bundle belongs to the application, unless its directory is named lib", async (t) => {
   for (const folder of [".", "dist", "lib/shop", "lib/base", "lib"]) {
-    const project = install(t, "../lib/stack.js", `${folder}/app.mjs`);
+    const project = install(t, "../lib/base/stack.js", `${folder}/app.mjs`);
     const { runningLine } = await import(pathToFileURL(join(project, folder, "app.mjs")));
     assert.equal(runningLine().startsWith("app.mjs:"), folder !== "lib", folder);
   }

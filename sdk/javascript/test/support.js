@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename } from "node:path";
 import { App, Failure, Paused, Sim } from "../index.js";
-import * as json from "../lib/json.js";
-import { FEATURES, programs } from "../lib/program.js";
-import { warned } from "../lib/warnings.js";
+import * as json from "../lib/base/json.js";
+import { warned } from "../lib/base/warnings.js";
+import { FEATURES, programs } from "../lib/host/program.js";
 
 export { z } from "../../../.ci/js/node_modules/zod/index.js";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { test } from "node:test";
 import { App, Failure, Sim } from "../index.js";
-import { FEATURES, programs } from "../lib/program.js";
+import { FEATURES, programs } from "../lib/host/program.js";
 import { step, z } from "./support.js";
 
 const UNATTENDED = { features: [...FEATURES, "unattended"], unattended: true };

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { nextTick } from "../lib/cron.js";
-import * as json from "../lib/json.js";
-import { readDefaults, readParameters } from "../lib/parameters.js";
-import { milliseconds } from "../lib/time.js";
-import { Tool } from "../lib/tool.js";
-import { overlap } from "../lib/topics.js";
+import { readDefaults, readParameters } from "../lib/agents/parameters.js";
+import { Tool } from "../lib/agents/tool.js";
+import * as json from "../lib/base/json.js";
+import { milliseconds } from "../lib/base/time.js";
+import { overlap } from "../lib/base/topics.js";
+import { nextTick } from "../lib/sim/cron.js";
 import { random, z } from "./support.js";
 
 test("numbers keep their value and their type", () => {

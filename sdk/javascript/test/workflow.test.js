@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Failure, Sim, currentCall } from "../index.js";
-import { programs } from "../lib/program.js";
+import { programs } from "../lib/host/program.js";
 import { appWith, assertPaused, lineOf, random, request, start, step, z } from "./support.js";
 
 const START = { type: "start", data: null };

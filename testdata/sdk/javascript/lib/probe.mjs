@@ -1,8 +1,8 @@
 // Observes and disturbs the SDK's cache, through its private methods.
 
 import { appendFileSync } from "node:fs";
-import { Cache } from "../../../../sdk/javascript/lib/cache.js";
-import { Step } from "../../../../sdk/javascript/lib/step.js";
+import { Cache } from "../../../../sdk/javascript/lib/workflow/cache/cache.js";
+import { Step } from "../../../../sdk/javascript/lib/workflow/step.js";
 
 /**
  * Adds a byte to the file "resumed" for each step that continues a kept workflow.

@@ -1,0 +1,264 @@
+// The effects that handlers and workflows have in common.
+
+import * as json from "../base/json.js";
+import * as time from "../base/time.js";
+import { Conversions } from "../values/conversions.js";
+import { isDiscreet, notesIn } from "../values/notes.js";
+import { checkOptions, checkText } from "../values/validators.js";
+import { Reading } from "../values/values.js";
+
+/** @import { AnyAgent } from "../host/program.js" */
+/** @import { Note } from "../values/notes.js" */
+
+/**
+ * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
+ */
+
+// A command whose ID has this prefix expects an answer, which is a command of one of these types.
+export const ASK_PREFIX = "ask:";
+export const ANSWER = "reply";
+export const FAILED_ANSWER = "reply.failure";
+
+// The command that cancels the workflow which a question has started, and the node's answer if none will follow.
+export const CANCEL_ASK = "postrider.ask.cancel";
+export const CANCEL_ANSWER = "reply.cancel";
+
+/** Collects the fields of one step's reply. While it is disabled, it discards them. */
+export class Reply {
+  /** @type {json.Fields} */
+  fields = {};
+  enabled = true;
+  conversions = new Conversions();
+  #typed;
+  #peers;
+
+  /**
+   * @param {json.Fields} request
+   * @param {Map<string, AnyAgent>} [peers] The agents of the app.
+   */
+  constructor(request = {}, peers) {
+    this.#peers = peers;
+    this.#typed = Boolean(request.features?.includes("types"));
+  }
+
+  /**
+   * Returns the data and the types of a command.
+   * @param {unknown} value
+   * @param {Receiver} receiver
+   * @param {boolean} typed The types will arrive.
+   * @returns {{ data: unknown, types?: json.Fields }}
+   */
+  pack(value, receiver, typed = this.#typed) {
+    const data = json.encode(value, typed ? "typed" : undefined);
+    const notes = this.#notesFor(receiver, data, this.conversions.notes(value));
+    if (!typed && notes.length > 0) new Reading(undefined, { data, notes }, "data").audit(receiver.agent);
+
+    // Even without notes, types tell a later receive that the sender has had converted values.
+    return typed && (notes.length > 0 || this.conversions.any()) ? { data, types: { js: notes } } : { data };
+  }
+
+  /**
+   * Returns the data and the types of an answer.
+   * @param {unknown} value
+   * @param {json.Fields} asker
+   */
+  packAnswer(value, { agent, originals = false }) {
+    return this.pack(value, { agent, local: originals });
+  }
+
+  /**
+   * Lets the answer to a local question have all original inputs. The receiver cannot tell which askers are local.
+   * @param {json.Fields} question
+   */
+  askForOriginals(question) {
+    if (!this.#typed || question.agent.includes("@")) return;
+    question.types = { js: [...(question.types?.js ?? []), { at: [], originals: true }] };
+  }
+
+  /**
+   * Leaves out the original inputs that may be secret, unless a local receiver may need them.
+   * @param {Receiver} receiver
+   * @param {unknown} data
+   * @param {Note[]} notes
+   */
+  #notesFor({ agent, type, local = !agent.includes("@") }, data, notes) {
+    const discreet = notes.filter((note) => isDiscreet(note, data));
+    if (!local || discreet.length === notes.length) return discreet;
+
+    const reader = this.#peers?.get(agent)?.readerOf(type);
+    if (reader === undefined) return notes;
+    try {
+      const { used } = new Reading(reader.validator, { data, notes, lenient: true }, "data").prune();
+      return [...new Set([...discreet, ...used])];
+    } catch {
+      return discreet; // the receiver reports the invalid input
+    }
+  }
+
+  /**
+   * @param {string} field
+   * @param {unknown} item
+   */
+  add(field, item) {
+    if (this.enabled) (this.fields[field] ??= []).push(item);
+  }
+
+  /**
+   * @param {string} type
+   * @param {unknown} data
+   */
+  emit(type, data) {
+    this.add("events", { type, data });
+  }
+
+  /**
+   * Cancels a command, also one of this reply: the node applies cancellations before commands.
+   * @param {string} id
+   */
+  cancel(id) {
+    if (!this.enabled) return;
+    this.fields.commands &&= this.fields.commands.filter((/** @type {json.Fields} */ command) => command.id !== id);
+    if (!this.fields.cancel?.includes(id)) this.add("cancel", id);
+  }
+
+  /** Returns the fields of emit, publish and send. Unlike the others, they leave nothing to wait for. */
+  sent() {
+    const { events, messages } = this.fields;
+    const commands = this.fields.commands?.filter((/** @type {json.Fields} */ c) => !c.id && !c.reply_to);
+    return json.withoutEmpty({ events, messages, commands });
+  }
+
+  /**
+   * @param {json.Fields | undefined} asker
+   * @param {string} type
+   * @param {unknown} data
+   * @param {json.Fields} [types]
+   */
+  answer(asker, type, data, types) {
+    if (!asker) return;
+    this.add("commands", {
+      agent: `${asker.agent}@${asker.node}`,
+      run: asker.run,
+      reply_to: asker.id,
+      type,
+      data,
+      types,
+    });
+  }
+}
+
+/**
+ * Returns the sender of an input if it waits for an answer.
+ * @param {json.Fields} input
+ * @returns {json.Fields | undefined}
+ */
+export function askerOf(input) {
+  if (!input.from?.id?.startsWith(ASK_PREFIX)) return undefined;
+  return notesIn(input.types)?.some((note) => note.originals) ? { ...input.from, originals: true } : input.from;
+}
+
+/**
+ * @param {string} agent
+ * @param {string} run
+ * @param {string} type
+ * @param {unknown} data
+ * @param {Reply} reply
+ * @returns {json.Fields}
+ */
+export function command(agent, run, type, data, reply) {
+  return {
+    agent: checkText("agent", agent),
+    run: checkText("run", run),
+    type: checkText("type", type),
+    ...reply.pack(data, { agent, type }),
+  };
+}
+
+/**
+ * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
+ * @typedef {{ field: string, item: json.Fields, action?: string, args?: unknown }} Effect
+ */
+
+/** What a step can do. The node commits the effects together with the state, and then carries them out. */
+export class Effects {
+  #step;
+
+  /**
+   * @param {json.Fields} request
+   * @param {{ reply: Reply, now(): string, act(build: () => Effect): void }} step
+   */
+  constructor(request, step) {
+    this.#step = step;
+    /** @readonly @type {string} */
+    this.tenant = request.tenant;
+    /** @readonly @type {string} */
+    this.agent = request.agent;
+    /** @readonly @type {string} */
+    this.runName = request.run;
+    /** @readonly @type {string} The text from which the run's name was derived, such as "Living Room", or else that name. */
+    this.originalName = request.original_name ?? request.run;
+  }
+
+  /** The time of the step that runs this line first. Unlike the clock, it is the same in a replay, and virtual in a Sim. */
+  get now() {
+    return new Date(this.#step.now());
+  }
+
+  /**
+   * Publishes an event for consumers.
+   * @param {string} type
+   * @param {unknown} [data]
+   * @param {{ subject?: string }} [options]
+   */
+  emit(type, data, options = {}) {
+    this.#step.act(() => {
+      const { subject } = checkOptions("ctx.emit", options, ["subject"]);
+      if (checkText("type", type).startsWith("postrider.")) {
+        throw new TypeError(`the event type ${type} is reserved for the runtime`);
+      }
+      return { field: "events", item: { type, data: json.encode(data), subject } };
+    });
+  }
+
+  /**
+   * Publishes an MQTT message. A string or a Uint8Array is sent as it is, and any other payload as JSON.
+   * @param {string} topic
+   * @param {unknown} payload
+   * @param {{ retain?: boolean, expiresIn?: time.Duration, uplink?: boolean }} [options]
+   */
+  publish(topic, payload, options = {}) {
+    this.#step.act(() => {
+      const { retain, expiresIn, uplink } = checkOptions("ctx.publish", options, ["retain", "expiresIn", "uplink"]);
+      if (/[+#]|^\$/.test(checkText("topic", topic))) {
+        throw new TypeError(`cannot publish to ${topic}, because it has a wildcard or starts with $`);
+      }
+
+      const form = payload instanceof Uint8Array ? "base64" : typeof payload === "string" ? "text" : "data";
+      /** @type {json.Fields} */
+      const item = { topic, [form]: json.encode(payload) };
+      if (retain) item.retain = true;
+      if (uplink) item.uplink = true;
+      if (expiresIn != null) item.expires_in = time.expiry(expiresIn);
+      return { field: "messages", item, action: `publish ${topic}`, args: payload };
+    });
+  }
+
+  /**
+   * Sends an input to a run of an agent, which is NAME or NAME@NODE. It does not wait for an answer.
+   * @param {string} agent
+   * @param {string} run
+   * @param {string} type
+   * @param {unknown} [data]
+   * @param {{ delay?: time.Duration | Date, expiresIn?: time.Duration }} [options]
+   */
+  send(agent, run, type, data, options = {}) {
+    this.#step.act(() => {
+      const { delay, expiresIn } = checkOptions("ctx.send", options, ["delay", "expiresIn"]);
+      const item = command(agent, run, type, data, this.#step.reply);
+      if (delay != null) Object.assign(item, time.due(delay));
+      if (expiresIn != null) item.expires_in = time.expiry(expiresIn);
+      return { field: "commands", item, action: `send ${agent} ${type}`, args: [run, data] };
+    });
+  }
+}

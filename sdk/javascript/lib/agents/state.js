@@ -1,0 +1,240 @@
+// The state of an agent with handlers.
+
+import { Broken, Refused, Stuck, isTransient, summary } from "../base/errors.js";
+import * as json from "../base/json.js";
+import { warn } from "../base/warnings.js";
+import { Conversions } from "../values/conversions.js";
+import { attach, detach, inputNote } from "../values/notes.js";
+import { compare, get, put, same } from "../values/places.js";
+import { Invalid, decode, invalid, isValidator, validate } from "../values/validators.js";
+import { Reading } from "../values/values.js";
+import { isPlain, verbatimTest } from "../values/verbatim.js";
+import { isJournal } from "../workflow/journal.js";
+import { readState, substitutesFor } from "./statevalues.js";
+
+/** @import { Note } from "../values/notes.js" */
+
+/**
+ * A state during its step.
+ * @typedef {object} Loaded
+ * @property {json.Fields} state
+ * @property {unknown} stored
+ * @property {unknown} input What the validator has made it from.
+ * @property {Conversions} conversions
+ * @property {boolean} [hasUnknown] Some of its objects have stored fields that the validator does not know.
+ * @property {boolean} [verbatim] It has been saved as it is, so it is known to load.
+ */
+
+/** Loads and saves the states of one agent. */
+export class State {
+  #agent;
+  #validator;
+  #mode;
+  #migrate;
+  /** @type {import("../values/verbatim.js").Test | undefined} */
+  #test;
+
+  /**
+   * @param {string} agent
+   * @param {unknown} declared A validator, or the defaults.
+   * @param {(old: any) => unknown} [migrate]
+   */
+  constructor(agent, declared, migrate) {
+    if (!isValidator(declared) && !json.isObject(declared)) {
+      throw new TypeError(`the state of ${agent} must be an object with defaults, or a validator`);
+    }
+    this.#agent = agent;
+    this.#validator = isValidator(declared) ? declared : likeDefaults(json.encode(declared, "exact"));
+    this.#mode = /** @type {"state" | "exact"} */ (isValidator(declared) ? "state" : "exact");
+    this.#migrate = migrate;
+
+    try {
+      decode(this.#validator, {}, "state");
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error;
+      throw new TypeError(`each field of ${agent} needs a default, which is its value in a new run: ${error.message}`);
+    }
+  }
+
+  /**
+   * @param {unknown} saved The handler may change its parts in place.
+   * @returns {Loaded}
+   */
+  load(saved, conversions = new Conversions()) {
+    const [{ data, notes }, migrate] = [detach(saved), this.#migrate];
+    const stored = (data !== null && migrate ? json.encode(migrate(data) ?? data) : data) ?? {};
+    if (notes.length === 0 && this.#isVerbatim(stored, true))
+      return { state: stored, stored, input: stored, conversions };
+
+    try {
+      const { reading } = this.#read(stored, notes);
+      const state = reading.handTo(conversions);
+      const drops = reading.verbatim ? [] : compare(stored, state).drops;
+      for (const { fields, from, to } of drops) {
+        json.unknownFields.set(to, Object.fromEntries(fields.map((key) => [key, from[key]])));
+      }
+      return { state, stored, input: reading.input, conversions, hasUnknown: drops.length > 0 };
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error;
+      const misfit = `the stored state does not fit ${this.#agent}`;
+      throw new Broken(`${misfit}: ${error.message}; convert it in migrate(old)`, { summary: misfit });
+    }
+  }
+
+  /**
+   * The test is made at the first step, because a schema may refer to one that is declared later.
+   * @param {unknown} value
+   */
+  #isVerbatim(value, sort = false) {
+    this.#test ??= verbatimTest(this.#validator) ?? (() => false);
+    return this.#test(value, sort);
+  }
+
+  /**
+   * @param {unknown} data
+   * @param {Note[]} notes
+   */
+  #read(data, notes) {
+    if (this.#mode === "state") return readState(this.#validator, data, notes);
+
+    // Defaults convert nothing, so there is nothing to copy or to compare.
+    const { value, issues } = validate(this.#validator, data, "state");
+    if (issues) throw invalid("state", issues[0]);
+    return { reading: new Reading(undefined, { data, notes }, "state", () => value), kept: [] };
+  }
+
+  /**
+   * @param {unknown} stored
+   * @param {Conversions} conversions
+   */
+  loadUnattended(stored, conversions) {
+    try {
+      return this.load(stored, conversions);
+    } catch (error) {
+      if (error instanceof Broken) throw error;
+      throw new Broken(`cannot load the state of ${this.#agent}: ${summary(error)}`, { cause: error });
+    }
+  }
+
+  /**
+   * Encodes a state. A mistake is reported in the step that makes it, while the stored state is still valid.
+   * @param {Loaded} loaded
+   */
+  save(loaded) {
+    try {
+      return this.#encode(loaded);
+    } catch (error) {
+      if (!(error instanceof Invalid || error instanceof TypeError)) throw error;
+      throw new Stuck(`a handler of ${this.#agent} left an invalid state: ${error.message}`);
+    }
+  }
+
+  /** @param {Loaded} loaded */
+  #encode(loaded) {
+    const { state, conversions, hasUnknown } = loaded;
+    const plain = this.#mode === "exact" ? isPlain(state) : !hasUnknown && this.#isVerbatim(state);
+    const data = { ...json.unknownFields.get(state), ...(plain ? state : json.encode(state, this.#mode)) };
+    const notes = conversions.notes(state, undefined, plain ? [] : undefined);
+    loaded.verbatim = plain && notes.length === 0;
+    if (loaded.verbatim && this.#mode === "state") return attach(data, []);
+
+    const { reading, kept } = this.#readBack(loaded, data, notes);
+
+    const lost = Object.keys(state).find((key) => state[key] !== undefined && !Object.hasOwn(reading.value, key));
+    if (lost !== undefined) throw new Stuck(`state.${lost} would be lost; declare it in the state of ${this.#agent}`);
+
+    for (const note of reading.used) delete note.guess; // the state keeps the value either way
+    reading.prune().checkCollections().audit(this.#agent, state);
+
+    // A later step may pass a converted number to a tool.
+    const passing = notes.filter((note) => !note.guess);
+    return attach(data, [...reading.withSpare(passing), ...this.#convertRaw(loaded, data, kept)]);
+  }
+
+  /**
+   * @param {Loaded} loaded
+   * @param {json.Fields} data
+   * @param {Note[]} notes
+   */
+  #readBack({ state, input, conversions }, data, notes) {
+    try {
+      return this.#read(data, notes);
+    } catch (error) {
+      if (!(error instanceof Invalid) || this.#mode === "exact") throw error;
+
+      const substitutes = substitutesFor(this.#validator, { state, data, notes }, (at) => {
+        return [get(input, at), conversions.original(get(state, at.slice(0, -1)), at.at(-1))?.from?.value];
+      });
+      return this.#read(data, [...notes, ...substitutes]);
+    }
+  }
+
+  /**
+   * Converts the kept values that are certainly raw, because their objects are the input's, and warns of other new ones.
+   * @param {Loaded} loaded
+   * @param {json.Fields} data
+   * @param {import("../values/places.js").Change[]} kept
+   */
+  #convertRaw({ state, stored, conversions }, data, kept) {
+    const notes = [];
+    for (const { at, from, to } of kept) {
+      if (conversions.isRaw(get(state, at.slice(0, -1)), at.at(-1))) {
+        put(data, at, json.encode(to, "typed"));
+        notes.push(inputNote(at, from));
+      } else if (!same(from, get(stored, at))) {
+        warn(
+          `state${json.pathText(at)} of ${this.#agent} keeps the value that the handler has left, without its transform; ` +
+            "convert raw values in the handler's validator, and remove the transform from the state",
+        );
+      }
+    }
+    return notes;
+  }
+
+  /**
+   * Encodes a state, and loads it as the next step will. A state that failed then would block the run for good.
+   * @param {Loaded} loaded
+   * @param {string} handler Names the handler that has left the state.
+   */
+  saveUnattended(loaded, handler) {
+    try {
+      const encoded = this.save(loaded);
+      if (isJournal(encoded)) throw new Stuck("the state has a field that is reserved for the journals of workflows");
+      if (this.#migrate || !loaded.verbatim) this.load(json.parse(json.stringify(encoded)));
+      return encoded;
+    } catch (error) {
+      throw isTransient(error) ? error : new Refused(`${handler} left an invalid state`, { cause: error });
+    }
+  }
+}
+
+/**
+ * Returns a validator for an object whose fields have the JSON types of their defaults. The default null allows any type.
+ * @param {json.Fields} defaults
+ * @returns {import("../values/validators.js").Validator}
+ */
+function likeDefaults(defaults) {
+  const fields = Object.entries(defaults);
+
+  /** @param {unknown} stored */
+  function validate(stored) {
+    if (!json.isObject(stored)) return { issues: [{ message: `expected object, got ${typeOf(stored)}` }] };
+
+    const value = {};
+    for (const [key, initial] of fields) {
+      const item = Object.hasOwn(stored, key) ? stored[key] : json.copy(initial);
+      if (initial !== null && typeOf(item) !== typeOf(initial)) {
+        return { issues: [{ message: `expected ${typeOf(initial)}, got ${typeOf(item)}`, path: [key] }] };
+      }
+      json.set(value, key, item);
+    }
+    return { value };
+  }
+  return { "~standard": { validate } };
+}
+
+/** @param {unknown} value */
+function typeOf(value) {
+  if (value === null) return "null";
+  return Array.isArray(value) ? "array" : typeof value === "bigint" ? "number" : typeof value;
+}

@@ -1,0 +1,72 @@
+// Subscriptions, the options that say which of their messages are stale, and the triggers of a workflow.
+
+import { inspect } from "node:util";
+import { milliseconds } from "../base/time.js";
+import { checkFilter } from "../base/topics.js";
+
+/**
+ * The fields have the names of the declaration, which omits those that are undefined.
+ * @typedef {{ max_age_ms?: number, latest?: true, retained?: boolean }} Options
+ */
+
+/**
+ * That of a workflow has no run, but the mode start, overlap or listen.
+ * @typedef {{ filter: string, agent: string, run?: string, mode?: string } & Options} Subscription
+ */
+
+/** @typedef {{ rule: string, run?: string, mode?: string }} Rule A schedule or a connect trigger. */
+
+export const OPTIONS = ["maxAge", "latest", "retained"];
+
+/**
+ * @param {{ maxAge?: unknown, latest?: unknown, retained?: unknown }} trigger
+ * @returns {Options}
+ */
+export function readOptions({ maxAge, latest = false, retained }) {
+  if (typeof latest !== "boolean") throw new TypeError(`latest must be true or false, not ${inspect(latest)}`);
+  if (retained !== undefined && typeof retained !== "boolean") {
+    throw new TypeError(`retained must be true for a state or false for an event, not ${inspect(retained)}`);
+  }
+  return { max_age_ms: maxAge == null ? undefined : maxAgeMs(maxAge), latest: latest || undefined, retained };
+}
+
+/** @param {import("../host/app.js").WorkflowOptions} options */
+export function readTriggers({ schedule, topic, listen, overlap = false, maxAge }) {
+  if (typeof overlap !== "boolean") throw new TypeError(`overlap must be true or false, not ${inspect(overlap)}`);
+  if (overlap && schedule == null && topic == null) throw new TypeError("overlap applies only to schedule and topic");
+  if (maxAge != null && topic == null) {
+    throw new TypeError("maxAge applies only to topic; for a schedule, check ctx.late");
+  }
+
+  const triggers = {
+    schedules: [...new Set(texts("schedule", schedule).map((spec) => spec.trim().replace(/\s+/g, " ")))],
+    topics: texts("topic", topic),
+    listen: texts("listen", listen),
+    mode: overlap ? "overlap" : "start",
+    options: readOptions({ maxAge }),
+  };
+  [...triggers.topics, ...triggers.listen].forEach(checkFilter);
+  return triggers;
+}
+
+/**
+ * @param {string} option
+ * @param {string | readonly string[]} [value]
+ */
+function texts(option, value) {
+  const all = [value ?? []].flat();
+  if (all.every((text) => typeof text === "string" && text.trim())) return [...new Set(all)];
+  throw new TypeError(`${option} must be a string that is not empty, or a list of them, not ${inspect(value)}`);
+}
+
+/** @param {unknown} maxAge */
+function maxAgeMs(maxAge) {
+  let age;
+  try {
+    age = milliseconds(maxAge);
+  } catch (error) {
+    throw new TypeError(`maxAge: ${Object(error).message}`);
+  }
+  if (age < 1) throw new RangeError(`maxAge must be at least 1ms, not ${inspect(maxAge)}; omit it for no limit`);
+  return Math.round(age);
+}

@@ -1,0 +1,176 @@
+// What an App has declared, as the server and Sim use it.
+
+import { Tools, checkName } from "../agents/tool.js";
+import { Broken, Refused, RunFailed, StepError, Stuck, detail, isTransient, lastLine, log, summary } from "../base/errors.js";
+import * as json from "../base/json.js";
+import { within } from "../base/scope.js";
+import { runningLine } from "../base/stack.js";
+import { WorkflowAgent } from "../workflow/agent.js";
+import { isJournal } from "../workflow/journal.js";
+import { Ignored } from "./ignored.js";
+
+/** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
+
+export const FEATURES = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"];
+
+/** @type {WeakMap<object, Program>} */
+export const programs = new WeakMap();
+
+/** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
+export const inProcess = (Object(globalThis)[Symbol.for("postrider.programs")] ??= []);
+
+export class Program {
+  line = runningLine() ?? "the app";
+  served = false;
+  ignored = new Ignored();
+  tools = new Tools();
+  /** @type {Map<string, AnyAgent>} */
+  agents = new Map();
+  /** @type {Set<string>} */
+  watched = new Set();
+
+  /** @param {AnyAgent} agent */
+  add(agent) {
+    if (this.agents.has(agent.name)) throw new TypeError(`there are two agents or workflows named ${agent.name}`);
+    this.agents.set(checkName("agent", agent.name), agent);
+    agent.peers = this.agents;
+  }
+
+  check() {
+    for (const agent of this.agents.values()) agent.check();
+  }
+
+  names() {
+    return [...this.agents.keys(), ...this.tools.byName.keys()];
+  }
+
+  /** Describes the declarations that cannot take effect, each with its line and a remedy. */
+  warnings() {
+    const warnings = [...this.ignored.warnings];
+    for (const other of this.served ? inProcess : []) {
+      const missing = other
+        .names()
+        .filter((name) => !this.names().includes(name))
+        .join(", ");
+      const remedy = "create one App in a module of its own, and import that everywhere by the same path";
+      if (missing) warnings.push(`${other.line}: this App is not served, so the node lacks ${missing}; ${remedy}`);
+    }
+    return warnings;
+  }
+
+  subscriptions() {
+    return [...this.agents.values()].flatMap((agent) => agent.subscriptions());
+  }
+
+  /** @param {"schedule" | "connect"} kind */
+  rules(kind) {
+    return [...this.agents.values()].flatMap((agent) =>
+      agent.rules(kind).map((rule) => ({ ...rule, agent: agent.name })),
+    );
+  }
+
+  /**
+   * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
+   * @param {json.Fields} request
+   * @param {() => void} [heartbeat]
+   * @param {import("../workflow/cache/cache.js").Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+   * @returns {string | Promise<string | Buffer[]>}
+   */
+  step(request, heartbeat = () => {}, cache) {
+    const declared = this.agents.get(request.agent);
+    const slot = declared?.kind === "workflow" && !request.replay ? cache?.take(request) : undefined;
+    const agent = declared ?? this.#formerWorkflow(request);
+    const answer = (/** @type {json.Fields} */ fields) => json.stringify({ id: request.id, ...fields });
+
+    // A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
+    const unattended = request.unattended && agent?.kind !== "workflow";
+    const fail = (/** @type {unknown} */ error) =>
+      answer({ error: unattended ? unattendedError(error) : attendedError(error, agent) });
+
+    const problem = this.#unsupported(request.features ?? []);
+    if (problem) return answer({ error: { code: "retryable", message: problem } });
+
+    try {
+      if (agent === undefined) throw this.#missing(request.agent);
+      /** @type {import("../base/scope.js").Scope} */
+      const scope = { step: true };
+      const fields = within(scope, () => agent.step(request, heartbeat, slot));
+      if (scope.misuse) throw scope.misuse;
+      if (!(fields instanceof Promise)) return answer(fields);
+      if (!cache || !slot) return fields.then(answer).catch(fail);
+      return fields.then((reply) => cache.keep(request, slot, { id: request.id, ...reply })).catch(fail);
+    } catch (error) {
+      return fail(error);
+    }
+  }
+
+  /** @param {string} agent */
+  #missing(agent) {
+    return new Broken(`the app has no agent ${agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`);
+  }
+
+  /**
+   * Stands in for a workflow that was renamed or removed. Its runs cannot replay, but they can abort.
+   * @param {json.Fields} request
+   */
+  #formerWorkflow({ agent, state }) {
+    const missing = () => Promise.reject(this.#missing(agent));
+    return isJournal(state) ? new WorkflowAgent(agent, undefined, missing, this.tools) : undefined;
+  }
+
+  /**
+   * Says why a node is too old for the app. Such a node ignores the declarations that it does not know.
+   * @param {string[]} features
+   */
+  #unsupported(features) {
+    if (!FEATURES.every((feature) => features.includes(feature))) return "this SDK needs Postrider 0.3.0 or later";
+    if (features.includes("topics")) return undefined;
+
+    const rules = this.subscriptions();
+    const unattendedOptions = [
+      [...this.agents.values()].some((agent) => agent.unattended) && "unattended",
+      this.rules("connect").length > 0 && "connect",
+      [...this.tools.byName.values()].some((tool) => tool.options.concurrency) && "concurrency",
+      rules.some((rule) => rule.max_age_ms) && "maxAge",
+      rules.some((rule) => rule.latest) && "latest",
+      rules.some((rule) => rule.retained !== undefined) && "retained",
+    ];
+    const used = [
+      ...(features.includes("unattended") ? [] : unattendedOptions),
+      [...rules, ...this.rules("schedule")].some((rule) => rule.mode) && "a workflow with schedule, topic or listen",
+    ].filter(Boolean);
+    return used.length > 0 ? `the app needs Postrider 0.4.0 or later, because it uses ${used.join(", ")}` : undefined;
+  }
+}
+
+/**
+ * Describes a failed step of an unattended agent. It prints nothing, because the node logs at a bounded rate.
+ * @param {unknown} error
+ */
+function unattendedError(error) {
+  if (!(error instanceof StepError)) {
+    return { code: isTransient(error) ? "retryable" : "terminal", message: summary(error), detail: detail(error) };
+  }
+
+  const origin = error.cause ?? error;
+  return {
+    code: error instanceof Broken ? "broken" : "terminal",
+    message: error.summary,
+    detail: origin instanceof StepError ? origin.message : detail(origin),
+  };
+}
+
+/**
+ * @param {unknown} error
+ * @param {AnyAgent} [agent]
+ */
+function attendedError(error, agent) {
+  if (error instanceof Refused) return { code: "terminal", message: error.message };
+  if (error instanceof Stuck) return { code: "pause", message: error.message };
+
+  // A workflow is deterministic, so a retry could not help it.
+  const code = agent?.kind === "workflow" && !(error instanceof RunFailed) ? "pause" : "retryable";
+  const bug = error instanceof RunFailed ? error.cause : error;
+  log(lastLine(bug));
+  return { code, message: summary(bug), detail: detail(bug) };
+}

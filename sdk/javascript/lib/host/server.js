@@ -1,0 +1,195 @@
+// Talks to the node: the agent protocol for steps, and MCP for declarations and tools.
+
+import { createRequire } from "node:module";
+import { relative } from "node:path";
+import { isatty } from "node:tty";
+import { fileURLToPath } from "node:url";
+import { detail, log } from "../base/errors.js";
+import * as json from "../base/json.js";
+import { inApplication } from "../base/stack.js";
+import * as failure from "../values/failure.js";
+import { Cache } from "../workflow/cache/cache.js";
+import { VERSION } from "../workflow/journal.js";
+import { readLines, takeOutput } from "./stdio.js";
+
+/** @import { Program } from "./program.js" */
+
+const NEWLINE = Buffer.from("\n");
+
+/** @param {Program} program */
+export function serve(program) {
+  if (isatty(0)) {
+    log(
+      `This program is a Postrider app. Run it with: postrider dev --app 'node ${relative(".", process.argv[1] ?? ".")}'`,
+    );
+    process.exit(1);
+  }
+
+  // By default the process would end, which would make the outcomes of all its calls unknown. After an uncaught exception
+  // it still does: the function that it belongs to may never return.
+  process.on("unhandledRejection", (error) => log(`unhandled rejection: ${detail(error)}`.trimEnd()));
+
+  const server = new Server(program);
+  readLines(
+    (line) => server.handle(line),
+    () => server.close(),
+  );
+}
+
+class Server {
+  #program;
+  #cache = Cache.from(process.env);
+  #output = takeOutput();
+  /** @type {Set<Promise<unknown>>} */
+  #running = new Set();
+  /** @type {Promise<unknown>} The latest call of a tool whose concurrency is 1. */
+  #turn = Promise.resolve();
+
+  /** @param {Program} program */
+  constructor(program) {
+    this.#program = program;
+  }
+
+  /** @param {Buffer} line */
+  handle(line) {
+    const message = this.#cache ? this.#cache.parse(line) : json.parse(line.toString());
+    const { id, method, params } = message;
+    this.#program.ignored.closed = true;
+    if (!("jsonrpc" in message)) {
+      const heartbeat = () => this.#send(json.stringify({ id, heartbeat: true }));
+      this.#send(this.#program.step(message, heartbeat, this.#cache));
+    } else if (id === undefined || method === undefined) {
+      // Also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended.
+    } else if (method === "tools/call") {
+      this.#send(this.#callInTurn(params ?? {}).then((result) => response(id, result)));
+    } else {
+      this.#send(response(id, this.#describe(method, params ?? {})));
+    }
+  }
+
+  /** Exits when all functions have returned, even if the application has open connections. */
+  async close() {
+    await Promise.all(this.#running);
+    this.#output("", () => process.stderr.write("", () => process.exit()));
+  }
+
+  /** @param {string | Buffer[] | Promise<string | Buffer[]>} line */
+  #send(line) {
+    if (typeof line === "string") return this.#output(`${line}\n`);
+    if (Array.isArray(line)) return this.#output([...line, NEWLINE]);
+
+    const sent = line.then((text) => {
+      this.#running.delete(sent);
+      this.#send(text);
+    });
+    this.#running.add(sent);
+  }
+
+  /**
+   * @param {string} method
+   * @param {json.Fields} params
+   */
+  #describe(method, params) {
+    const program = this.#program;
+    if (method === "ping") return {};
+    if (method === "tools/list") return { tools: [...program.tools.byName.values()].map((tool) => tool.describe()) };
+    if (method !== "initialize") return undefined;
+
+    const connects = program.rules("connect").map(({ agent, run }) => ({ agent, run }));
+    const app = {
+      version: 1,
+      agents: [...program.agents.values()].map(describeAgent),
+      subscriptions: program.subscriptions(),
+      schedules: program.rules("schedule").map(({ rule, agent, run, mode }) => ({ spec: rule, agent, run, mode })),
+      connects: connects.length > 0 ? connects : undefined,
+      ...json.withoutEmpty({ warnings: program.warnings() }),
+      files: [...new Set([...loadedFiles(), ...program.watched])].sort(),
+    };
+    return {
+      protocolVersion: params.protocolVersion,
+      capabilities: { tools: {} },
+      serverInfo: { name: "postrider-app", version: "1" },
+      _meta: { "postrider/app": app },
+    };
+  }
+
+  /**
+   * The node enforces the concurrency, but a node before 0.4.0 and other MCP clients do not know it.
+   * @param {json.Fields} params
+   */
+  #callInTurn(params) {
+    if (this.#program.tools.byName.get(params.name)?.options.concurrency !== 1) return this.#call(params);
+
+    this.#turn = this.#turn.then(() => this.#call(params));
+    return this.#turn;
+  }
+
+  /** @param {json.Fields} params */
+  async #call({ name, arguments: args, _meta: meta }) {
+    const { tenant = "", agent = "", run = "" } = meta?.["postrider/call"] ?? {};
+    const call = { key: meta?.["postrider/idempotency-key"] ?? "", tenant, agent, run };
+
+    const tool = this.#program.tools.byName.get(name);
+    const { status, text, error } = (await tool?.perform(
+      args ?? {},
+      call,
+      tool.fn,
+      this.#program.agents.has(agent),
+    )) ?? {
+      status: "error",
+      text: `the app has no tool ${name}`,
+    };
+
+    const content = [{ type: "text", text }];
+    if (status === "ok") return { content, _meta: { "postrider/json": true } };
+    if (status === "uncertain") return { content, isError: true, _meta: { "postrider/uncertain": true } };
+
+    const described = error instanceof Error ? failure.describe(error) : {};
+    return {
+      content,
+      isError: true,
+      structuredContent: Object.keys(described).length > 0 ? { [failure.KEY]: described } : undefined,
+      _meta: described.retry === false ? { "postrider/final": true } : undefined,
+    };
+  }
+}
+
+/** @param {import("./program.js").AnyAgent} agent */
+function describeAgent(agent) {
+  const { name, kind, pure, unattended } = agent;
+  return {
+    name,
+    kind,
+    pure,
+    unattended,
+    ...("results" in agent ? { results: agent.results() } : { journal: VERSION }),
+  };
+}
+
+/**
+ * @param {unknown} id
+ * @param {unknown} result
+ */
+function response(id, result) {
+  const body = result === undefined ? { error: { code: -32601, message: "method not found" } } : { result };
+  return json.stringify({ jsonrpc: "2.0", id, ...body });
+}
+
+/** Lists the application's modules. Only the inspector knows them, and Node.js can be built without it. */
+function loadedFiles() {
+  /** @type {Set<string>} */
+  const files = new Set();
+  try {
+    /** @type {import("node:inspector").Session} */
+    const session = new (createRequire(import.meta.url)("node:inspector").Session)();
+    session.connect();
+    session.on("Debugger.scriptParsed", ({ params }) => {
+      if (params.url.startsWith("file:///")) files.add(fileURLToPath(params.url));
+    });
+    session.post("Debugger.enable");
+    session.disconnect();
+  } catch {
+    return [];
+  }
+  return [...files].filter(inApplication);
+}

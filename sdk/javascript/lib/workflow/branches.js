@@ -1,0 +1,86 @@
+// What a workflow has started in parallel, and what becomes of it at the end.
+
+import { Misled, isFailed } from "../base/errors.js";
+
+/** @import { Operation } from "./scheduler.js" */
+
+export class Branches {
+  /** @type {{ name: string, operation: Operation }[]} What the end of the workflow waits for. */
+  #work = [];
+  /** @type {{ label: string, operation: Operation }[]} Each sleep and receive, which is useless without await. */
+  waits = [];
+  /** @type {{ label: string, operation: Operation }[]} What branches were waiting for when the workflow ended. */
+  #cutOff = [];
+  /** @type {Map<string, [Operation, checksum: string]>} By tool. */
+  #latestCalls = new Map();
+  #execution;
+
+  /** @param {import("./execution.js").Execution} execution */
+  constructor(execution) {
+    this.#execution = execution;
+  }
+
+  /**
+   * Halts a retry loop that has taken its own mistake, such as a missing await, for a failed call.
+   * @param {string} tool
+   * @param {string} checksum
+   * @param {Operation} call
+   */
+  refuseBlindRetry(tool, checksum, call) {
+    const { journal, scheduler } = this.#execution;
+    const [earlier, earlierChecksum] = this.#latestCalls.get(tool) ?? [];
+    this.#latestCalls.set(tool, [call, checksum]);
+    if (!journal.live || !earlier || earlier.error || scheduler.slipped < earlier.trace.created) return;
+    if (earlier.observed && checksum !== earlierChecksum) return;
+
+    const problem = `${tool} is called again after a misuse of ctx or of the operation from ${earlier.line}`;
+    scheduler.halt(new Misled(`${call.line}: ${problem}; is an await missing?`));
+  }
+
+  /**
+   * @param {string} name
+   * @param {Operation} operation
+   */
+  track(name, operation) {
+    this.#work.push({ name, operation });
+    return operation;
+  }
+
+  /** Waits for all calls and branches, and reports the failures that the workflow has never awaited. */
+  async drain() {
+    await this.#execution.scheduler.idle();
+    while (this.#work.length > 0) {
+      const work = this.#work.splice(0);
+      for (const { operation } of work) if (!operation.done) await operation.settled();
+      await this.#execution.scheduler.idle();
+
+      for (const { name, operation } of work) {
+        if (!operation.observed && isFailed(operation.error)) this.warnUnawaited(name, operation.error);
+      }
+    }
+  }
+
+  /** Ends the branches that still wait after the function has returned or restarted. */
+  cutOff() {
+    this.#cutOff = [...this.#execution.open.values()].filter(({ operation }) => operation.waiters > 0);
+    this.#execution.stop("the workflow has ended", { children: false });
+  }
+
+  /** Reports forgotten awaits. Before the end, they cannot be told from an operation that is awaited later. */
+  warnForgotten() {
+    const unawaited = this.waits.filter(({ operation }) => !operation.observed);
+    const kinds = { "workflow.unawaited": unawaited, "workflow.unfinished_branch": this.#cutOff };
+    for (const [type, waits] of Object.entries(kinds)) {
+      const all = waits.map(({ label, operation }) => ({ operation: label, line: operation.line }));
+      for (const data of new Map(all.map((data) => [data.line, data])).values()) this.#execution.warn(type, data);
+    }
+  }
+
+  /**
+   * @param {string} operation
+   * @param {Error} failure
+   */
+  warnUnawaited(operation, failure) {
+    this.#execution.warn("workflow.unawaited_failure", { operation, error: failure.message });
+  }
+}

@@ -1,0 +1,75 @@
+// Cancels the child workflows of a workflow that stops.
+
+import { ASK_PREFIX, CANCEL_ASK } from "../agents/effects.js";
+import { Cancelled } from "../base/errors.js";
+import * as time from "../base/time.js";
+import { TIMER } from "./entries.js";
+
+/** @import { Execution, Open } from "./execution.js" */
+
+/** The ID of the one timer for all cancelled children, because a step's commands are limited. */
+export const CHILDREN = "children";
+
+/** How long an unattended workflow waits for them. */
+const DEADLINE = "5m";
+
+const MAX_TIMED_OUT = 100;
+
+export class Children {
+  /** @type {import("../base/json.js").Fields[]} The asks whose children may still be running. */
+  timedOut = [];
+  #execution;
+
+  /** @param {Execution} execution */
+  constructor(execution) {
+    this.#execution = execution;
+  }
+
+  /** The asks whose children have not yet confirmed their cancellation. */
+  get cancelling() {
+    return [...this.#execution.open].filter(([, ask]) => ask.cancelling).map(([id]) => id);
+  }
+
+  /**
+   * @param {string} id
+   * @param {Open} ask
+   */
+  noteTimeout(id, { kind, name, child }) {
+    if (child && this.timedOut.push({ id, kind, name, child }) > MAX_TIMED_OUT) this.timedOut.shift();
+  }
+
+  /**
+   * Reports whether it has cancelled the child of an ask. The ask then stays open.
+   * @param {string} id
+   * @param {Open} ask
+   */
+  cancel(id, ask) {
+    const { child, timer } = ask;
+    const execution = this.#execution;
+    const { journal, reply } = execution;
+    if (!child || !journal.adopt(`cancel ${id}`, execution.canWithdraw && !execution.isNew(id))) return false;
+
+    if (timer) reply.cancel(id);
+    reply.cancel(ASK_PREFIX + id);
+    const reason = [...`its parent has stopped (${execution.stopped})`].slice(0, 200).join("");
+    reply.add("commands", { ...child, type: CANCEL_ASK, id: `cancel:${id}`, data: { id: ASK_PREFIX + id, reason } });
+    if (execution.unattended && this.cancelling.length === 0) {
+      reply.add("commands", { type: TIMER, id: CHILDREN, data: CHILDREN, ...time.due(DEADLINE) });
+    }
+
+    [ask.cancelling, ask.timer] = [true, false];
+    execution.branches.track(ask.label, ask.operation);
+    return true;
+  }
+
+  /**
+   * Stops waiting for a cancelled child.
+   * @param {string} id
+   * @param {boolean} confirmed
+   */
+  end(id, confirmed) {
+    const execution = this.#execution;
+    if (!confirmed) execution.warn("workflow.cancel_unconfirmed", execution.get(id).child ?? {});
+    execution.close(id).reject(new Cancelled(execution.stopped));
+  }
+}

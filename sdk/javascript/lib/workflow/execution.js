@@ -1,0 +1,484 @@
+// The operations of a workflow, built by applying the journal's entries to its code.
+
+import { ASK_PREFIX } from "../agents/effects.js";
+import { Cancelled, Failure, Misled, Stuck, Timeout, Uncertain, log } from "../base/errors.js";
+import { withoutEmpty } from "../base/json.js";
+import { stableFrames } from "../base/stack.js";
+import { restore } from "../values/failure.js";
+import { notesIn } from "../values/notes.js";
+import { readPayload } from "../values/payload.js";
+import { Invalid } from "../values/validators.js";
+import { Reading } from "../values/values.js";
+import { Branches } from "./branches.js";
+import { CHILDREN, Children } from "./children.js";
+import { decodeEntry } from "./edits/defaults.js";
+import { Fingerprints } from "./edits/fingerprints.js";
+import { Signatures } from "./edits/signatures.js";
+import { TIMER, cancellationText } from "./entries.js";
+import { DOOMED, Gathers, INTERRUPTED } from "./gathers.js";
+import { Inputs } from "./inputs.js";
+import { deliver } from "./messages.js";
+import { Combinators } from "./runtime/combinators.js";
+import { Races } from "./runtime/races.js";
+import { Operation } from "./scheduler.js";
+
+/** @import { Fields } from "../base/json.js" */
+
+const MAX_REFUSALS = 10_000;
+const MAX_BACKOFF = 300; // in seconds
+const LONG_SLEEP_MS = 60_000;
+
+/** How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable. */
+const PERFORMED = /^(the tool ran|the call was performed), but /;
+
+/**
+ * @typedef {object} Wait
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn"} kind
+ * @property {string} name
+ * @property {import("../values/validators.js").Validator} [validator] Of the result.
+ * @property {boolean} [compensation]
+ * @property {(value: any) => unknown} [match] Of a receive or a message.
+ * @property {boolean} [withTopic] Of a message.
+ * @property {import("../agents/tool.js").AnyFunction} [fn] Of a run.
+ * @property {unknown[]} [args] Of a run.
+ * @property {Fields} [call] Of a call: its tool and arguments.
+ * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
+ * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
+ * @property {boolean} [detach]
+ * @property {boolean} [brief] It usually ends within seconds.
+ */
+
+/**
+ * An operation that waits for an entry.
+ * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
+ *   receive?: import("./runtime/races.js").Candidate, stored?: Fields }} Open
+ */
+
+export class Execution {
+  /** @type {Map<string, Open>} */
+  open = new Map();
+  inputs = new Inputs(this);
+  children = new Children(this);
+  branches = new Branches(this);
+  gathers = new Gathers(this);
+  /** @type {string | undefined} Why new operations throw Cancelled. */
+  stopped;
+  compensating = false;
+  /** @type {import("./undo.js").Undo[]} */
+  undo = [];
+  /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
+  registered = [];
+  /** @type {string[]} The calls and asks that have succeeded, and that no undo has followed. */
+  acted = [];
+  /** The compensation has left an action in place. */
+  incomplete = false;
+  /** @type {Map<string, { stack?: string }> | undefined} Collects the call sites of new operations. */
+  sites;
+
+  #request;
+  #tools;
+  #refusals = 0;
+  /** @type {{ line: string, trace?: import("./runtime/causes.js").Trace }[]} What was published or sent after a Cancelled. */
+  #lateActs = [];
+
+  /**
+   * @param {Fields} request
+   * @param {import("../agents/tool.js").Tools} tools
+   * @param {import("./journal.js").Journal} journal
+   * @param {import("../agents/effects.js").Reply} reply
+   * @param {import("./scheduler.js").Scheduler} scheduler
+   */
+  constructor(request, tools, journal, reply, scheduler) {
+    this.#request = request;
+    this.#tools = tools;
+    this.journal = journal;
+    this.reply = reply;
+    this.scheduler = scheduler;
+    this.unattended = Boolean(request.unattended);
+    this.canWithdraw = Boolean(request.features?.includes("withdraw"));
+
+    this.fingerprints = new Fingerprints(journal, scheduler);
+    this.signatures = new Signatures(journal, scheduler, tools, Boolean(request.replay));
+    this.races = new Races(scheduler, journal);
+    const combinators = new Combinators(this);
+    scheduler.combine = (kind, members, builtIn) => combinators.combine(kind, members, builtIn);
+  }
+
+  /**
+   * Forgets what belongs to the previous step, so that everything is as after a replay.
+   * @param {Fields} request
+   */
+  nextStep(request) {
+    this.#request = request;
+    this.latestSites = new Set();
+    this.#lateActs = [];
+    this.registered = [];
+    this.reply.fields = {};
+    this.fingerprints.load(this.journal.first);
+    this.signatures.load(this.journal.first);
+  }
+
+  /**
+   * Notes a call site. It returns the stack that all operations from there share, to save memory.
+   * @param {string} operation Without a topic or a type, which may differ each time.
+   * @param {{ stack?: string }} origin Its whole stack counts, because one helper function may start all operations.
+   */
+  noteSite(operation, origin) {
+    if (this.sites === undefined) return origin;
+
+    const site = `${operation} ${stableFrames(origin)}`;
+    if (this.scheduler.live) this.latestSites?.add(site);
+    if (!this.sites.has(site)) this.sites.set(site, { stack: site });
+    return this.sites.get(site) ?? origin;
+  }
+
+  /**
+   * Records an operation, or compares it with the journal. It returns undefined if the workflow has halted.
+   * @param {string} operation
+   * @param {() => string | undefined} [where]
+   */
+  record(operation, where) {
+    const { journal, scheduler } = this;
+    if (scheduler.halted) return undefined;
+
+    const id = journal.record(operation);
+    if (id === undefined) scheduler.halt(journal.mismatch(where?.() ?? scheduler.caller(), `does "${operation}"`));
+    return id;
+  }
+
+  /**
+   * Records a message or a command. It returns Cancelled to stop a branch that continues after a started call. A branch
+   * that has seen Cancelled is cleaning up.
+   * @param {string} action
+   * @param {string} checksum
+   */
+  act(action, checksum) {
+    const unsafe = this.undo.length > 0 && !this.scheduler.flow.cause.cancelled;
+    if (this.stopped !== undefined && this.journal.adopt(`unsent ${action}`, unsafe)) {
+      this.warn("workflow.not_sent", { operation: action });
+      return this.scheduler.show(new Cancelled(this.stopped));
+    }
+
+    this.record(`${action} ${checksum}`);
+    if (this.journal.live && this.sites) this.noteSite("message", new Error());
+    if (this.journal.live && this.scheduler.cancellation()) {
+      this.#lateActs.push({ line: this.scheduler.caller(), trace: this.scheduler.flow.running });
+    }
+    return undefined;
+  }
+
+  /** The code goes on. If it has acted since a Cancelled without passing that on, it did so in a catch block. */
+  checkSwallowed() {
+    if (!this.scheduler.cancellation()) return;
+
+    const act = this.#lateActs.find(({ trace }) => !trace?.rethrew);
+    if (act) this.scheduler.halt(new Misled(`the code before ${act.line} catches Cancelled; throw it again`));
+  }
+
+  /** Returns the error for an operation after the workflow has stopped. */
+  refusal() {
+    this.checkSwallowed();
+    if (++this.#refusals > MAX_REFUSALS) {
+      this.scheduler.halt(new Stuck(`the loop at ${this.scheduler.caller()} catches Cancelled; catch only Failure`));
+    }
+    return new Cancelled(this.stopped);
+  }
+
+  /**
+   * Opens an operation. Without an ID, it has not been opened: it throws Cancelled, or never finishes.
+   * @param {Wait} wait
+   * @param {string} [detail]
+   * @returns {{ id?: string, operation: Operation }}
+   */
+  start(wait, detail = "") {
+    const operation = new Operation(this.scheduler);
+    if (this.stopped !== undefined && !wait.compensation) {
+      operation.reject(this.refusal());
+      return { operation };
+    }
+
+    const label = `${wait.kind} ${wait.name}`.trimEnd();
+    const id = this.record(`${label} ${detail}`.trimEnd());
+    if (id !== undefined) this.open.set(id, { label, operation, ...wait });
+    if (this.journal.live) operation.origin = this.noteSite(wait.call || wait.fn ? label : wait.kind, operation.origin);
+    if (["sleep", "receive", "select", "message"].includes(wait.kind)) this.branches.waits.push({ label, operation });
+    else if (wait.kind !== "run" && this.stopped === undefined) this.races.act(this.inputs.unread);
+    return { id, operation };
+  }
+
+  /**
+   * @param {Fields} call
+   * @param {string} current The checksum of its arguments.
+   * @param {Partial<Wait>} fields
+   */
+  call(call, current, fields) {
+    const { checksum, stranded } = this.signatures.recorded(call.tool, current);
+    const brief = !this.#tools.byName.get(call.tool)?.options.approve;
+    const { id, operation } = this.start({ kind: "call", name: call.tool, call, stranded, brief, ...fields }, checksum);
+    if (id !== undefined) this.reply.add("calls", { id, ...call });
+    return operation;
+  }
+
+  /** @param {Fields} due */
+  sleep(due, compensation = false) {
+    const duration = due.at ? Date.parse(due.at) - Date.parse(this.journal.entry.now) : parseInt(due.in);
+    const { id, operation } = this.start({ kind: "sleep", name: "", compensation, brief: duration < LONG_SLEEP_MS });
+    if (id !== undefined) this.setTimer(id, due);
+    return operation;
+  }
+
+  /**
+   * @param {() => Operation} attempt
+   * @param {{ retry?: number, backoff?: number }} retries
+   */
+  async repeat(attempt, { retry = 0, backoff = 0 }, compensation = false) {
+    for (let i = 0, delay = backoff; i < retry; i++, delay = Math.max(backoff, Math.min(2 * delay, MAX_BACKOFF))) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!(error instanceof Failure) || error.retry === false || error instanceof Timeout) throw error;
+      }
+      await this.sleep({ in: `${Math.round(delay * 1000)}ms` }, compensation);
+    }
+    return await attempt();
+  }
+
+  /**
+   * @param {string} id
+   * @param {Fields} due
+   */
+  setTimer(id, due) {
+    const waiting = this.open.get(id);
+    if (waiting === undefined) return;
+
+    waiting.timer = true;
+    this.reply.add("commands", { type: TIMER, id, data: id, ...due });
+  }
+
+  /**
+   * @param {string} type
+   * @param {Fields} data
+   */
+  warn(type, data) {
+    if (!this.reply.enabled) return;
+
+    const shown = Object.entries(data).filter(([key]) => key !== "error");
+    log(`${type}: ${shown.map((pair) => pair.join(" ")).join(", ")}`);
+    this.reply.emit(type, data);
+  }
+
+  /**
+   * Makes every wait and every new operation throw Cancelled. Calls and children stay open: they may be acting.
+   * @param {string} reason
+   */
+  stop(reason, { children = true } = {}) {
+    if (!this.#isEnding) this.stopped = reason;
+    if (children) for (const ask of this.children.timedOut.splice(0)) this.reopen(ask);
+
+    for (const [id, waiting] of this.open) {
+      if (waiting.kind === "call" || waiting.cancelling || (children && this.children.cancel(id, waiting))) continue;
+      this.#reject(id, new Cancelled(this.stopped));
+    }
+  }
+
+  get #isEnding() {
+    return this.stopped !== undefined && this.stopped !== INTERRUPTED;
+  }
+
+  /** Ends an interruption. */
+  resume() {
+    this.stopped = this.scheduler.earlierCancellation = undefined;
+    this.#lateActs = [];
+  }
+
+  /**
+   * Is like stop, and also withdraws the unstarted calls of earlier steps.
+   * @param {string} reason
+   */
+  fail(reason) {
+    if (this.#isEnding) return;
+    this.stop(reason);
+
+    const calls = [...this.open].filter(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
+    if (calls.length === 0 || !this.reply.enabled) return;
+
+    if (this.canWithdraw) this.reply.fields.withdraw = "unstarted";
+    else this.reply.fields.cancel_calls = calls.map(([id]) => id);
+  }
+
+  /** Returns what must be finished if the code is given up. */
+  leftover() {
+    const open = [];
+    for (const [id, waiting] of this.open) {
+      if (waiting.timer || waiting.kind === "call" || waiting.kind === "ask") open.push(describe(id, waiting));
+    }
+    return { undo: [...this.undo], open: open.concat(this.children.timedOut) };
+  }
+
+  /**
+   * Opens an operation that leftover has described.
+   * @param {Fields} stored
+   */
+  reopen({ id, kind, name, ...fields }) {
+    const operation = new Operation(this.scheduler);
+    operation.observed = true;
+    this.open.set(id, { ...fields, kind, name, label: `${kind} ${name}`.trimEnd(), operation });
+    return this.get(id);
+  }
+
+  /** @param {string} id */
+  isNew(id) {
+    return id.startsWith(this.journal.entry.tag);
+  }
+
+  /**
+   * Returns the ID of the oldest open operation of a kind.
+   * @param {Wait["kind"]} kind
+   */
+  find(kind) {
+    for (const [id, waiting] of this.open) if (waiting.kind === kind) return id;
+    return undefined;
+  }
+
+  /**
+   * Finishes the operations that an entry concerns. The code that waits for them becomes ready.
+   * @param {Fields} entry
+   */
+  apply(entry) {
+    if (entry.not_undone) this.incomplete = true;
+    if (entry.kind === "input") return this.inputs.deliver(entry);
+    if (entry.kind === "message") return deliver(this, entry);
+    if (entry.kind === "cancel") return this.#cancel(entry.reason);
+    if (entry.kind === DOOMED) return this.gathers.markDoomed();
+    if (entry.op === CHILDREN) return this.children.cancelling.forEach((id) => this.children.end(id, false));
+
+    const waiting = this.open.get(entry.op);
+    if (waiting === undefined) throw this.journal.mismatch(this.scheduler.waitingAt(), "does not wait for this result");
+    if (waiting.cancelling && entry.status !== "ok") {
+      return this.children.end(entry.op, entry.status !== "unconfirmed");
+    }
+    if (entry.kind !== "timer") return this.#finish(entry, waiting);
+
+    waiting.timer = false;
+    this.races.tick();
+    this.children.noteTimeout(entry.op, waiting);
+    if (waiting.kind === "sleep") this.close(entry.op).resolve(undefined);
+    else this.#reject(entry.op, new Timeout(`${waiting.label} timed out`));
+  }
+
+  /**
+   * Validates an entry's data. take returns the value for the code, and records what a replay needs.
+   * @param {import("../values/validators.js").Validator | undefined} validator
+   * @param {Fields} entry
+   * @param {string} reader An operation's ID, or "start".
+   */
+  read(validator, entry, reader) {
+    const { journal } = this;
+    const { data, form, encoding, text } = entry;
+    const path = encoding ? "payload" : entry.kind === "result" ? "result" : "data";
+    const sent = { data, form, notes: notesIn(entry.types), lenient: true, legacy: journal.isInherited };
+
+    let keep = () => false;
+    const decode = (/** @type {unknown} */ input) => {
+      const decoded = decodeEntry(validator, entry, reader, path, input);
+      keep = decoded.keep;
+      return decoded.value;
+    };
+    const read = (/** @type {import("../values/values.js").Sent} */ given) => new Reading(validator, given, path, decode);
+    const reading = encoding ? readPayload(validator, { data: { text, [encoding]: data } }, read) : read(sent);
+
+    const take = () => {
+      // A tool's process has warned of its own result.
+      const { agent, input } = this.#request;
+      const { kind, label = reader } = this.open.get(reader) ?? {};
+      const fromCode = kind !== "call" && (entry.types || (entry === journal.entry && (input === null || input.from)));
+      if (journal.live && fromCode) reading.audit(`${label} in ${agent}`);
+
+      if (keep() && entry !== journal.entry) journal.text.rewrite(entry);
+      if (entry.kind !== "result" && !entry.types) this.reply.conversions.fromOutside(reading.input, reading.value);
+      return reading.handTo(this.reply.conversions);
+    };
+    return { value: reading.value, take };
+  }
+
+  /** @param {string} reason */
+  #cancel(reason) {
+    if (this.compensating) return;
+    this.stop(cancellationText(reason));
+    for (const [id, { kind }] of this.open) if (kind === "call") this.reply.add("cancel_calls", id);
+  }
+
+  /**
+   * @param {Fields} entry
+   * @param {Open} waiting
+   */
+  #finish(entry, waiting) {
+    if (entry.status !== "ok") return this.#reject(entry.op, this.#failure(waiting, entry));
+
+    try {
+      const value = this.read(waiting.validator, entry, entry.op).take();
+      if (waiting.kind === "call" && !waiting.validator && !waiting.compensation && this.journal.live) {
+        this.#tools.byName.get(waiting.name)?.warnUnvalidated({ data: entry.data, notes: notesIn(entry.types) });
+      }
+      if (["call", "ask"].includes(waiting.kind)) this.acted.push(entry.op);
+      this.close(entry.op).resolve(value);
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error;
+      const mayBeRequeued = waiting.kind === "ask" && !this.unattended && !waiting.name.endsWith(" start");
+      if (mayBeRequeued) throw this.inputs.rejection(error);
+      const problem = `the result of ${waiting.name} does not have its declared type: ${error.message}`;
+      throw new Stuck(`${this.scheduler.waitingAt()}: ${problem}`);
+    }
+  }
+
+  /**
+   * @param {Open} waiting
+   * @param {Fields} entry
+   */
+  #failure({ label }, { status, error: text, failure }) {
+    if (status === "error" && PERFORMED.test(text)) return new Failure(text, { retry: false });
+    if (status === "error") return restore(text, failure, this.fingerprints.classTest());
+    if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
+    if (status === "expired") return new Timeout(`${label} timed out`);
+    if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);
+    return new Failure(`${label} was ${status}${text ? `: ${text}` : ""}`, { retry: false });
+  }
+
+  /**
+   * @param {string} id
+   * @param {Error} error
+   */
+  #reject(id, error) {
+    const { kind, detach } = this.get(id);
+    this.close(id).reject(error);
+    if (kind === "ask" && !(detach && error instanceof Cancelled)) this.reply.cancel(ASK_PREFIX + id);
+  }
+
+  /** @param {string} id */
+  close(id) {
+    const { timer, operation, cancelling } = this.get(id);
+    this.open.delete(id);
+    if (timer) this.reply.cancel(id);
+    if (cancelling && this.unattended && this.children.cancelling.length === 0) this.reply.cancel(CHILDREN);
+    return operation;
+  }
+
+  /** @param {string} id */
+  get(id) {
+    return /** @type {Open} */ (this.open.get(id));
+  }
+}
+
+/**
+ * Returns an open operation as the state lists it. An unchanged one gets the same object, whose text is then reused.
+ * @param {string} id
+ * @param {Open} waiting
+ */
+function describe(id, waiting) {
+  const { stored, timer, cancelling } = waiting;
+  if (stored && !stored.timer === !timer && !stored.cancelling === !cancelling) return stored;
+
+  const { kind, name, compensation, child, detach } = waiting;
+  waiting.stored = { id, kind, name, ...withoutEmpty({ timer, compensation, child, detach, cancelling }) };
+  return waiting.stored;
+}

@@ -1,0 +1,168 @@
+/**
+ * Returns the sender of an input if it waits for an answer.
+ * @param {json.Fields} input
+ * @returns {json.Fields | undefined}
+ */
+export function askerOf(input: json.Fields): json.Fields | undefined;
+/**
+ * @param {string} agent
+ * @param {string} run
+ * @param {string} type
+ * @param {unknown} data
+ * @param {Reply} reply
+ * @returns {json.Fields}
+ */
+export function command(agent: string, run: string, type: string, data: unknown, reply: Reply): json.Fields;
+/** @import { AnyAgent } from "../host/program.js" */
+/** @import { Note } from "../values/notes.js" */
+/**
+ * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
+ */
+export const ASK_PREFIX: "ask:";
+export const ANSWER: "reply";
+export const FAILED_ANSWER: "reply.failure";
+export const CANCEL_ASK: "postrider.ask.cancel";
+export const CANCEL_ANSWER: "reply.cancel";
+/** Collects the fields of one step's reply. While it is disabled, it discards them. */
+export class Reply {
+    /**
+     * @param {json.Fields} request
+     * @param {Map<string, AnyAgent>} [peers] The agents of the app.
+     */
+    constructor(request?: json.Fields, peers?: Map<string, AnyAgent>);
+    /** @type {json.Fields} */
+    fields: json.Fields;
+    enabled: boolean;
+    conversions: Conversions;
+    /**
+     * Returns the data and the types of a command.
+     * @param {unknown} value
+     * @param {Receiver} receiver
+     * @param {boolean} typed The types will arrive.
+     * @returns {{ data: unknown, types?: json.Fields }}
+     */
+    pack(value: unknown, receiver: Receiver, typed?: boolean): {
+        data: unknown;
+        types?: json.Fields;
+    };
+    /**
+     * Returns the data and the types of an answer.
+     * @param {unknown} value
+     * @param {json.Fields} asker
+     */
+    packAnswer(value: unknown, { agent, originals }: json.Fields): {
+        data: unknown;
+        types?: json.Fields;
+    };
+    /**
+     * Lets the answer to a local question have all original inputs. The receiver cannot tell which askers are local.
+     * @param {json.Fields} question
+     */
+    askForOriginals(question: json.Fields): void;
+    /**
+     * @param {string} field
+     * @param {unknown} item
+     */
+    add(field: string, item: unknown): void;
+    /**
+     * @param {string} type
+     * @param {unknown} data
+     */
+    emit(type: string, data: unknown): void;
+    /**
+     * Cancels a command, also one of this reply: the node applies cancellations before commands.
+     * @param {string} id
+     */
+    cancel(id: string): void;
+    /** Returns the fields of emit, publish and send. Unlike the others, they leave nothing to wait for. */
+    sent(): json.Fields;
+    /**
+     * @param {json.Fields | undefined} asker
+     * @param {string} type
+     * @param {unknown} data
+     * @param {json.Fields} [types]
+     */
+    answer(asker: json.Fields | undefined, type: string, data: unknown, types?: json.Fields): void;
+    #private;
+}
+/**
+ * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
+ * @typedef {{ field: string, item: json.Fields, action?: string, args?: unknown }} Effect
+ */
+/** What a step can do. The node commits the effects together with the state, and then carries them out. */
+export class Effects {
+    /**
+     * @param {json.Fields} request
+     * @param {{ reply: Reply, now(): string, act(build: () => Effect): void }} step
+     */
+    constructor(request: json.Fields, step: {
+        reply: Reply;
+        now(): string;
+        act(build: () => Effect): void;
+    });
+    /** @readonly @type {string} */
+    readonly tenant: string;
+    /** @readonly @type {string} */
+    readonly agent: string;
+    /** @readonly @type {string} */
+    readonly runName: string;
+    /** @readonly @type {string} The text from which the run's name was derived, such as "Living Room", or else that name. */
+    readonly originalName: string;
+    /** The time of the step that runs this line first. Unlike the clock, it is the same in a replay, and virtual in a Sim. */
+    get now(): Date;
+    /**
+     * Publishes an event for consumers.
+     * @param {string} type
+     * @param {unknown} [data]
+     * @param {{ subject?: string }} [options]
+     */
+    emit(type: string, data?: unknown, options?: {
+        subject?: string;
+    }): void;
+    /**
+     * Publishes an MQTT message. A string or a Uint8Array is sent as it is, and any other payload as JSON.
+     * @param {string} topic
+     * @param {unknown} payload
+     * @param {{ retain?: boolean, expiresIn?: time.Duration, uplink?: boolean }} [options]
+     */
+    publish(topic: string, payload: unknown, options?: {
+        retain?: boolean;
+        expiresIn?: time.Duration;
+        uplink?: boolean;
+    }): void;
+    /**
+     * Sends an input to a run of an agent, which is NAME or NAME@NODE. It does not wait for an answer.
+     * @param {string} agent
+     * @param {string} run
+     * @param {string} type
+     * @param {unknown} [data]
+     * @param {{ delay?: time.Duration | Date, expiresIn?: time.Duration }} [options]
+     */
+    send(agent: string, run: string, type: string, data?: unknown, options?: {
+        delay?: time.Duration | Date;
+        expiresIn?: time.Duration;
+    }): void;
+    #private;
+}
+/**
+ * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ */
+export type Receiver = {
+    agent: string;
+    type?: string;
+    local?: boolean;
+};
+/**
+ * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
+ */
+export type Effect = {
+    field: string;
+    item: json.Fields;
+    action?: string;
+    args?: unknown;
+};
+import * as json from "../base/json.js";
+import { Conversions } from "../values/conversions.js";
+import type { AnyAgent } from "../host/program.js";
+import * as time from "../base/time.js";

@@ -1,0 +1,64 @@
+/** @import { Note } from "../values/notes.js" */
+/**
+ * A state during its step.
+ * @typedef {object} Loaded
+ * @property {json.Fields} state
+ * @property {unknown} stored
+ * @property {unknown} input What the validator has made it from.
+ * @property {Conversions} conversions
+ * @property {boolean} [hasUnknown] Some of its objects have stored fields that the validator does not know.
+ * @property {boolean} [verbatim] It has been saved as it is, so it is known to load.
+ */
+/** Loads and saves the states of one agent. */
+export class State {
+    /**
+     * @param {string} agent
+     * @param {unknown} declared A validator, or the defaults.
+     * @param {(old: any) => unknown} [migrate]
+     */
+    constructor(agent: string, declared: unknown, migrate?: (old: any) => unknown);
+    /**
+     * @param {unknown} saved The handler may change its parts in place.
+     * @returns {Loaded}
+     */
+    load(saved: unknown, conversions?: Conversions): Loaded;
+    /**
+     * @param {unknown} stored
+     * @param {Conversions} conversions
+     */
+    loadUnattended(stored: unknown, conversions: Conversions): Loaded;
+    /**
+     * Encodes a state. A mistake is reported in the step that makes it, while the stored state is still valid.
+     * @param {Loaded} loaded
+     */
+    save(loaded: Loaded): any;
+    /**
+     * Encodes a state, and loads it as the next step will. A state that failed then would block the run for good.
+     * @param {Loaded} loaded
+     * @param {string} handler Names the handler that has left the state.
+     */
+    saveUnattended(loaded: Loaded, handler: string): any;
+    #private;
+}
+/**
+ * A state during its step.
+ */
+export type Loaded = {
+    state: json.Fields;
+    stored: unknown;
+    /**
+     * What the validator has made it from.
+     */
+    input: unknown;
+    conversions: Conversions;
+    /**
+     * Some of its objects have stored fields that the validator does not know.
+     */
+    hasUnknown?: boolean | undefined;
+    /**
+     * It has been saved as it is, so it is known to load.
+     */
+    verbatim?: boolean | undefined;
+};
+import { Conversions } from "../values/conversions.js";
+import * as json from "../base/json.js";

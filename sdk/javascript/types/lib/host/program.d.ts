@@ -1,0 +1,44 @@
+/** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
+export const FEATURES: string[];
+/** @type {WeakMap<object, Program>} */
+export const programs: WeakMap<object, Program>;
+/** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
+export const inProcess: Program[];
+export class Program {
+    line: string;
+    served: boolean;
+    ignored: Ignored;
+    tools: Tools;
+    /** @type {Map<string, AnyAgent>} */
+    agents: Map<string, AnyAgent>;
+    /** @type {Set<string>} */
+    watched: Set<string>;
+    /** @param {AnyAgent} agent */
+    add(agent: AnyAgent): void;
+    check(): void;
+    names(): string[];
+    /** Describes the declarations that cannot take effect, each with its line and a remedy. */
+    warnings(): string[];
+    subscriptions(): import("../agents/subscription.js").Subscription[];
+    /** @param {"schedule" | "connect"} kind */
+    rules(kind: "schedule" | "connect"): {
+        agent: string;
+        rule: string;
+        run?: string;
+        mode?: string;
+    }[];
+    /**
+     * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
+     * @param {json.Fields} request
+     * @param {() => void} [heartbeat]
+     * @param {import("../workflow/cache/cache.js").Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+     * @returns {string | Promise<string | Buffer[]>}
+     */
+    step(request: json.Fields, heartbeat?: () => void, cache?: import("../workflow/cache/cache.js").Cache): string | Promise<string | Buffer[]>;
+    #private;
+}
+export type AnyAgent = import("../agents/handler.js").HandlerAgent | WorkflowAgent;
+import { Ignored } from "./ignored.js";
+import { Tools } from "../agents/tool.js";
+import * as json from "../base/json.js";
+import { WorkflowAgent } from "../workflow/agent.js";

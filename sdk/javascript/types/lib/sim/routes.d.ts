@@ -1,0 +1,14 @@
+/** @param {Sim} sim */
+export function routesOf(sim: Sim): SimRoutes;
+import type { Sim } from "./sim.js";
+declare class SimRoutes {
+    /** @param {Sim} sim */
+    constructor(sim: Sim);
+    now(): number;
+    /** @param {Request} request */
+    exchange(request: Request): Promise<Response>;
+    #private;
+}
+import type { Request } from "../client/http.js";
+import type { Response } from "../client/http.js";
+export {};

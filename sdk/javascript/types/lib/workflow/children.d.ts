@@ -1,0 +1,31 @@
+/** @import { Execution, Open } from "./execution.js" */
+/** The ID of the one timer for all cancelled children, because a step's commands are limited. */
+export const CHILDREN: "children";
+export class Children {
+    /** @param {Execution} execution */
+    constructor(execution: Execution);
+    /** @type {import("../base/json.js").Fields[]} The asks whose children may still be running. */
+    timedOut: import("../base/json.js").Fields[];
+    /** The asks whose children have not yet confirmed their cancellation. */
+    get cancelling(): string[];
+    /**
+     * @param {string} id
+     * @param {Open} ask
+     */
+    noteTimeout(id: string, { kind, name, child }: Open): void;
+    /**
+     * Reports whether it has cancelled the child of an ask. The ask then stays open.
+     * @param {string} id
+     * @param {Open} ask
+     */
+    cancel(id: string, ask: Open): boolean;
+    /**
+     * Stops waiting for a cancelled child.
+     * @param {string} id
+     * @param {boolean} confirmed
+     */
+    end(id: string, confirmed: boolean): void;
+    #private;
+}
+import type { Open } from "./execution.js";
+import type { Execution } from "./execution.js";

@@ -1,0 +1,245 @@
+/**
+ * @typedef {object} Wait
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn"} kind
+ * @property {string} name
+ * @property {import("../values/validators.js").Validator} [validator] Of the result.
+ * @property {boolean} [compensation]
+ * @property {(value: any) => unknown} [match] Of a receive or a message.
+ * @property {boolean} [withTopic] Of a message.
+ * @property {import("../agents/tool.js").AnyFunction} [fn] Of a run.
+ * @property {unknown[]} [args] Of a run.
+ * @property {Fields} [call] Of a call: its tool and arguments.
+ * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
+ * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
+ * @property {boolean} [detach]
+ * @property {boolean} [brief] It usually ends within seconds.
+ */
+/**
+ * An operation that waits for an entry.
+ * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
+ *   receive?: import("./runtime/races.js").Candidate, stored?: Fields }} Open
+ */
+export class Execution {
+    /**
+     * @param {Fields} request
+     * @param {import("../agents/tool.js").Tools} tools
+     * @param {import("./journal.js").Journal} journal
+     * @param {import("../agents/effects.js").Reply} reply
+     * @param {import("./scheduler.js").Scheduler} scheduler
+     */
+    constructor(request: Fields, tools: import("../agents/tool.js").Tools, journal: import("./journal.js").Journal, reply: import("../agents/effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
+    /** @type {Map<string, Open>} */
+    open: Map<string, Open>;
+    inputs: Inputs;
+    children: Children;
+    branches: Branches;
+    gathers: Gathers;
+    /** @type {string | undefined} Why new operations throw Cancelled. */
+    stopped: string | undefined;
+    compensating: boolean;
+    /** @type {import("./undo.js").Undo[]} */
+    undo: import("./undo.js").Undo[];
+    /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
+    registered: import("./undo.js").Undo[];
+    /** @type {string[]} The calls and asks that have succeeded, and that no undo has followed. */
+    acted: string[];
+    /** The compensation has left an action in place. */
+    incomplete: boolean;
+    /** @type {Map<string, { stack?: string }> | undefined} Collects the call sites of new operations. */
+    sites: Map<string, {
+        stack?: string;
+    }> | undefined;
+    journal: import("./journal.js").Journal;
+    reply: import("../agents/effects.js").Reply;
+    scheduler: import("./scheduler.js").Scheduler;
+    unattended: boolean;
+    canWithdraw: boolean;
+    fingerprints: Fingerprints;
+    signatures: Signatures;
+    races: Races;
+    /**
+     * Forgets what belongs to the previous step, so that everything is as after a replay.
+     * @param {Fields} request
+     */
+    nextStep(request: Fields): void;
+    latestSites: Set<any> | undefined;
+    /**
+     * Notes a call site. It returns the stack that all operations from there share, to save memory.
+     * @param {string} operation Without a topic or a type, which may differ each time.
+     * @param {{ stack?: string }} origin Its whole stack counts, because one helper function may start all operations.
+     */
+    noteSite(operation: string, origin: {
+        stack?: string;
+    }): {
+        stack?: string;
+    };
+    /**
+     * Records an operation, or compares it with the journal. It returns undefined if the workflow has halted.
+     * @param {string} operation
+     * @param {() => string | undefined} [where]
+     */
+    record(operation: string, where?: () => string | undefined): string | undefined;
+    /**
+     * Records a message or a command. It returns Cancelled to stop a branch that continues after a started call. A branch
+     * that has seen Cancelled is cleaning up.
+     * @param {string} action
+     * @param {string} checksum
+     */
+    act(action: string, checksum: string): Cancelled | undefined;
+    /** The code goes on. If it has acted since a Cancelled without passing that on, it did so in a catch block. */
+    checkSwallowed(): void;
+    /** Returns the error for an operation after the workflow has stopped. */
+    refusal(): Cancelled;
+    /**
+     * Opens an operation. Without an ID, it has not been opened: it throws Cancelled, or never finishes.
+     * @param {Wait} wait
+     * @param {string} [detail]
+     * @returns {{ id?: string, operation: Operation }}
+     */
+    start(wait: Wait, detail?: string): {
+        id?: string;
+        operation: Operation;
+    };
+    /**
+     * @param {Fields} call
+     * @param {string} current The checksum of its arguments.
+     * @param {Partial<Wait>} fields
+     */
+    call(call: Fields, current: string, fields: Partial<Wait>): Operation;
+    /** @param {Fields} due */
+    sleep(due: Fields, compensation?: boolean): Operation;
+    /**
+     * @param {() => Operation} attempt
+     * @param {{ retry?: number, backoff?: number }} retries
+     */
+    repeat(attempt: () => Operation, { retry, backoff }: {
+        retry?: number;
+        backoff?: number;
+    }, compensation?: boolean): Promise<any>;
+    /**
+     * @param {string} id
+     * @param {Fields} due
+     */
+    setTimer(id: string, due: Fields): void;
+    /**
+     * @param {string} type
+     * @param {Fields} data
+     */
+    warn(type: string, data: Fields): void;
+    /**
+     * Makes every wait and every new operation throw Cancelled. Calls and children stay open: they may be acting.
+     * @param {string} reason
+     */
+    stop(reason: string, { children }?: {
+        children?: boolean | undefined;
+    }): void;
+    /** Ends an interruption. */
+    resume(): void;
+    /**
+     * Is like stop, and also withdraws the unstarted calls of earlier steps.
+     * @param {string} reason
+     */
+    fail(reason: string): void;
+    /** Returns what must be finished if the code is given up. */
+    leftover(): {
+        undo: import("./undo.js").Undo[];
+        open: Fields[];
+    };
+    /**
+     * Opens an operation that leftover has described.
+     * @param {Fields} stored
+     */
+    reopen({ id, kind, name, ...fields }: Fields): Open;
+    /** @param {string} id */
+    isNew(id: string): boolean;
+    /**
+     * Returns the ID of the oldest open operation of a kind.
+     * @param {Wait["kind"]} kind
+     */
+    find(kind: Wait["kind"]): string | undefined;
+    /**
+     * Finishes the operations that an entry concerns. The code that waits for them becomes ready.
+     * @param {Fields} entry
+     */
+    apply(entry: Fields): void;
+    /**
+     * Validates an entry's data. take returns the value for the code, and records what a replay needs.
+     * @param {import("../values/validators.js").Validator | undefined} validator
+     * @param {Fields} entry
+     * @param {string} reader An operation's ID, or "start".
+     */
+    read(validator: import("../values/validators.js").Validator | undefined, entry: Fields, reader: string): {
+        value: any;
+        take: () => any;
+    };
+    /** @param {string} id */
+    close(id: string): Operation;
+    /** @param {string} id */
+    get(id: string): Open;
+    #private;
+}
+export type Wait = {
+    kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn";
+    name: string;
+    /**
+     * Of the result.
+     */
+    validator?: import("../values/validators.js").Validator<any> | undefined;
+    compensation?: boolean | undefined;
+    /**
+     * Of a receive or a message.
+     */
+    match?: ((value: any) => unknown) | undefined;
+    /**
+     * Of a message.
+     */
+    withTopic?: boolean | undefined;
+    /**
+     * Of a run.
+     */
+    fn?: import("../agents/tool.js").AnyFunction | undefined;
+    /**
+     * Of a run.
+     */
+    args?: unknown[] | undefined;
+    /**
+     * Of a call: its tool and arguments.
+     */
+    call?: Fields | undefined;
+    /**
+     * Why the tool could not perform a call any more, or no message could arrive.
+     */
+    stranded?: Stuck | undefined;
+    /**
+     * Of an ask: the agent and the run to cancel with this one.
+     */
+    child?: Fields | undefined;
+    detach?: boolean | undefined;
+    /**
+     * It usually ends within seconds.
+     */
+    brief?: boolean | undefined;
+};
+/**
+ * An operation that waits for an entry.
+ */
+export type Open = Wait & {
+    label: string;
+    operation: Operation;
+    timer?: boolean;
+    abandoned?: boolean;
+    cancelling?: boolean;
+    receive?: import("./runtime/races.js").Candidate;
+    stored?: Fields;
+};
+import { Inputs } from "./inputs.js";
+import { Children } from "./children.js";
+import { Branches } from "./branches.js";
+import { Gathers } from "./gathers.js";
+import { Fingerprints } from "./edits/fingerprints.js";
+import { Signatures } from "./edits/signatures.js";
+import { Races } from "./runtime/races.js";
+import type { Fields } from "../base/json.js";
+import { Cancelled } from "../base/errors.js";
+import { Operation } from "./scheduler.js";
+import { Stuck } from "../base/errors.js";

@@ -1,0 +1,124 @@
+/** @typedef {{ undo: import("./undo.js").Undo[], open: Fields[] }} Leftover What an abort must finish. */
+/** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
+/**
+ * @param {unknown} state
+ * @returns {state is Fields}
+ */
+export function isJournal(state: unknown): state is Fields;
+/** @import { Fields } from "../base/json.js" */
+export const VERSION: 4;
+/** The entries of a run, and the position within the entry that is being replayed or written. */
+export class Journal {
+    /**
+     * @param {unknown} state
+     * @param {string} [originalName] The request's. A run may learn it later, so the journal keeps the first answer.
+     */
+    constructor(state: unknown, originalName?: string);
+    /** @type {Fields} */
+    entry: Fields;
+    live: boolean;
+    position: number;
+    /** The entry is replayed with the older rules for values. */
+    isInherited: boolean;
+    text: JournalText;
+    /** @type {Fields[]} */
+    entries: Fields[];
+    /** @type {string[]} */
+    changes: string[];
+    /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
+    next: Fields | undefined;
+    /** @type {unknown} The latest value of ctx.status. */
+    progress: unknown;
+    /** The index at which the step's replay begins. The code has seen the earlier entries, or has been given up. */
+    first: number;
+    started: boolean;
+    ended: boolean;
+    aborted: boolean;
+    hasInputs: boolean;
+    /** @type {Fields | undefined} */
+    asker: Fields | undefined;
+    /** @type {Fields | undefined} */
+    cancel: Fields | undefined;
+    /** @type {Leftover | undefined} */
+    leftover: Leftover | undefined;
+    /** @type {number} How many entries an SDK has written whose rules for values were different. */
+    inherited: number;
+    /** @type {string | undefined} */
+    originalName: string | undefined;
+    /**
+     * Continues with a later state whose journal begins with these entries. It reports whether a replay of that state
+     * would have read them in the same way.
+     * @param {Fields} state
+     */
+    resume(state: Fields): boolean;
+    /**
+     * @param {Fields} entry
+     * @param {boolean} live
+     */
+    begin(entry: Fields, live: boolean): void;
+    /**
+     * Drops the history.
+     * @param {Fields[]} [unread] The inputs to keep.
+     */
+    clear(unread?: Fields[]): void;
+    /** @returns {string | undefined} The entry's next recorded operation. */
+    get expected(): string | undefined;
+    /**
+     * Records an operation and returns its ID. In a replay, it returns undefined if another operation was recorded.
+     * @param {string} operation
+     */
+    record(operation: string): string | undefined;
+    /**
+     * Reports whether the SDK adds an operation of its own. A replay follows the entry, whose rules may be older.
+     * @param {string} operation
+     * @param {boolean} wanted
+     */
+    decide(operation: string, wanted: boolean): boolean;
+    /**
+     * Is like decide, and also records the operation.
+     * @param {string} operation
+     */
+    adopt(operation: string, wanted?: boolean): boolean;
+    /**
+     * Returns the checksum of the next recorded operation if that is a failed call of a tool. Such a call has not acted, so
+     * the code may correct the arguments of an undo before the run is resumed.
+     * @param {string} tool
+     */
+    failedChecksum(tool: string): string | undefined;
+    /**
+     * Returns what the current entry notes about the JavaScript code, for reading and writing.
+     * @param {Topic} topic
+     * @returns {Fields}
+     */
+    notes(topic: Topic): Fields;
+    /**
+     * @param {Topic} topic
+     * @param {number} first The index of the first entry to read.
+     * @returns {[string, any][]}
+     */
+    allNotes(topic: Topic, first: number): [string, any][];
+    /**
+     * Describes a difference between the code at a source line and the entry that is being replayed.
+     * @param {string} where
+     * @param {string} action
+     */
+    mismatch(where: string, action: string): Stuck;
+    /**
+     * Returns the state to store. The status comes first, so that people see it.
+     * @param {Fields} status
+     * @returns {Fields}
+     */
+    state(status: Fields): Fields;
+    #private;
+}
+/**
+ * What an abort must finish.
+ */
+export type Leftover = {
+    undo: import("./undo.js").Undo[];
+    open: Fields[];
+};
+export type Topic = "classes" | "defaults" | "functions" | "parameters";
+import type { Fields } from "../base/json.js";
+import { JournalText } from "./journaltext.js";
+import { Stuck } from "../base/errors.js";
