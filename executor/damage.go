@@ -21,7 +21,7 @@ const damageRetry = time.Minute
 //
 // A run whose state is unreadable is paused, because it needs a rewind. Other damage is in a page that runs share, such
 // as the last one of a table. The run then only waits, so that it continues by itself after a salvage.
-func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, cause error) error {
+func (e *Executor) stopDamagedRun(ctx context.Context, run int64, w *worker, c *claim, cause error) error {
 	ctx = context.WithoutCancel(ctx)
 
 	var checkpoint int64
@@ -38,7 +38,7 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 	}
 	var stopped claim
 	stop := func(pause bool) error {
-		return e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		return e.write(ctx, w, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			s := &stopped
 			if err := readDamagedRun(ctx, tx, s, run, token, checkpoint); err != nil {
 				return err

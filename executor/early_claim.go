@@ -111,7 +111,7 @@ func (e *Executor) startClaimed(s earlyClaims, err error) {
 		case w.early != nil:
 			w.discardIfLost()
 		case errors.Is(err, sqlite.ErrCommitUnknown):
-			go e.runWorker(w, func() { e.releaseRun(w.ctx, w.run) })
+			go e.runWorker(w, func() { e.releaseRun(w.ctx, w.run, w) })
 		case err == nil && s.claims[i] != nil:
 			go e.runWorker(w, func() { e.takeSteps(w.ctx, w.run, w, s.claims[i], nil) })
 		default:

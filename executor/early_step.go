@@ -15,8 +15,8 @@ import (
 //
 //	input or result, and claim ──hold──▶ step ──hold──▶ start of the next call ──▶ COMMIT ──▶ tool, relay, PUBACK
 //
-// The transaction may be rolled back, and the claim's row IDs and token may then mean something else. So the only write
-// that an early step makes without Settle is that of commitPlan, which begins with Join.
+// The transaction may be rolled back, and the claim's row IDs and token may then mean something else. So a worker
+// writes only through Executor.write, and calls Settle before it relies on a read or reports a failure.
 
 // resendPeriod is how long after a crash a sender may repeat the input that has caused it.
 const resendPeriod = time.Hour

@@ -260,7 +260,7 @@ func TestLostWorkLeavesNoTrace(t *testing.T) {
 					t.Error("lost work has changed the database")
 				}
 
-				n.releaseRun(t.Context(), 2)
+				n.releaseRun(t.Context(), 2, &worker{})
 				idleAfter(time.Second)
 				n.mustHavePerformed("r", 2)
 			})

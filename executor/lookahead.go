@@ -52,7 +52,7 @@ func (e *Executor) startLookahead(ctx context.Context, first *attempt, w *worker
 	if first.next = l.assumeNext(ctx, first); first.next == nil {
 		return nil
 	}
-	if first.claim.early.Settle() != nil { // the inputs may be those of another run that has got its ID
+	if w.early.Settle() != nil { // the inputs may be those of another run that has got its ID
 		return nil
 	}
 

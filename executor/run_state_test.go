@@ -103,7 +103,7 @@ func TestOperatorsPauseKeepsTheReportOfDamage(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "", "{}")
-	if err := n.stopDamagedRun(t.Context(), 1, nil, sqlite.ErrDamaged); err != nil {
+	if err := n.stopDamagedRun(t.Context(), 1, &worker{}, nil, sqlite.ErrDamaged); err != nil {
 		t.Fatal(err)
 	}
 
@@ -128,7 +128,7 @@ func TestFailedAttemptsStayWithTheirInput(t *testing.T) {
 			n.takeSteps(t.Context(), c.run, &worker{pool: newPool(nil, 1, 1)}, c, nil)
 		},
 		"requeue after a shutdown": func(n *node) {
-			n.releaseRun(t.Context(), n.claimRetry().run)
+			n.releaseRun(t.Context(), n.claimRetry().run, &worker{})
 			n.requeue(1)
 		},
 	} {

@@ -50,7 +50,7 @@ func (e *Executor) runWorker(w *worker, work func()) {
 			e.log.Error("step panicked", "run_id", w.run, "err", p, "stack", string(debug.Stack()))
 		}
 		if !returned {
-			e.releaseRun(w.ctx, w.run)
+			e.releaseRun(w.ctx, w.run, w)
 		}
 		e.removeWorker(w)
 	}()

@@ -91,7 +91,7 @@ func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim
 		return
 	}
 	if sqlite.IsDamage(err) {
-		err = e.stopDamagedRun(ctx, run, c, err)
+		err = e.stopDamagedRun(ctx, run, w, c, err)
 	}
 
 	switch {
@@ -110,16 +110,22 @@ func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim
 		}
 	}
 
-	e.releaseRun(ctx, run)
+	e.releaseRun(ctx, run, w)
 }
 
 var writeBackoff = retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 
+// write makes each write of a worker after its first claim, which may be uncommitted or lost. The write is not cancelled
+// with the step: it is short, and its outcome counts.
+func (e *Executor) write(ctx context.Context, w *worker, unit sqlite.Unit) error {
+	return e.store.WriteAfter(context.WithoutCancel(ctx), w.early, unit)
+}
+
 // writeResult commits the result of an attempt, even if ctx has ended. While the disk is full, it retries until ctx ends,
 // because another attempt would repeat the agent's side effects.
-func (e *Executor) writeResult(ctx context.Context, unit sqlite.Unit) error {
+func (e *Executor) writeResult(ctx context.Context, w *worker, unit sqlite.Unit) error {
 	for failures := 0; ; failures++ {
-		err := e.store.Write(context.WithoutCancel(ctx), unit)
+		err := e.write(ctx, w, unit)
 		if !errors.Is(err, sqlite.ErrFull) {
 			return err
 		}
@@ -135,12 +141,15 @@ func (e *Executor) writeResult(ctx context.Context, unit sqlite.Unit) error {
 
 // releaseRun returns a claimed run to the queue when its worker gives up. It retries until the write succeeds, ctx ends
 // or the store closes.
-func (e *Executor) releaseRun(ctx context.Context, run int64) {
+func (e *Executor) releaseRun(ctx context.Context, run int64, w *worker) {
 	for failures := 0; ; failures++ {
-		err := e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
+		err := e.write(ctx, w, func(ctx context.Context, tx *sqlite.Tx) error {
 			return runstate.ReleaseRun(ctx, tx, run)
 		})
-		if err == nil || errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, writeBackoff.Limit(failures)) {
+		if err == nil || errors.Is(err, sqlite.ErrLost) {
+			return
+		}
+		if errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, writeBackoff.Limit(failures)) {
 			return // at worst, the next process recovers the claim
 		}
 	}
@@ -265,17 +274,15 @@ func (e *Executor) mustYield(w *worker, c *claim) bool {
 // finishStep commits the result of an attempt.
 func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*claim, error) {
 	c, stepErr := a.claim, a.err
-	if a.plan == nil {
-		if err := c.early.Settle(); err != nil {
+	if a.plan == nil { // the failure of a lost step must not be logged, be counted or begin an outage
+		if err := w.early.Settle(); err != nil {
 			return nil, err
 		}
 	}
 
-	// The commit is not cancelled with the step: it is short, and its outcome counts.
-	commit := context.WithoutCancel(ctx)
 	release := func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) }
 	if a.begin.IsZero() { // no attempt counts
-		return nil, e.store.Write(commit, release)
+		return nil, e.write(ctx, w, release)
 	}
 
 	outageDelay, isOutage := e.observeOutage(ctx, c, w, stepErr)
@@ -294,18 +301,18 @@ func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*clai
 	case stepErr == nil:
 	case errors.Is(context.Cause(ctx), errStopped):
 		outcome = "stopped"
-		err = e.store.Write(commit, release)
+		err = e.write(ctx, w, release)
 	case errors.Is(context.Cause(ctx), errRewound):
 		err = history.ErrFenced
 	case isOutage:
 		f := e.outageFailure(c, stepErr, outageDelay)
 		outcome = f.status
-		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, f) })
+		err = e.write(ctx, w, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, f) })
 	default:
 		f := e.classify(c, stepErr)
 		outcome = f.status
-		err = e.writeResult(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return e.storeFailure(ctx, tx, c, f) })
-		e.announceFailure(commit, c, stepErr, f)
+		err = e.writeResult(ctx, w, func(ctx context.Context, tx *sqlite.Tx) error { return e.storeFailure(ctx, tx, c, f) })
+		e.announceFailure(context.WithoutCancel(ctx), c, stepErr, f)
 	}
 
 	if errors.Is(err, history.ErrFenced) {
@@ -332,25 +339,17 @@ func (e *Executor) countAttempt(a *attempt, outcome string) {
 func (e *Executor) commitPlan(
 	ctx context.Context, c *claim, w *worker, plan *stepPlan,
 ) (next *claim, invalid, err error) {
-	commit := context.WithoutCancel(ctx)
 	var callsStarted bool
-	err = e.writeResult(ctx, func(tctx context.Context, tx *sqlite.Tx) (err error) {
-		if tx.Join(c.early) != nil { // an error would roll back the other units, and lose their successors too
-			return nil
-		}
-
+	err = e.writeResult(ctx, w, func(tctx context.Context, tx *sqlite.Tx) (err error) {
 		c.claimInfo = e.commitInfo(tx, w)
 		next, err = commitStep(tctx, tx, c, plan, e.mustYield(w, c) || ctx.Err() != nil, e.o.MaxContinue)
 		e.noteClaim(w, next)
 		callsStarted = err == nil && e.startCalls(tx, plan.calls)
 		return err
 	})
-	if err := c.early.Settle(); err != nil {
-		return nil, nil, err
-	}
 	if open, ok := errors.AsType[*unfinishedCallsError](err); ok {
 		if open.resultsCanGoFirst(c) {
-			return nil, nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error {
+			return nil, nil, e.write(ctx, w, func(ctx context.Context, tx *sqlite.Tx) error {
 				return yieldToResults(ctx, tx, c)
 			})
 		}

@@ -169,11 +169,8 @@ func (r *Runner) start(
 ) (request *agent.ToolRequest, err error) {
 	var held bool
 	var unsafe *calls.Call
-	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err = r.store.WriteAfter(ctx, s.early, func(ctx context.Context, tx *sqlite.Tx) error {
 		request, held, unsafe = nil, false, nil
-		if lost := tx.Join(s.early) != nil; lost {
-			return nil
-		}
 
 		c, err := calls.Load(ctx, tx, s.row)
 		if err != nil || !c.MayStart(tx) {

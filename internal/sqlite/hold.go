@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -30,7 +31,7 @@ var ErrLost = errors.New("the transaction that started this work was rolled back
 // share the fsync. Write still returns only after that fsync, and readers see nothing before it.
 //
 //	unit:       h := tx.Hold(); go successor(h)
-//	successor:  compute, and then write a unit that begins with tx.Join(h)
+//	successor:  compute, and then store.WriteAfter(ctx, h, unit)
 //
 // Until that write or Settle has succeeded, the successor must cause nothing outside the process, and the read pool may
 // lack its rows. A nil Hold stands for a committed transaction.
@@ -69,21 +70,30 @@ func (tx *Tx) Hold() *Hold {
 	return t.holds[len(t.holds)-1]
 }
 
-// Join returns ErrLost unless the transaction of h is this one or was committed.
-func (tx *Tx) Join(h *Hold) error {
-	switch {
-	case h.Committed():
-		return nil
-	case h.of != tx.current:
-		return ErrLost
+// WriteAfter is Write for the successor of h. The unit joins the held transaction if that is still open. If that
+// transaction is lost, the unit changes nothing and the error is ErrLost. After any other result, h is committed.
+func (s *Store) WriteAfter(ctx context.Context, h *Hold, unit Unit) error {
+	if h.Committed() {
+		return s.Write(ctx, unit)
 	}
 
-	h.ended.Store(true)
-	h.of.joins++
-	return nil
+	err := s.Write(ctx, func(ctx context.Context, tx *Tx) error {
+		if h.of == tx.current {
+			h.ended.Store(true)
+			h.of.joins++
+		} else if !h.Committed() {
+			return nil // an error would roll back the other units, and lose their successors too
+		}
+		return unit(ctx, tx)
+	})
+	if lost := h.Settle(); lost != nil {
+		return lost
+	}
+	return err
 }
 
-// Settle lets the transaction commit without the successor, and waits for that as Write does. A unit must not call it.
+// Settle lets the transaction commit without the successor, and waits for that as Write does. A successor needs it
+// only before a read or an effect that no WriteAfter precedes. A unit must not call it.
 func (h *Hold) Settle() error {
 	if h == nil {
 		return nil

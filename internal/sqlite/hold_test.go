@@ -23,22 +23,13 @@ func writeHeld(t *testing.T, s *Store, row int64) (h *Hold, written chan error) 
 	return <-holds, written
 }
 
-func joining(h *Hold, row int64) Unit {
-	return func(ctx context.Context, tx *Tx) error {
-		if err := tx.Join(h); err != nil {
-			return err
-		}
-		return insert(row)(ctx, tx)
-	}
-}
-
 func TestHoldEnds(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		end   func(s *Store, h *Hold) error
 		after time.Duration
 	}{
-		"with its successor": {end: func(s *Store, h *Hold) error { return s.Write(context.Background(), joining(h, 2)) }},
+		"with its successor": {end: func(s *Store, h *Hold) error { return s.WriteAfter(context.Background(), h, insert(2)) }},
 		"with another write": {end: func(s *Store, _ *Hold) error { return s.Write(context.Background(), insert(2)) }},
 		"with Settle":        {end: func(_ *Store, h *Hold) error { return h.Settle() }},
 		"if nobody comes":    {end: func(*Store, *Hold) error { return nil }, after: MaxHold},
@@ -59,7 +50,7 @@ func TestHoldEnds(t *testing.T) {
 				if n, took := commitSeq(t, s)-before, time.Since(begin); n != 1 || took != c.after || !deferred.Finish() {
 					t.Errorf("%d commits after %s, want one with the deferred unit after %s", n, took, c.after)
 				}
-				if err := s.Write(t.Context(), joining(h, 3)); err != nil {
+				if err := s.WriteAfter(t.Context(), h, insert(3)); err != nil {
 					t.Errorf("a late successor: %v", err)
 				}
 			})
@@ -95,7 +86,10 @@ func TestHoldIsLostWithItsTransaction(t *testing.T) {
 					t.Errorf("the held write returned %v, and AfterCommit ran %d times", err, called)
 				}
 
-				err := s.Write(t.Context(), joining(h, 2))
+				err := s.WriteAfter(t.Context(), h, insert(2))
+				if stored := hasRow(t, s, 2); stored == c.lost {
+					t.Errorf("the successor's row is stored: %t", stored)
+				}
 				if errors.Is(err, ErrLost) != c.lost || errors.Is(h.Settle(), ErrLost) != c.lost || h.Committed() == c.lost {
 					t.Errorf("the successor got %v, and Settle %v", err, h.Settle())
 				}
