@@ -45,6 +45,10 @@ type CallResult struct {
 	// Structured is the structured content of an MCP tool's result, byte for byte, or nil if there is none. Unlike
 	// Result, it has the same shape for every value. An error may have it too.
 	Structured json.RawMessage `json:"structured,omitempty"`
+
+	// ErrorCode is "unusable_result" if the tool has acted, but its result is too large or malformed. Do not retry
+	// such a call. It is empty for other errors.
+	ErrorCode string `json:"error_code,omitempty"`
 }
 
 func decodeCall(path string, raw json.RawMessage) (c Call, err error) {

@@ -8,6 +8,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -24,7 +25,7 @@ var ErrNotCancellable = fmt.Errorf("%w: the agent has not declared that it handl
 func Cancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
 	return stopRun(ctx, store, tenant, run, reason, func(ctx context.Context, tx *sqlite.Tx, run *liveRun, _ *Stopped) error {
 		if run.step == 0 && !run.cancellable {
-			return fmt.Errorf("%w: run %s has not completed a step yet", ErrNotCancellable, run.name)
+			return fmt.Errorf("%w: run %s %w", ErrNotCancellable, run.name, errcode.ErrNoStep)
 		}
 		if !run.cancellable {
 			return fmt.Errorf("%w: no reply of %s in run %s had \"cancellable\": true", ErrNotCancellable, run.agent, run.name)

@@ -10,6 +10,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/glob"
 	"postrider/internal/record"
 	"postrider/internal/retry"
@@ -39,7 +40,7 @@ type attempt struct {
 	outcome    string
 	result     []byte
 	structured []byte // an MCP tool's structured content
-	text       string // the error
+	text, code string // of the error
 	retryAfter time.Duration
 	received   bool // the tool was unavailable, but may have acted before it said so
 	final      bool // the error also holds for the earlier attempts
@@ -229,7 +230,6 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 	size, load, err := callDeferred(ctx, tool, request)
 	_, uncertain := errors.AsType[*agent.UncertainError](err)
 	_, outage := errors.AsType[*agent.OutageError](err)
-	_, final := errors.AsType[*agent.FinalError](err)
 	switch {
 	case err == nil:
 		return attempt{load: load, size: size}
@@ -243,7 +243,7 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 	case uncertain, errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return attempt{outcome: outcomeUncertain, text: err.Error()}
 	default:
-		return attempt{outcome: outcomeError, text: err.Error(), final: final}
+		return failed(err, nil)
 	}
 }
 
@@ -251,6 +251,11 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 type receivedError interface {
 	error
 	CallReceived()
+}
+
+func failed(err error, structured []byte) attempt {
+	_, final := errors.AsType[*agent.FinalError](err)
+	return attempt{outcome: outcomeError, text: err.Error(), code: errcode.Of(err), structured: structured, final: final}
 }
 
 func unreachable(err error) attempt {
@@ -348,9 +353,10 @@ func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a atte
 	case c.Status != calls.Started:
 		return nil
 	case a.outcome == outcomeOK:
-		return c.FinishStructured(ctx, tx, agent.CallOK, a.result, a.structured, "")
+		return c.FinishWith(ctx, tx, agent.CallResult{Status: agent.CallOK, Result: a.result, Structured: a.structured})
 	case a.outcome == outcomeError && (a.final || !c.MaybePerformedEarlier()):
-		return c.FinishStructured(ctx, tx, agent.CallError, nil, a.structured, a.text)
+		return c.FinishWith(ctx, tx,
+			agent.CallResult{Status: agent.CallError, Error: a.text, ErrorCode: a.code, Structured: a.structured})
 	case a.outcome == outcomeError:
 		a.text = calls.EarlierAttempt + ", and the retry failed: " + a.text
 	}

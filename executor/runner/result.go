@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"postrider/agent"
 	"postrider/executor/internal/calls"
+	"postrider/internal/errcode"
 	"postrider/internal/retry"
 )
 
@@ -66,20 +68,18 @@ func (r *Runner) loadResult(ctx context.Context, a attempt) (_ attempt, release 
 		}
 	}
 	if err != nil {
-		_, final := errors.AsType[*agent.FinalError](err)
-		return attempt{outcome: outcomeError, text: err.Error(), structured: structured, final: final}, release
+		return failed(err, structured), release
 	}
 
 	if len(result) == 0 {
 		result = []byte("null")
 	}
 	if err := cmp.Or(calls.CheckResult(result, r.o.MaxResult), unusable); err != nil {
-		// The SDKs recognize the start of this text, and do not retry the call.
-		failed := attempt{outcome: outcomeError, text: "the call was performed, but its result " + err.Error()}
+		refused := failed(fmt.Errorf("%w its result %w", errcode.ErrPerformed, err), nil)
 		if a.ofFunction { // a workflow would take an error for proof that the action did not happen
-			failed.outcome = outcomeUncertain
+			refused.outcome = outcomeUncertain
 		}
-		return failed, release
+		return refused, release
 	}
 	return attempt{outcome: outcomeOK, result: result, structured: structured}, release
 }

@@ -80,6 +80,11 @@ func TestOutcomes(t *testing.T) {
 				w.restart()
 				w.want("c1:"+c.status, "c1", map[string]string{"done": "c1:error"}[c.status])
 				w.contains("error", w.call("c1").Error, c.reason)
+				for _, r := range w.results("r") {
+					if (r.ErrorCode == "unusable_result") != strings.HasPrefix(r.Error, "the call was performed") {
+						t.Errorf("the error has the code %q", r.ErrorCode)
+					}
+				}
 			})
 		})
 	}

@@ -259,9 +259,9 @@ func (c *Call) event(nowUS int64) record.Record {
 }
 
 // deliver stores the input that carries the call's result. A nil result is null, and nil structured content is left out.
-func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, result, structured []byte) error {
-	if result == nil {
-		result = []byte("null")
+func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) error {
+	if r.Result == nil {
+		r.Result = []byte("null")
 	}
 
 	text := c.Error
@@ -271,9 +271,12 @@ func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, result, structured []
 
 	// The result is not marshalled, because that would change its bytes.
 	data := fmt.Appendf(nil, `{"id":%s,"tool":%s,"status":"%s","result":%s,"error":%s`,
-		quote(c.CallID), quote(c.Tool), c.Outcome, result, quote(text))
-	if structured != nil {
-		data = append(append(data, `,"structured":`...), structured...)
+		quote(c.CallID), quote(c.Tool), c.Outcome, []byte(r.Result), quote(text))
+	if r.ErrorCode != "" {
+		data = fmt.Appendf(data, `,"error_code":%s`, quote(r.ErrorCode))
+	}
+	if r.Structured != nil {
+		data = append(append(data, `,"structured":`...), r.Structured...)
 	}
 	data = append(data, '}')
 

@@ -85,7 +85,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 		}
 
 		if c.finished() {
-			if err := c.deliver(ctx, tx, nil, nil); err != nil {
+			if err := c.deliver(ctx, tx, agent.CallResult{}); err != nil {
 				return nil, err
 			}
 		}

@@ -58,29 +58,27 @@ func (c *Call) Reject(ctx context.Context, tx *sqlite.Tx, reason string) error {
 
 // Finish ends a call and delivers its result. result is JSON or nil, and text explains any other outcome than ok.
 func (c *Call) Finish(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStatus, result []byte, text string) error {
-	return c.FinishStructured(ctx, tx, outcome, result, nil, text)
+	return c.FinishWith(ctx, tx, agent.CallResult{Status: outcome, Result: result, Error: text})
 }
 
-// FinishStructured is Finish for a result that may have structured content. Only the input stores that content, because
-// the result of an MCP tool already contains it in some form.
-func (c *Call) FinishStructured(
-	ctx context.Context, tx *sqlite.Tx, outcome agent.CallStatus, result, structured []byte, text string,
-) error {
+// FinishWith is Finish for a result that may have an error code or structured content. Only the input stores those: the
+// error's text and the result of an MCP tool already contain them in some form.
+func (c *Call) FinishWith(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) error {
 	status := Done
-	switch outcome {
+	switch r.Status {
 	case agent.CallRejected:
 		status = Rejected
 	case agent.CallCancelled, agent.CallExpired:
 		status = Cancelled
 	}
 
-	c.Outcome, c.Error = outcome, text
+	c.Outcome, c.Error = r.Status, r.Error
 	if err := c.change(ctx, tx, status); err != nil {
 		return err
 	}
 
-	if result != nil {
-		if _, _, err := tx.Exec(ctx, "UPDATE call SET result = ? WHERE id = ?", result, c.Row); err != nil {
+	if r.Result != nil {
+		if _, _, err := tx.Exec(ctx, "UPDATE call SET result = ? WHERE id = ?", []byte(r.Result), c.Row); err != nil {
 			return fmt.Errorf("store the result of call %s: %w", c.ID, err)
 		}
 	}
@@ -88,7 +86,7 @@ func (c *Call) FinishStructured(
 	if c.Undone {
 		return nil
 	}
-	return c.deliver(ctx, tx, result, structured)
+	return c.deliver(ctx, tx, r)
 }
 
 // NotReached records that the tool did not receive a pending or started call. The call is due again after the delay.

@@ -95,7 +95,7 @@ func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 	s = agent.Step{Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 2, Attempt: 3, Now: stepTime, Deadline: stepTime, LastError: "no\nway"}
 	const bare = `{"id":"t/r/b/2/-","tenant":"t","run":"r","branch":"b","agent":"a","step":2,"attempt":3,` +
 		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000007Z",` + wantFeatures +
-		`"state":null,"input":null,"last_error":"no\nway"}` + "\n"
+		`"last_error_code":"other","state":null,"input":null,"last_error":"no\nway"}` + "\n"
 	if got := string(appendFrame(nil, s, false)); got != bare {
 		t.Errorf("got  %s\nwant %s", got, bare)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 	"postrider/internal/rawjson"
 	"postrider/internal/record/ingress"
 )
@@ -34,6 +35,9 @@ func appendFrame(b []byte, s agent.Step, payloads bool) []byte {
 	}
 	if s.Unattended {
 		b = append(b, `,"unattended":true`...)
+	}
+	if s.LastError != "" {
+		b = appendString(append(b, `,"last_error_code":`...), errcode.OfAttempt(s.LastError))
 	}
 	b = appendRaw(append(b, `,"state":`...), s.State)
 	b = appendInput(append(b, `,"input":`...), s.Input, payloads)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 	"postrider/internal/host/endpoint"
 )
 
@@ -155,16 +156,20 @@ func (h *HTTP) decode(s agent.Step, resp *response, wasAnswering bool) (agent.Ef
 	case code/100 != 2:
 		return agent.Effects{}, fmt.Errorf("%s with the body %s", endpoint.StatusText(code), resp.quote(body))
 	case len(bytes.TrimSpace(body)) == 0:
-		return agent.Effects{}, fmt.Errorf(`invalid reply: %s without a body; reply with at least {"id": …}`,
+		return agent.Effects{}, invalidReplyf(`%s without a body; reply with at least {"id": …}`,
 			endpoint.StatusText(code))
 	case err != nil:
-		return agent.Effects{}, fmt.Errorf("invalid reply: %s in the body %s", resp.secrets.Replace(err.Error()), resp.quote(body))
+		return agent.Effects{}, invalidReplyf("%s in the body %s", resp.secrets.Replace(err.Error()), resp.quote(body))
 	case r.Log != nil || r.Heartbeat:
-		return agent.Effects{}, errors.New("invalid reply: log and heartbeat are only for exec agents")
+		return agent.Effects{}, invalidReplyf("log and heartbeat are only for exec agents")
 	case r.ID != s.ID():
-		return agent.Effects{}, fmt.Errorf("invalid reply: its ID %s does not match this step", resp.quote([]byte(r.ID)))
+		return agent.Effects{}, invalidReplyf("its ID %s does not match this step", resp.quote([]byte(r.ID)))
 	}
 	return r.Effects, nil
+}
+
+func invalidReplyf(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", errcode.ErrInvalidReply, fmt.Sprintf(format, args...))
 }
 
 // quote quotes text from the service, which may repeat the request's URL or headers.

@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 )
 
 // errProtocol is wrapped by every protocol error.
@@ -70,7 +71,7 @@ func (p *process) handleLine(b []byte) error {
 		}
 		p.log.Debug("stale reply dropped", "line", quote(b))
 	case err != nil:
-		p.deliver(result{err: fmt.Errorf("invalid effects: %w in the line %s", err, quote(b))})
+		p.deliver(result{err: fmt.Errorf("%w: %w in the line %s", errcode.ErrInvalidEffects, err, quote(b))})
 	case r.Heartbeat:
 		select {
 		case c.heartbeat <- struct{}{}:

@@ -14,6 +14,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/testkit"
 )
@@ -68,6 +69,9 @@ func outcome(result json.RawMessage, err error) string {
 	}
 	if _, ok := errors.AsType[*agent.UncertainError](err); ok {
 		return "uncertain: " + err.Error()
+	}
+	if err != nil && strings.HasPrefix(err.Error(), "the tool ran") != (errcode.Of(err) == errcode.UnusableResult) {
+		return "wrong code: " + err.Error()
 	}
 	if err != nil {
 		return "error: " + err.Error()

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"unicode/utf8"
@@ -81,7 +80,7 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 		Meta       any             `json:"_meta"`
 	}
 	if !bytes.HasPrefix(raw, []byte("{")) || json.Unmarshal(raw, &r) != nil {
-		return nil, fmt.Errorf("the tool ran, but its reply is not an MCP result: %s", excerpt(string(raw), maxExcerpt))
+		return nil, unusablef("its reply is not an MCP result: %s", excerpt(string(raw), maxExcerpt))
 	}
 	var texts []string
 	for _, block := range r.Content {
@@ -106,7 +105,7 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 	case !utf8.Valid(raw):
 		return nil, errNotUTF8
 	case meta[metaJSON] == true && (!onlyText || !json.Valid([]byte(text))):
-		return nil, fmt.Errorf("the tool ran, but its result is not the JSON text that %s announces", metaJSON)
+		return nil, unusablef("its result is not the JSON text that %s announces", metaJSON)
 	case meta[metaJSON] == true:
 		result = json.RawMessage(text)
 	case structured && onlyText && (text == "" || repeats(text, r.Structured)):

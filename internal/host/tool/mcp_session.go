@@ -250,7 +250,7 @@ func (c *session) send(ctx context.Context, x *exchange, idempotent bool, reques
 	case result != nil:
 		return result, nil
 	case reply != nil && invalidResult(reply.Error) && c.client.InitializeResult().ProtocolVersion <= handshakeVersion:
-		return nil, fmt.Errorf(`the tool ran, but the server could not send its result; if the tool takes several requests, `+
+		return nil, unusablef(`the server could not send its result; if the tool takes several requests, `+
 			`set the server's "protocolVersion" to %q`, latestVersion)
 	case reply != nil && lostByProxy(reply.Error):
 		return nil, answerLost(s.describe(replyError(reply.Error)))

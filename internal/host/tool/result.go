@@ -3,12 +3,12 @@ package tool
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf8"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 	"postrider/internal/units"
 )
 
@@ -17,11 +17,15 @@ const (
 	bom        = "\ufeff"
 )
 
-// The SDKs recognize "the tool ran, but" at the start of an error, and do not retry such a call.
-var errNotUTF8 = errors.New("the tool ran, but its result is not valid UTF-8; encode binary data, for example as base64")
+var errNotUTF8 = unusablef("its result is not valid UTF-8; encode binary data, for example as base64")
+
+// unusablef returns the error of a tool that has acted, but whose result the agent cannot get.
+func unusablef(format string, args ...any) error {
+	return fmt.Errorf("%w %s", errcode.ErrToolRan, fmt.Sprintf(format, args...))
+}
 
 func tooLarge(limit int) error {
-	return fmt.Errorf("the tool ran, but its result exceeds the limit of %s", units.FormatSize(int64(limit)))
+	return unusablef("its result exceeds the limit of %s", units.FormatSize(int64(limit)))
 }
 
 // finalIf returns err, as a final error if the tool has marked it so.

@@ -61,7 +61,7 @@ func sources(t *testing.T) map[string]*source {
 }
 
 // basics are small packages that every package may import.
-var basics = []string{"internal/rawjson", "internal/retry", "internal/units"}
+var basics = []string{"internal/errcode", "internal/rawjson", "internal/retry", "internal/units"}
 
 // arrows lists the packages of this module that each package may import, besides the basics. A package that is
 // missing here fails the test, so every new package needs an explicit entry.
@@ -215,6 +215,7 @@ var arrows = map[string][]string{
 		"internal/setup",
 		"agent", "internal/record", "internal/record/ingress", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
 	},
+	"internal/errcode":            {},
 	"internal/retry":              {},
 	"internal/runsearch":          {"internal/record"},
 	"internal/schedule":           {},

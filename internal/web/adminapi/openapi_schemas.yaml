@@ -15,12 +15,13 @@ CallStatus: {type: string, enum: [pending, awaiting_approval, started, uncertain
 
 Problem:
   description: An error in the format of RFC 9457.
-  optional: [detail, field, index]
+  optional: [detail, code, field, index]
   properties:
     type: {type: string, const: "about:blank"}
     title: &text {type: string}
     status: &integer {type: integer, format: int64}
     detail: {type: string, description: An explanation for people.}
+    code: {type: string, description: "not_started if a run cannot be cancelled because it has not completed a step."}
     field: {type: string, description: "The parameter, header or body field that is invalid."}
     index: {type: integer, description: "The position of the refused event in a batch, from 0."}
 

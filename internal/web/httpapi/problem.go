@@ -11,16 +11,18 @@ import (
 	"time"
 
 	"postrider/executor"
+	"postrider/internal/errcode"
 	"postrider/internal/sqlite"
 )
 
-// Problem is an error response in the format of RFC 9457. Type is always about:blank. Programs should use Status and Field;
-// Detail is for people.
+// Problem is an error response in the format of RFC 9457. Type is always about:blank. Programs should use Status, Code
+// and Field; Detail is for people.
 type Problem struct {
 	Type   string `json:"type"`
 	Title  string `json:"title"` // the standard text for Status
 	Status int    `json:"status"`
 	Detail string `json:"detail,omitempty"`
+	Code   string `json:"code,omitempty"`  // see package errcode
 	Field  string `json:"field,omitempty"` // the invalid part of the request, as named in docs/reference/http.md
 	Index  *int   `json:"index,omitempty"` // position of the event at which a batch failed, from 0
 
@@ -78,7 +80,9 @@ func ProblemOf(err error) *Problem {
 	case errors.Is(err, executor.ErrNotFound):
 		return NewProblem(http.StatusNotFound, "%s", err)
 	case errors.Is(err, executor.ErrConflict):
-		return NewProblem(http.StatusConflict, "%s", err)
+		p := NewProblem(http.StatusConflict, "%s", err)
+		p.Code = errcode.Of(err)
+		return p
 	case errors.Is(err, executor.ErrRefused):
 		return unavailable(reasonLimit, 30*time.Second, "%s", err)
 	case errors.Is(err, sqlite.ErrFull):
