@@ -13,7 +13,7 @@
 //	skip.go      passes over stale inputs
 //	worker.go    invokes the agent
 //	effects.go   validates what the agent returned
-//	commit.go    commits the step; or failure.go records a failed attempt
+//	commit.go    commits the step; or failure.go records a failed attempt, as classify.go decides
 //	group.go     commits several steps of a pure run at once, which lookahead.go computes
 //	calls.go     validates and stores its tool calls, which package runner then performs
 //	cancel.go    the step that an operator requests to cancel a run, even if its workflow is gone
@@ -27,6 +27,7 @@
 //	early_claim.go  claims a run in the transaction that stores its input
 //	early_step.go   starts its step before that commit, on a state from state_cache.go
 //	start.go        starts and removes workers; pool.go limits them per agent
+//	traits.go       says whether an agent is pure, unattended or a workflow
 //	outage.go       holds the runs of an unavailable agent
 //	reserve.go      chooses the runs that may use the last disk space
 //	register.go     stores the agents, routes and limits at startup

@@ -22,74 +22,63 @@ type failure struct {
 	reason   string // for this node's operator
 	detail   string // the traceback, also only for the operator
 	public   string // safe to publish; reason may contain an agent's state or secrets from its command line
-	status   string // waiting, paused, or dead (the input becomes a dead letter)
-	wakeUS   int64  // time of the retry, if waiting
-	attempts int64  // failed attempts so far; a busy reply or an outage does not count
+	status   failureStatus
+	wakeUS   int64 // time of the retry, if waiting
+	attempts int64 // failed attempts so far; a busy reply or an outage does not count
 
 	unattended bool
 	cause      retry.Cause // set if the failure of an unattended agent counts, which a mere retry does not
 }
 
-// Bounds of the retry delay for a busy agent.
-const (
-	busyMin = 10 * time.Millisecond
-	busyMax = 24 * time.Hour
-)
-
-// classify turns an agent's error into what happens to its input.
-func (e *Executor) classify(c *claim, stepErr error) failure {
+// failureOf applies classify to the error of an attempt, and words the result.
+func (e *Executor) failureOf(a *attempt, stepErr error) failure {
+	c, now := a.claim, e.store.SteadyUS()
 	f := failure{
 		reason:   record.Truncate(cmp.Or(stepErr.Error(), "an error without a message"), 4096),
 		detail:   detailOf(stepErr),
 		public:   fmt.Sprintf("%d failed attempts", c.attempt),
-		status:   "waiting",
 		attempts: c.attempt,
 	}
-	now := e.store.SteadyUS()
-	code := agent.Retryable
-	agentErr, reported := errors.AsType[*agent.Error](stepErr)
-	if reported {
-		code, f.public = agentErr.Code, record.Truncate(agentErr.Error(), 1024)
+	failed := failedAttempt{
+		traits:       a.traits,
+		code:         agent.Retryable,
+		number:       c.attempt,
+		hasInput:     c.input != nil,
+		cancelled:    c.cancelled,
+		backoff:      retryDelay(e.o.BackoffMin, e.o.BackoffMax, c.attempt),
+		retryMayHelp: func() bool { return e.retryMayHelp(a, stepErr) },
+	}
+	if c.input != nil {
+		failed.inputWaited = time.Duration(now-c.input.dueUS) * time.Microsecond
+	}
+	if reported, ok := errors.AsType[*agent.Error](stepErr); ok {
+		failed.code, failed.retryAfter = reported.Code, reported.RetryAfter
+		f.public = record.Truncate(publicReason(reported, failed.mayDropInput()), 1024)
 	}
 
-	switch {
-	case code == agent.Busy:
-		delay := agentErr.RetryAfter
-		if delay <= 0 {
-			delay = e.o.BackoffMin
-		}
-		// Busy replies never use up attempts, so without bounds the agent could be retried in a tight loop, or never.
-		delay = min(max(delay, min(busyMin, e.o.BackoffMin)), busyMax)
-		f.wakeUS = now + delay.Microseconds()
-		f.attempts = c.attempt - 1
-	case code == agent.Terminal:
-		f.status = "dead"
-		if c.input != nil && !c.cancelled { // the text of the answer, if the input is a question
-			f.public = record.Truncate(agentErr.Message, 1024)
-		}
-	case code == agent.Pause, code == agent.Broken:
-		f.status = "paused"
-		f.public = cmp.Or(record.Truncate(agentErr.Message, 1024), "paused by the agent")
-	case c.attempt < int64(e.o.MaxAttempts):
-		f.wakeUS = now + retryDelay(e.o.BackoffMin, e.o.BackoffMax, c.attempt).Microseconds()
-	case e.o.DeadLetter:
-		f.status = "dead"
-	default:
-		f.status = "paused"
+	d := classify(failed, &e.o)
+	f.status, f.unattended = d.status, failed.neverPauses()
+	if d.status == thenRetry {
+		f.wakeUS = now + d.delay.Microseconds()
 	}
-
-	if e.isUnattended(c.agent) && e.IsWorkflow(c.agent) {
-		return e.continueWorkflow(c, stepErr, code, f)
+	if d.keepsAttempt {
+		f.attempts--
 	}
-	if e.isUnattended(c.agent) && !c.cancelled {
-		return e.continueUnattended(c, stepErr, code, f)
-	}
-
-	// A step without input has nothing to make a dead letter of. Without its cancellation, a run would simply continue.
-	if f.status == "dead" && (c.input == nil || c.cancelled) {
-		f.status = "paused"
+	if d.report {
+		f.cause = causeOf(c, stepErr)
 	}
 	return f
+}
+
+// publicReason returns the text that is published for an error that the agent has reported.
+func publicReason(reported *agent.Error, mayDropInput bool) string {
+	switch {
+	case reported.Code == agent.Terminal && mayDropInput: // the text of the answer, if the input is a question
+		return reported.Message
+	case reported.Code == agent.Pause, reported.Code == agent.Broken:
+		return cmp.Or(reported.Message, "paused by the agent")
+	}
+	return reported.Error()
 }
 
 // storeFailure is failStep, and emits the event that the failure of an unattended agent may be due.
@@ -106,7 +95,7 @@ func (e *Executor) storeFailure(ctx context.Context, tx *sqlite.Tx, c *claim, f 
 // announceFailure follows storeFailure. It logs the attempt, and wakes the relay for its event. If the run is paused, the
 // line has the size and age of its queue.
 func (e *Executor) announceFailure(ctx context.Context, c *claim, stepErr error, f failure) {
-	attrs, level := []any{"err", stepErr, "then", f.status}, slog.LevelWarn
+	attrs, level := []any{"err", stepErr, "then", string(f.status)}, slog.LevelWarn
 	if f.unattended {
 		level = slog.LevelDebug
 	}
@@ -117,7 +106,7 @@ func (e *Executor) announceFailure(ctx context.Context, c *claim, stepErr error,
 		}
 	}
 
-	if f.status == "paused" {
+	if f.status == thenPause {
 		e.o.Notify()
 
 		// The line matters more than the queue, so it is logged even if that cannot be read.
@@ -134,7 +123,7 @@ func (e *Executor) outageFailure(c *claim, stepErr error, delay time.Duration) f
 	return failure{
 		reason:   record.Truncate(stepErr.Error(), 4096),
 		detail:   detailOf(stepErr),
-		status:   "waiting",
+		status:   thenRetry,
 		wakeUS:   e.store.SteadyUS() + delay.Microseconds(),
 		attempts: c.attempt - 1,
 	}
@@ -151,9 +140,9 @@ func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
 func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 	err := runstate.Retry(ctx, tx, c.fence(), runstate.Failure{Reason: f.reason, Detail: f.detail}, f.attempts, f.wakeUS)
 	switch {
-	case err != nil || f.status == "waiting":
+	case err != nil || f.status == thenRetry:
 		return err
-	case f.status == "paused":
+	case f.status == thenPause:
 		return pauseRun(ctx, tx, c, f.public)
 	case c.input == nil:
 		return runstate.SkipStep(ctx, tx, c.run)

@@ -174,12 +174,13 @@ func TestBusyDelayIsBoundedAndUsesNoAttempts(t *testing.T) {
 	for after, want := range map[time.Duration]time.Duration{
 		math.MinInt64: 20 * time.Millisecond, -1: 20 * time.Millisecond, 0: 20 * time.Millisecond, 1: busyMin, time.Minute: time.Minute, math.MaxInt64: 24 * time.Hour,
 	} {
-		for _, attempt := range []int64{1, 5, 1e6} {
+		for _, number := range []int64{1, 5, 1e6} {
 			begin := n.store.SteadyUS()
-			v := n.classify(&claim{attempt: attempt}, fmt.Errorf("wrapped: %w", &agent.Error{Code: agent.Busy, RetryAfter: after}))
+			a := &attempt{claim: &claim{attempt: number}}
+			v := n.failureOf(a, fmt.Errorf("wrapped: %w", &agent.Error{Code: agent.Busy, RetryAfter: after}))
 			end := n.store.SteadyUS()
-			if v.status != "waiting" || v.attempts != attempt-1 || v.wakeUS < begin+want.Microseconds() || v.wakeUS > end+want.Microseconds() {
-				t.Errorf("retry after %s at attempt %d: got %+v, want a delay of %s from %d", after, attempt, v, want, begin)
+			if v.status != "waiting" || v.attempts != number-1 || v.wakeUS < begin+want.Microseconds() || v.wakeUS > end+want.Microseconds() {
+				t.Errorf("retry after %s at attempt %d: got %+v, want a delay of %s from %d", after, number, v, want, begin)
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package executor
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"postrider/internal/sqlite"
@@ -24,16 +23,6 @@ const (
 	maxGroupBytes = 256 << 10             // states as stored, and effects
 	maxGroupTime  = 10 * time.Millisecond // of the writer, without the fsync
 )
-
-// isPure reports whether the options or the agent itself declare that its steps have no side effects of their own.
-func (e *Executor) isPure(name string) bool {
-	if slices.Contains(e.o.Pure, name) {
-		return true
-	}
-
-	a, ok := e.agents[name].(interface{ Pure() bool })
-	return ok && a.Pure()
-}
 
 // groupShares returns the number of runs that share the limits.
 func (e *Executor) groupShares() int64 { return max(e.lookaheads.Load(), 1) }
@@ -157,5 +146,8 @@ func (c *claim) adopt(a *attempt) *attempt {
 	if a.plan != nil {
 		a.plan.encoded.Rebase(c.bases)
 	}
-	return &attempt{claim: c, begin: a.begin, plan: a.plan, err: a.err, next: a.next}
+
+	adopted := *a
+	adopted.claim = c
+	return &adopted
 }

@@ -162,7 +162,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		}
 		var blamed int64
 		if suspect != nil {
-			blamed, f = suspect.run, e.classify(suspect, errCrashed)
+			blamed, f = suspect.run, e.failureOf(&attempt{claim: suspect, traits: e.traitsOf(suspect.agent)}, errCrashed)
 			if err := e.storeFailure(ctx, tx, suspect, f); err != nil {
 				return err
 			}
@@ -181,7 +181,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	e.suspects.set(retries)
 	e.isolation = isolation{active: len(retries) > 0, started: time.Now()}
 	if suspect != nil {
-		e.m.steps.WithLabelValues(suspect.agent, f.status).Inc()
+		e.m.steps.WithLabelValues(suspect.agent, string(f.status)).Inc()
 		e.announceFailure(ctx, suspect, errCrashed, f)
 	}
 	if len(retries) > 0 {

@@ -144,7 +144,7 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 			ends := 3
 			if c.first == "fail" {
 				cl := n.claimWith("r", n.claimInfo())
-				v := n.classify(cl, errors.New("broken"))
+				v := n.failureOf(&attempt{claim: cl}, errors.New("broken"))
 				n.write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, cl, v) })
 				ends = 2
 			}

@@ -22,15 +22,7 @@ import (
 // A failed step of an unattended agent never pauses its run. Retries hold up the run's timers too, so it gets only those
 // that may help. Package runner has the rules for its calls.
 
-const (
-	slowAttempt    = 10 * time.Second // an attempt that takes this long to fail is retried only once
-	maxBrokenDelay = time.Minute      // between the attempts of code that can take no step
-)
-
-func (e *Executor) isUnattended(name string) bool {
-	a, ok := e.agents[name].(interface{ Unattended() bool })
-	return ok && a.Unattended() || slices.Contains(e.o.Unattended, name)
-}
+const slowAttempt = 10 * time.Second // an attempt that takes this long to fail is retried only once
 
 // Unattended returns the sorted names of the agents that are unattended now.
 func (e *Executor) Unattended() (names []string) {
@@ -46,49 +38,26 @@ func (e *Executor) Unattended() (names []string) {
 // Failures describes the recent causes for which steps of unattended agents have failed.
 func (e *Executor) Failures() []string { return e.failures.Recent() }
 
-// continueUnattended changes the outcome f of a failed attempt to that for an unattended agent.
-func (e *Executor) continueUnattended(c *claim, stepErr error, code agent.Code, f failure) failure {
-	f.unattended = true
-	cause := causeOf(c, stepErr)
-	switch {
-	case code == agent.Busy:
-		return f
-	case code == agent.Broken:
-		// No attempt counts, so the delay grows with the time that the input has waited.
-		now, delay := e.store.SteadyUS(), maxBrokenDelay
-		if c.input != nil {
-			delay = min(max(time.Duration(now-c.input.dueUS)*time.Microsecond/10, e.o.BackoffMin), delay)
-		}
-		f.status, f.attempts, f.wakeUS = "waiting", c.attempt-1, now+delay.Microseconds()
-	case f.status == "waiting" && e.retryMayHelp(c, stepErr, cause):
-		return f
-	default:
-		f.status = "dead"
-	}
-
-	f.cause = cause
-	return f
-}
-
 // plainBug matches an invalid reply, and the errors that odd data typically causes in Python, JavaScript and Go. Those are
 // for agents that crash on them, or report every exception as retryable.
 var plainBug = regexp.MustCompile(`\b(Key|Index|Attribute|ZeroDivision)Error\b|'NoneType'|` +
 	`TypeError: Cannot read properties|panic: (runtime error|interface conversion)|: invalid (reply|effects): `)
 
 // retryMayHelp reports whether a step that has attempts left is worth another one.
-func (e *Executor) retryMayHelp(c *claim, stepErr error, cause retry.Cause) bool {
+func (e *Executor) retryMayHelp(a *attempt, stepErr error) bool {
+	c := a.claim
 	_, awaitsCalls := errors.AsType[*unfinishedCallsError](stepErr)
 	switch {
 	case !awaitsCalls && plainBug.MatchString(stepErr.Error()):
 		return false
 	case errors.Is(stepErr, errCrashed), c.input == nil, c.input.Source == "timer", c.input.Source == inbox.SourceCall:
 		return true // a run's own work has no successor that could make up for it
-	case c.attempt > 1 && time.Since(time.UnixMicro(c.nowUS)) >= slowAttempt:
+	case c.attempt > 1 && time.Since(a.begin) >= slowAttempt:
 		return false
 	}
 
 	// Retries have just failed to cure this cause. More of them would let a device's reports queue up without bound.
-	return !e.failures.Repeats(cause)
+	return !e.failures.Repeats(causeOf(c, stepErr))
 }
 
 var (

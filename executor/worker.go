@@ -157,11 +157,12 @@ func (e *Executor) releaseRun(ctx context.Context, run int64, w *worker) {
 
 // attempt is one invocation of an agent, and its validated result.
 type attempt struct {
-	claim *claim
-	begin time.Time // zero if the agent was not invoked
-	plan  *stepPlan // nil unless the agent returned valid effects
-	err   error
-	next  *claim // in a lookahead: what the commit is assumed to claim; nil if the lookahead ends here
+	claim  *claim
+	begin  time.Time // zero if the agent was not invoked
+	traits traits    // as of the agent's return
+	plan   *stepPlan // nil unless the agent returned valid effects
+	err    error
+	next   *claim // in a lookahead: what the commit is assumed to claim; nil if the lookahead ends here
 }
 
 // step invokes the agent and commits its effects or its failure. For a pure agent, it may commit further steps too. It
@@ -196,7 +197,7 @@ func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit 
 	inAgent := false
 	defer func() {
 		if inAgent {
-			a.err = errors.New("the agent called runtime.Goexit")
+			a.traits, a.err = e.traitsOf(c.agent), errors.New("the agent called runtime.Goexit")
 			onGoexit()
 		}
 	}()
@@ -210,6 +211,7 @@ func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit 
 		a.begin, inAgent = time.Now(), true
 		effects, a.err = e.invoke(ctx, c, a.begin)
 		inAgent = false
+		a.traits = e.traitsOf(c.agent)
 	})
 	if c.input != nil {
 		w.pool.quick.Store(time.Since(queued) < sqlite.MaxHold)
@@ -306,11 +308,11 @@ func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*clai
 		err = history.ErrFenced
 	case isOutage:
 		f := e.outageFailure(c, stepErr, outageDelay)
-		outcome = f.status
+		outcome = string(f.status)
 		err = e.write(ctx, w, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, f) })
 	default:
-		f := e.classify(c, stepErr)
-		outcome = f.status
+		f := e.failureOf(a, stepErr)
+		outcome = string(f.status)
 		err = e.writeResult(ctx, w, func(ctx context.Context, tx *sqlite.Tx) error { return e.storeFailure(ctx, tx, c, f) })
 		e.announceFailure(context.WithoutCancel(ctx), c, stepErr, f)
 	}

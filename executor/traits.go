@@ -1,0 +1,33 @@
+package executor
+
+import "slices"
+
+// traits is what the options and an agent itself declare about the agent. A reload can change that at any time, and an app
+// also reloads within Step. So an attempt reads the traits when its agent has returned, and those decide its plan, its
+// failure and its commit. A claim keeps none, because it may be made long before its step.
+type traits struct{ pure, unattended, workflow bool }
+
+func (e *Executor) traitsOf(name string) traits {
+	return traits{pure: e.isPure(name), unattended: e.isUnattended(name), workflow: e.IsWorkflow(name)}
+}
+
+// isPure reports whether the options or the agent itself declare that its steps have no side effects of their own.
+func (e *Executor) isPure(name string) bool {
+	if slices.Contains(e.o.Pure, name) {
+		return true
+	}
+
+	a, ok := e.agents[name].(interface{ Pure() bool })
+	return ok && a.Pure()
+}
+
+func (e *Executor) isUnattended(name string) bool {
+	a, ok := e.agents[name].(interface{ Unattended() bool })
+	return ok && a.Unattended() || slices.Contains(e.o.Unattended, name)
+}
+
+// IsWorkflow reports whether an agent has the method Workflow() bool, and that returns true.
+func (e *Executor) IsWorkflow(name string) bool {
+	a, ok := e.agents[name].(interface{ Workflow() bool })
+	return ok && a.Workflow()
+}
