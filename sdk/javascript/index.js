@@ -12,7 +12,7 @@ export { Workflow } from "./lib/workflow/context.js";
 
 export const version = "0.5.0";
 
-/** @typedef {import("./lib/agents/tool.js").Call} Call */
+/** @typedef {import("./lib/base/scope.js").Call} Call */
 /** @typedef {import("./lib/client/client.js").Status} Status */
 /**
  * @template [T=any]

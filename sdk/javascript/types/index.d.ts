@@ -2,7 +2,7 @@ export { App } from "./lib/host/app.js";
 export { currentCall } from "./lib/agents/tool.js";
 export { Workflow } from "./lib/workflow/context.js";
 export const version: "0.5.0";
-export type Call = import("./lib/agents/tool.js").Call;
+export type Call = import("./lib/base/scope.js").Call;
 export type Status = import("./lib/client/client.js").Status;
 export type Result<T = any> = import("./lib/agents/handler.js").Result<T>;
 export type Validator<T = any> = import("./lib/values/validators.js").Validator<T>;

@@ -71,7 +71,7 @@ export class Toolbox {
   /**
    * @param {import("../host/app.js").App} app
    * @param {Fields} settings
-   * @param {import("../ai.js").DurableOptions} options
+   * @param {import("../../ai.js").DurableOptions} options
    */
   constructor(app, settings, { approve = [], idempotent = [], replayed = [], approvalTimeout, modelRetries }) {
     const program = programs.get(app);

@@ -15,6 +15,7 @@ import { Failure, Uncertain, isTransient, log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { currentScope } from "../base/scope.js";
 import { checkOptions } from "../values/validators.js";
+import { Workflow } from "../workflow/context.js";
 import { contextOf, exclusive } from "./deps.js";
 import { CONTEXT_LOST, Toolbox, refusal } from "./tools.js";
 
@@ -29,7 +30,7 @@ const ORIGIN = "postrider/origin"; // in a Failure's data, the library's error t
  * See ai.d.ts.
  * @param {import("../host/app.js").App} app
  * @param {any} target
- * @param {import("../ai.js").DurableOptions & { tools?: Fields }} [options]
+ * @param {import("../../ai.js").DurableOptions & { tools?: Fields }} [options]
  */
 export function durable(app, target, options = {}) {
   const isAgent =
@@ -89,7 +90,7 @@ class AgentRun {
   /** @param {Toolbox} toolbox */
   constructor(toolbox) {
     const ctx = currentScope()?.workflow?.context;
-    if (ctx === undefined) {
+    if (!(ctx instanceof Workflow)) {
       throw new Error("a durable agent runs only in a workflow; if a tool runs it, name that tool in replayed");
     }
     this.#ctx = ctx;

@@ -13,17 +13,9 @@ import { Invalid, checkOptions, checkText, isValidator, jsonSchema, optionalVali
 import { Reading } from "../values/values.js";
 import { matchByStem, readDefaults, readParameters, signatureOf } from "./parameters.js";
 
+/** @import { Call } from "../base/scope.js" */
 /** @import { Note } from "../values/notes.js" */
 /** @import { Validator } from "../values/validators.js" */
-
-/**
- * The call that a tool is performing.
- * @typedef {object} Call
- * @property {string} key The idempotency key. It is the same on every attempt, and is never used for another call.
- * @property {string} tenant
- * @property {string} agent
- * @property {string} run
- */
 
 /**
  * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.

@@ -3,7 +3,7 @@
 import childProcess from "node:child_process";
 import { createRequire, syncBuiltinESMExports } from "node:module";
 import { Socket } from "node:net";
-import { currentScope, replace } from "./scope.js";
+import { currentScope } from "./scope.js";
 import { runningLine } from "./stack.js";
 
 export const REMEDY = "every step repeats it, so move it into a tool, or into ctx.run if it only reads";
@@ -41,4 +41,22 @@ function watch(object, name, action, applies = () => true) {
     if (workflow && applies(self)) workflow.sideEffect(action, runningLine());
     return original.apply(self, args);
   });
+}
+
+/**
+ * Wraps a method, and returns a function that restores it.
+ * @param {any} object
+ * @param {string} name
+ * @param {(original: Function, self: unknown, args: any[]) => unknown} wrapper
+ */
+export function replace(object, name, wrapper) {
+  const original = object[name];
+  Reflect.set(
+    object,
+    name,
+    /** @this {unknown} */ function (/** @type {any[]} */ ...args) {
+      return wrapper(original, this, args);
+    },
+  );
+  return () => void Reflect.set(object, name, original);
 }

@@ -3,12 +3,13 @@
 import { ASK_PREFIX, Effects, command } from "../agents/effects.js";
 import { Restart, Stuck, log } from "../base/errors.js";
 import * as json from "../base/json.js";
-import { currentScope, misuse, watchMissingMembers } from "../base/scope.js";
+import { currentScope, misuse } from "../base/scope.js";
 import { location } from "../base/stack.js";
 import * as time from "../base/time.js";
 import { checkOptions, checkText, isValidator, optionalValidator } from "../values/validators.js";
 import { Checksums } from "./checksums.js";
 import { uncovered } from "./messages.js";
+import { watchMissingMembers } from "./runtime/patches.js";
 import { Operation } from "./scheduler.js";
 
 /** @import { AnyFunction } from "../agents/tool.js" */

@@ -1,9 +1,9 @@
 // Runs a workflow's code until all of it waits, and halts it after a bug.
 
 import { Cancelled, Misled, Restart, Stuck, detail, isExpected, isFailed, log } from "../base/errors.js";
-import { microtasks, watchMissingMembers } from "../base/scope.js";
 import { ensureLocation, location, runningLine, synchronousLocation } from "../base/stack.js";
 import { Flow } from "./runtime/causes.js";
+import { microtasks, watchMissingMembers } from "./runtime/patches.js";
 
 export const FOREIGN_AWAIT =
   "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
@@ -140,11 +140,11 @@ watchMissingMembers(Operation);
 /** It is also the Observer of the workflow's scope. */
 export class Scheduler {
   flow = new Flow();
-  /** @type {import("./context.js").Workflow | undefined} For adapters, which get no ctx from their framework. */
+  /** @type {object | undefined} The ctx, for adapters, which do not get it from their framework. */
   context;
-  /** @type {import("../base/scope.js").Observer["combine"]} */
+  /** @type {import("./runtime/patches.js").Observer["combine"]} */
   combine = (_, members, builtIn) => builtIn(members);
-  /** @type {import("../base/scope.js").Observer["sideEffect"]} */
+  /** @type {import("./runtime/patches.js").Observer["sideEffect"]} */
   sideEffect = ignore;
   slipped = 0;
   /** How many the workflow has made. */

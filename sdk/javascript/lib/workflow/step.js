@@ -6,7 +6,7 @@ import { CANCEL_ANSWER, Reply, askerOf } from "../agents/effects.js";
 import { Diverged, Failure, Refused, RunFailed, Stuck, Untraced, failureText, log } from "../base/errors.js";
 import { REMEDY } from "../base/guard.js";
 import * as json from "../base/json.js";
-import { isolate, within } from "../base/scope.js";
+import { within } from "../base/scope.js";
 import * as failure from "../values/failure.js";
 import { typeNotes } from "../values/notes.js";
 import { Reading } from "../values/values.js";
@@ -19,6 +19,7 @@ import { DOOMED } from "./gathers.js";
 import { Journal } from "./journal.js";
 import { Lifecycle } from "./lifecycle.js";
 import { MESSAGE, offer, triggerOf } from "./messages.js";
+import { isolate } from "./runtime/patches.js";
 import { Scheduler } from "./scheduler.js";
 import { isDoomed } from "./trial.js";
 

@@ -8,8 +8,8 @@
 
 import { getHeapStatistics } from "node:v8";
 import * as json from "../../base/json.js";
-import { watchPromises } from "../../base/scope.js";
 import { findMember } from "../journaltext.js";
+import { watchPromises } from "../runtime/patches.js";
 
 /** @import { Step } from "../step.js" */
 

@@ -66,7 +66,7 @@ export class Combinators {
    * Performs Promise.all, any or race. Of several inputs that are ready, the oldest wins.
    *
    * Journals depend on the order of microtasks, so the result settles exactly when that of the built-in function would.
-   * @param {import("../../base/scope.js").Combinator} kind
+   * @param {import("./patches.js").Combinator} kind
    * @param {unknown[]} values
    * @param {(members: unknown[]) => Promise<unknown>} builtIn
    */
@@ -150,7 +150,7 @@ export class Combinators {
   }
 
   /**
-   * @param {import("../../base/scope.js").Combinator} kind
+   * @param {import("./patches.js").Combinator} kind
    * @param {Member[]} members
    * @param {Member} winner
    */
@@ -175,7 +175,7 @@ export class Combinators {
 
 /**
  * In a race, a branch may also answer its input with an error.
- * @param {import("../../base/scope.js").Combinator} kind
+ * @param {import("./patches.js").Combinator} kind
  * @param {Member[]} members
  */
 function oldestOf(kind, members) {

@@ -181,7 +181,7 @@ export class Races {
 
   /**
    * Returns the members. A new one consists of the operations that were started between its beginning and the next's.
-   * @param {import("../../base/scope.js").Combinator} kind
+   * @param {import("./patches.js").Combinator} kind
    * @param {Promise<unknown>[]} promises
    * @param {unknown[]} values
    */

@@ -1,13 +1,6 @@
+/** @import { Call } from "../base/scope.js" */
 /** @import { Note } from "../values/notes.js" */
 /** @import { Validator } from "../values/validators.js" */
-/**
- * The call that a tool is performing.
- * @typedef {object} Call
- * @property {string} key The idempotency key. It is the same on every attempt, and is never used for another call.
- * @property {string} tenant
- * @property {string} agent
- * @property {string} run
- */
 /**
  * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
  * @typedef {Validator | string | readonly [string, Validator]} Param
@@ -170,18 +163,6 @@ export class Tools {
     #private;
 }
 /**
- * The call that a tool is performing.
- */
-export type Call = {
-    /**
-     * The idempotency key. It is the same on every attempt, and is never used for another call.
-     */
-    key: string;
-    tenant: string;
-    agent: string;
-    run: string;
-};
-/**
  * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
  */
 export type Param = Validator | string | readonly [string, Validator];
@@ -221,6 +202,7 @@ export type Outcome = {
     text: string;
     error?: unknown;
 };
+import type { Call } from "../base/scope.js";
 import type { Validator } from "../values/validators.js";
 import * as json from "../base/json.js";
 import { Conversions } from "../values/conversions.js";

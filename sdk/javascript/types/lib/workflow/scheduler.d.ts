@@ -50,12 +50,12 @@ export class Scheduler {
     /** @param {Error} declaration */
     constructor(declaration: Error);
     flow: Flow;
-    /** @type {import("./context.js").Workflow | undefined} For adapters, which get no ctx from their framework. */
-    context: import("./context.js").Workflow | undefined;
-    /** @type {import("../base/scope.js").Observer["combine"]} */
-    combine: import("../base/scope.js").Observer["combine"];
-    /** @type {import("../base/scope.js").Observer["sideEffect"]} */
-    sideEffect: import("../base/scope.js").Observer["sideEffect"];
+    /** @type {object | undefined} The ctx, for adapters, which do not get it from their framework. */
+    context: object | undefined;
+    /** @type {import("./runtime/patches.js").Observer["combine"]} */
+    combine: import("./runtime/patches.js").Observer["combine"];
+    /** @type {import("./runtime/patches.js").Observer["sideEffect"]} */
+    sideEffect: import("./runtime/patches.js").Observer["sideEffect"];
     slipped: number;
     /** How many the workflow has made. */
     operations: number;

@@ -35,11 +35,11 @@ export class Combinators {
      * Performs Promise.all, any or race. Of several inputs that are ready, the oldest wins.
      *
      * Journals depend on the order of microtasks, so the result settles exactly when that of the built-in function would.
-     * @param {import("../../base/scope.js").Combinator} kind
+     * @param {import("./patches.js").Combinator} kind
      * @param {unknown[]} values
      * @param {(members: unknown[]) => Promise<unknown>} builtIn
      */
-    combine(kind: import("../../base/scope.js").Combinator, values: unknown[], builtIn: (members: unknown[]) => Promise<unknown>): Promise<unknown>;
+    combine(kind: import("./patches.js").Combinator, values: unknown[], builtIn: (members: unknown[]) => Promise<unknown>): Promise<unknown>;
     #private;
 }
 import type { Trace } from "./causes.js";

@@ -63,11 +63,11 @@ export class Races {
     refuseDuplicate(operation: Operation): void;
     /**
      * Returns the members. A new one consists of the operations that were started between its beginning and the next's.
-     * @param {import("../../base/scope.js").Combinator} kind
+     * @param {import("./patches.js").Combinator} kind
      * @param {Promise<unknown>[]} promises
      * @param {unknown[]} values
      */
-    enter(kind: import("../../base/scope.js").Combinator, promises: Promise<unknown>[], values: unknown[]): Member[];
+    enter(kind: import("./patches.js").Combinator, promises: Promise<unknown>[], values: unknown[]): Member[];
     /** @param {Member} member */
     lose(member: Member): void;
     #private;
