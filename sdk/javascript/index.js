@@ -4,9 +4,9 @@
 
 export { App } from "./lib/host/app.js";
 export { Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Unavailable } from "./lib/client/client.js";
-export { Cancelled, Failure, Timeout, Uncertain } from "./lib/base/errors.js";
+export { Cancelled, Failure, Paused, Timeout, Uncertain } from "./lib/base/errors.js";
 export { Agent, Context } from "./lib/agents/handler.js";
-export { Paused, Sim } from "./lib/sim/sim.js";
+export { Sim } from "./lib/sim/sim.js";
 export { currentCall } from "./lib/agents/tool.js";
 export { Workflow } from "./lib/workflow/context.js";
 

@@ -1,4 +1,5 @@
 export { App } from "./lib/host/app.js";
+export { Sim } from "./lib/sim/sim.js";
 export { currentCall } from "./lib/agents/tool.js";
 export { Workflow } from "./lib/workflow/context.js";
 export const version: "0.5.0";
@@ -7,6 +8,5 @@ export type Status = import("./lib/client/client.js").Status;
 export type Result<T = any> = import("./lib/agents/handler.js").Result<T>;
 export type Validator<T = any> = import("./lib/values/validators.js").Validator<T>;
 export { Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Unavailable } from "./lib/client/client.js";
-export { Cancelled, Failure, Timeout, Uncertain } from "./lib/base/errors.js";
+export { Cancelled, Failure, Paused, Timeout, Uncertain } from "./lib/base/errors.js";
 export { Agent, Context } from "./lib/agents/handler.js";
-export { Paused, Sim } from "./lib/sim/sim.js";

@@ -2,25 +2,23 @@
 
 import { Broken, Failure, Refused, Stuck, failureText, log, summary } from "../base/errors.js";
 import * as json from "../base/json.js";
+import { isJournal } from "../base/limits.js";
 import { location } from "../base/stack.js";
 import * as time from "../base/time.js";
 import { checkFilter, overlap } from "../base/topics.js";
 import { warn } from "../base/warnings.js";
-import { checkReturned } from "../host/ignored.js";
 import * as failure from "../values/failure.js";
 import { detach, notesIn } from "../values/notes.js";
 import { readPayload } from "../values/payload.js";
 import { Invalid, checkOptions, checkText, isValidator, optionalValidator } from "../values/validators.js";
 import { Reading } from "../values/values.js";
-import { isJournal } from "../workflow/journal.js";
 import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
-import { State } from "./state.js";
+import { State, checkReturned } from "./state.js";
 import { OPTIONS, readOptions } from "./subscription.js";
 
 /** @import { Validator } from "../values/validators.js" */
-/** @import { CallArguments } from "../workflow/context.js" */
 /** @import { Options, Rule, Subscription } from "./subscription.js" */
-/** @import { AnyFunction, Tools } from "./tool.js" */
+/** @import { AnyFunction, CallArguments, Tools } from "./tool.js" */
 
 const CALL_RESULT = "postrider.call.result";
 export const CONNECTED = "mqtt.connected";

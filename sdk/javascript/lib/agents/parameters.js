@@ -2,6 +2,12 @@
 
 import { isShort, nesting, sourceOf, stem, tokenize } from "../base/source.js";
 
+/**
+ * @typedef {object} Signature
+ * @property {string[]} names
+ * @property {string} [uses] Of a minified function: the order in which it uses its parameters.
+ */
+
 const NAME = /^[\p{ID_Start}$_][\p{ID_Continue}$]*$/u;
 
 /**
@@ -132,7 +138,7 @@ function literalFields(tokens, separator) {
 /**
  * @param {Function} fn
  * @param {string[]} names
- * @returns {import("../workflow/edits/signatures.js").Signature}
+ * @returns {Signature}
  */
 export function signatureOf(fn, names) {
   const source = sourceOf(fn);

@@ -2,14 +2,14 @@
 
 import { Broken, Refused, Stuck, isTransient, summary } from "../base/errors.js";
 import * as json from "../base/json.js";
+import { isJournal } from "../base/limits.js";
 import { warn } from "../base/warnings.js";
 import { Conversions } from "../values/conversions.js";
 import { attach, detach, inputNote } from "../values/notes.js";
-import { compare, get, put, same } from "../values/places.js";
+import { compare, get, kindOf, put, same, walk } from "../values/places.js";
 import { Invalid, decode, invalid, isValidator, validate } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { isPlain, verbatimTest } from "../values/verbatim.js";
-import { isJournal } from "../workflow/journal.js";
 import { readState, substitutesFor } from "./statevalues.js";
 
 /** @import { Note } from "../values/notes.js" */
@@ -237,4 +237,25 @@ function likeDefaults(defaults) {
 function typeOf(value) {
   if (value === null) return "null";
   return Array.isArray(value) ? "array" : typeof value === "bigint" ? "number" : typeof value;
+}
+
+/**
+ * Warns if a handler seems to return its new state. The value cannot become the state, because it also answers an ask,
+ * and an arrow function returns whatever it assigns.
+ * @param {string} handler
+ * @param {json.Fields} state
+ * @param {any} answer
+ * @param {boolean} asked
+ */
+export function checkReturned(handler, state, answer, asked) {
+  if (answer === state || kindOf(answer) !== "object") return;
+  if (kindOf(answer.state) === "object" && !("state" in state)) answer = answer.state;
+  if (asked && !Object.keys(state).every((key) => key in answer)) return;
+
+  const field = Object.keys(answer).find((key) => Object.hasOwn(state, key) && !same(state[key], answer[key]));
+  if (field === undefined) return;
+
+  let stored = false;
+  walk(state, (value) => (stored ||= value === answer));
+  if (!stored) warn(`${handler} returns an object with state.${field}, which is not stored; change state in place`);
 }

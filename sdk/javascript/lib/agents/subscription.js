@@ -16,6 +16,17 @@ import { checkFilter } from "../base/topics.js";
 
 /** @typedef {{ rule: string, run?: string, mode?: string }} Rule A schedule or a connect trigger. */
 
+/**
+ * @typedef {object} WorkflowOptions
+ * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
+ *   After a bug or a mismatch, the run performs its undo list and fails.
+ * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
+ * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
+ * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
+ * @property {import("../base/time.js").Duration} [maxAge] A message that has waited for longer starts no run.
+ * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
+ */
+
 export const OPTIONS = ["maxAge", "latest", "retained"];
 
 /**
@@ -30,7 +41,7 @@ export function readOptions({ maxAge, latest = false, retained }) {
   return { max_age_ms: maxAge == null ? undefined : maxAgeMs(maxAge), latest: latest || undefined, retained };
 }
 
-/** @param {import("../host/app.js").WorkflowOptions} options */
+/** @param {WorkflowOptions} options */
 export function readTriggers({ schedule, topic, listen, overlap = false, maxAge }) {
   if (typeof overlap !== "boolean") throw new TypeError(`overlap must be true or false, not ${inspect(overlap)}`);
   if (overlap && schedule == null && topic == null) throw new TypeError("overlap applies only to schedule and topic");

@@ -2,6 +2,7 @@
 
 import { Failure, Stuck, detail, failureText, lastLine } from "../base/errors.js";
 import * as json from "../base/json.js";
+import { NAME } from "../base/names.js";
 import { currentScope, misuse, within } from "../base/scope.js";
 import { isShort } from "../base/source.js";
 import { runningLine } from "../base/stack.js";
@@ -27,6 +28,12 @@ import { matchByStem, readDefaults, readParameters, signatureOf } from "./parame
  * @template {readonly Param[]} P
  * @typedef {{ -readonly [I in keyof P]:
  *   P[I] extends Validator<infer T> ? T : P[I] extends readonly [string, Validator<infer T>] ? T : any }} Arguments
+ */
+
+/**
+ * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
+ * @template T
+ * @typedef {T extends (...args: infer A) => any ? A : [args?: unknown]} CallArguments
  */
 
 /**
@@ -91,7 +98,7 @@ export class Tool {
     /** Its parameters have their names from the source, where a bundler may change them. */
     this.renamable = options.params?.some(isValidator) ?? true;
     const names = this.parameters.map((p) => p.name);
-    /** @type {import("../workflow/edits/signatures.js").Signature} */
+    /** @type {import("./parameters.js").Signature} */
     this.signature = this.renamable ? signatureOf(this.fn, names) : { names };
     this.result = optionalValidator(`the result of ${name}`, options.result);
 
@@ -247,7 +254,7 @@ export class Tool {
 
   /**
    * The tool has acted, so only the workflow may report that the result is invalid.
-   * @param {import("../values/values.js").Sent} sent
+   * @param {import("../values/notes.js").Sent} sent
    */
   #readResult(sent) {
     try {
@@ -259,7 +266,7 @@ export class Tool {
 
   /**
    * Warns if the result validator would have made a difference to code that reads the result without it.
-   * @param {import("../values/values.js").Sent} sent
+   * @param {import("../values/notes.js").Sent} sent
    */
   warnUnvalidated(sent) {
     if (this.result === undefined) return;
@@ -422,7 +429,7 @@ export class Tools {
  * @param {unknown} name
  */
 export function checkName(what, name) {
-  if (typeof name === "string" && /^[A-Za-z0-9_-]{1,64}$/.test(name)) return name;
+  if (typeof name === "string" && NAME.test(name)) return name;
   const given = typeof name === "string" ? ` "${name}"` : "";
   throw new TypeError(`the ${what} name${given} must have 1 to 64 characters from A-Z a-z 0-9 _ -; give it first`);
 }

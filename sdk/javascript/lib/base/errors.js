@@ -79,6 +79,11 @@ export class Cancelled extends Error {
   name = "Cancelled";
 }
 
+/** A step has failed, so that a node would pause its run, or wait for other code. The message has the stack. */
+export class Paused extends Error {
+  name = "Paused";
+}
+
 /** Carries the data of ctx.restart to the top of the workflow. */
 export class Restart extends Error {
   name = "Restart";

@@ -3,10 +3,10 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as json from "../base/json.js";
+import { MAX_INPUT } from "../base/limits.js";
 import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { inProcess } from "../host/program.js";
-import { MAX_INPUT } from "../sim/refusals.js";
 import { routesOf } from "../sim/routes.js";
 import { Sim } from "../sim/sim.js";
 import { checkOptions, checkText } from "../values/validators.js";

@@ -11,6 +11,7 @@ import { WorkflowAgent } from "../workflow/agent.js";
 import { Program, inProcess, programs } from "./program.js";
 import { serve } from "./server.js";
 
+/** @import { WorkflowOptions } from "../agents/subscription.js" */
 /** @import { AnyFunction, Arguments, Param, ToolOptions } from "../agents/tool.js" */
 /** @import { Validator } from "../values/validators.js" */
 /** @import { Workflow } from "../workflow/context.js" */
@@ -19,17 +20,6 @@ import { serve } from "./server.js";
  * A tool's function. If its options have a result validator, ctx.call returns that validator's type.
  * @template F, O
  * @typedef {O extends Validator<infer T> ? F & { readonly "~result": T } : F} Declared
- */
-
-/**
- * @typedef {object} WorkflowOptions
- * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
- *   After a bug or a mismatch, the run performs its undo list and fails.
- * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
- * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
- * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
- * @property {import("../base/time.js").Duration} [maxAge] A message that has waited for longer starts no run.
- * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
  */
 
 /** The agents, workflows and tools of a program. */

@@ -5,7 +5,7 @@ import * as json from "../base/json.js";
 import { runningLine } from "../base/stack.js";
 import { covers } from "../base/topics.js";
 import { warn } from "../base/warnings.js";
-import { get, kindOf, same, walk } from "../values/places.js";
+import { get, same, walk } from "../values/places.js";
 import { isValidator, probe } from "../values/validators.js";
 
 /** @import { Handler } from "../agents/handler.js" */
@@ -89,25 +89,4 @@ function shadows(first, second) {
   const alike = first.fn === second.fn && first.validator === second.validator;
   const sameEffect = alike && (first.run !== second.run || same(first.options, second.options));
   return covers(first.key, second.key) && !getsRetained && !sameEffect;
-}
-
-/**
- * Warns if a handler seems to return its new state. The value cannot become the state, because it also answers an ask,
- * and an arrow function returns whatever it assigns.
- * @param {string} handler
- * @param {json.Fields} state
- * @param {any} answer
- * @param {boolean} asked
- */
-export function checkReturned(handler, state, answer, asked) {
-  if (answer === state || kindOf(answer) !== "object") return;
-  if (kindOf(answer.state) === "object" && !("state" in state)) answer = answer.state;
-  if (asked && !Object.keys(state).every((key) => key in answer)) return;
-
-  const field = Object.keys(answer).find((key) => Object.hasOwn(state, key) && !same(state[key], answer[key]));
-  if (field === undefined) return;
-
-  let stored = false;
-  walk(state, (value) => (stored ||= value === answer));
-  if (!stored) warn(`${handler} returns an object with state.${field}, which is not stored; change state in place`);
 }

@@ -3,10 +3,10 @@
 import { Tools, checkName } from "../agents/tool.js";
 import { Broken, Refused, RunFailed, StepError, Stuck, detail, isTransient, lastLine, log, summary } from "../base/errors.js";
 import * as json from "../base/json.js";
+import { isJournal } from "../base/limits.js";
 import { within } from "../base/scope.js";
 import { runningLine } from "../base/stack.js";
 import { WorkflowAgent } from "../workflow/agent.js";
-import { isJournal } from "../workflow/journal.js";
 import { Ignored } from "./ignored.js";
 
 /** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */

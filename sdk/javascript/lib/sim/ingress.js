@@ -1,7 +1,8 @@
 // The input that a node makes of an MQTT message: a plain message or a CloudEvent.
 
 import * as json from "../base/json.js";
-import { MAX_INPUT, checkInput, refuse } from "./refusals.js";
+import { MAX_INPUT } from "../base/limits.js";
+import { checkInput, refuse } from "./refusals.js";
 
 const REQUIRED = ["specversion", "id", "source", "type"];
 const OPTIONAL = "subject time datacontenttype data data_base64 toagent torun inputid expirytime".split(" ");

@@ -1,16 +1,14 @@
 // What a node refuses: rules, inputs and effects that are invalid or too large. Each check throws a RangeError.
 
 import * as json from "../base/json.js";
+import { MAX_STATE, isJournal } from "../base/limits.js";
 import { NAME } from "../base/names.js";
 import { overlap } from "../base/topics.js";
-import { isJournal } from "../workflow/journal.js";
 
 export const MAX_RECORD = 256 << 10;
 export const MAX_RESULT = 1 << 20;
-export const MAX_INPUT = 8 << 20;
 export const MAX_CONTINUE = 10_000;
 
-const MAX_STATE = 16 << 20;
 const [MAX_EFFECTS, MAX_WORKFLOW_EFFECTS, MAX_EFFECT_BYTES] = [1000, 10_000, 8 << 20];
 const [MAX_TYPES, MAX_REMOTE_TYPES] = [4 << 20, 64 << 10];
 const [MAX_TYPE, MAX_SUBJECT, MAX_TOPIC] = [255, 1024, 65535];

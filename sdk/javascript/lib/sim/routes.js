@@ -1,9 +1,9 @@
 // Answers a client's requests from a Sim, as a node's routes do.
 
+import { Paused } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
-import { Paused } from "./sim.js";
 
 /** @import { Request, Response } from "../client/http.js" */
 /** @import { Sim } from "./sim.js" */

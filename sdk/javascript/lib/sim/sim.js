@@ -1,7 +1,8 @@
 // An in-memory node for tests.
 
-import { log } from "../base/errors.js";
+import { Paused, log } from "../base/errors.js";
 import * as json from "../base/json.js";
+import { MAX_INPUT } from "../base/limits.js";
 import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { overlap } from "../base/topics.js";
@@ -10,13 +11,8 @@ import { Program, programs } from "../host/program.js";
 import { checkOptions } from "../values/validators.js";
 import { isLocal } from "./cron.js";
 import { SimNode } from "./node.js";
-import { MAX_INPUT, MAX_RECORD, MAX_RESULT, checkInput, checkTopic, payloadOf } from "./refusals.js";
+import { MAX_RECORD, MAX_RESULT, checkInput, checkTopic, payloadOf } from "./refusals.js";
 import { NODE } from "./run.js";
-
-/** A step has failed, so that a node would pause its run, or wait for other code. The message has the stack. */
-export class Paused extends Error {
-  name = "Paused";
-}
 
 /**
  * Runs apps in memory, with virtual time. The promise of each action resolves when nothing more is due. Name a run on

@@ -25,6 +25,15 @@ import { placeOf, probe } from "./validators.js";
  * @property {boolean} [originals] In a question: the asker is on this node, and validates the answer.
  */
 
+/**
+ * @typedef {object} Sent
+ * @property {unknown} data
+ * @property {Note[]} [notes]
+ * @property {boolean} [lenient] It may come from a device or a model, whose habits are tolerated.
+ * @property {boolean} [form] Its fields are text, whatever they mean.
+ * @property {boolean} [legacy] The validator alone decides, as in the journals before version 4.
+ */
+
 const TYPES = "postrider/types";
 const VALUE = "postrider/value";
 

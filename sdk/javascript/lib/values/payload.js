@@ -112,7 +112,7 @@ function isTime(text) {
  * @template {{ value: unknown }} R
  * @param {Validator | undefined} validator
  * @param {json.Fields} input
- * @param {(sent: import("./values.js").Sent) => R} read
+ * @param {(sent: import("./notes.js").Sent) => R} read
  * @returns {R}
  */
 export function readPayload(validator, { data: message, payload }, read) {

@@ -10,17 +10,8 @@ import { compare, get, isPlainCopy, kindOf, same, touching } from "./places.js";
 import { completeUnions, transformAt } from "./schemas.js";
 import { Invalid, decode, probe } from "./validators.js";
 
-/** @import { Note } from "./notes.js" */
+/** @import { Note, Sent } from "./notes.js" */
 /** @import { Validator } from "./validators.js" */
-
-/**
- * @typedef {object} Sent
- * @property {unknown} data
- * @property {Note[]} [notes]
- * @property {boolean} [lenient] It may come from a device or a model, whose habits are tolerated.
- * @property {boolean} [form] Its fields are text, whatever they mean.
- * @property {boolean} [legacy] The validator alone decides, as in the journals before version 4.
- */
 
 const MAX_SPARE_BYTES = 8192;
 

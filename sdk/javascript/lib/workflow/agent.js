@@ -5,12 +5,11 @@ import { readTriggers } from "../agents/subscription.js";
 import { Diverged, Misled, Refused, RunFailed, StepError, Stuck, detail, log, summary } from "../base/errors.js";
 import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
+import { MAX_STATE } from "../base/limits.js";
 import { assignsShared } from "./cache/isolation.js";
 import { Step } from "./step.js";
 
 /** @import { Workflow } from "./context.js" */
-
-const MAX_STATE = 16 << 20;
 
 // After this many failed attempts of a step, such as crashes or timeouts, the code is not executed again.
 const ATTEMPTS_WITH_INPUT = 3;
@@ -32,7 +31,7 @@ export class WorkflowAgent {
    * @param {import("../values/validators.js").Validator | undefined} validator
    * @param {(ctx: Workflow, data: any) => unknown} fn
    * @param {import("../agents/tool.js").Tools} tools
-   * @param {import("../host/app.js").WorkflowOptions} [options]
+   * @param {import("../agents/subscription.js").WorkflowOptions} [options]
    */
   constructor(name, validator, fn, tools, options = {}) {
     if (typeof fn !== "function" || fn.length > 2) {

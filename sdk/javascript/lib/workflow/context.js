@@ -12,7 +12,7 @@ import { uncovered } from "./messages.js";
 import { watchMissingMembers } from "./runtime/patches.js";
 import { Operation } from "./scheduler.js";
 
-/** @import { AnyFunction } from "../agents/tool.js" */
+/** @import { AnyFunction, CallArguments } from "../agents/tool.js" */
 /** @import { Validator } from "../values/validators.js" */
 
 const MAX_CAUGHT_RESTARTS = 100;
@@ -23,12 +23,6 @@ const MAX_PROGRESS = 16 << 10;
  * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
  * @property {number} [retry] How often to repeat the operation after a Failure.
  * @property {time.Duration} [backoff] The first delay, 1s by default. It doubles up to 5 minutes.
- */
-
-/**
- * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
- * @template T
- * @typedef {T extends (...args: infer A) => any ? A : [args?: unknown]} CallArguments
  */
 
 /**
@@ -442,7 +436,7 @@ export class Workflow extends Effects {
     method.apply(new Effects({}, { reply: execution.reply, now: () => execution.journal.entry.now, act }), positional);
   }
 
-  /** @param {import("./undo.js").Undo} undo */
+  /** @param {import("./journal.js").Undo} undo */
   #register(undo) {
     const execution = this.#execution;
     if (execution.unattended && execution.acted.length > 0) undo.after = execution.acted.pop();

@@ -64,9 +64,9 @@ export class Execution {
   /** @type {string | undefined} Why new operations throw Cancelled. */
   stopped;
   compensating = false;
-  /** @type {import("./undo.js").Undo[]} */
+  /** @type {import("./journal.js").Undo[]} */
   undo = [];
-  /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
+  /** @type {import("./journal.js").Undo[]} The items that this step has added to undo. */
   registered = [];
   /** @type {string[]} The calls and asks that have succeeded, and that no undo has followed. */
   acted = [];
@@ -384,7 +384,7 @@ export class Execution {
       keep = decoded.keep;
       return decoded.value;
     };
-    const read = (/** @type {import("../values/values.js").Sent} */ given) => new Reading(validator, given, path, decode);
+    const read = (/** @type {import("../values/notes.js").Sent} */ given) => new Reading(validator, given, path, decode);
     const reading = encoding ? readPayload(validator, { data: { text, [encoding]: data } }, read) : read(sent);
 
     const take = () => {

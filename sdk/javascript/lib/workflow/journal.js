@@ -1,23 +1,28 @@
 // A workflow's stored state. The Python SDK's _journal.py describes its format, which both SDKs share.
 
 import { Stuck } from "../base/errors.js";
-import { isObject, withoutEmpty } from "../base/json.js";
+import { withoutEmpty } from "../base/json.js";
+import { isJournal } from "../base/limits.js";
 import { JournalText } from "./journaltext.js";
 
 /** @import { Fields } from "../base/json.js" */
 
 export const VERSION = 4;
 
-/** @typedef {{ undo: import("./undo.js").Undo[], open: Fields[] }} Leftover What an abort must finish. */
-/** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
-
 /**
- * @param {unknown} state
- * @returns {state is Fields}
+ * An item of the undo list: an effect for a field of the reply, and the operation that records it.
+ * @typedef {object} Undo
+ * @property {string} field
+ * @property {Fields} effect
+ * @property {string} name
+ * @property {string} checksum
+ * @property {string} [after] The action that it probably reverses, which the node needs after a restore.
+ * @property {number} [retry]
+ * @property {number} [backoff] In seconds.
  */
-export function isJournal(state) {
-  return isObject(state) && "postrider_journal" in state;
-}
+
+/** @typedef {{ undo: Undo[], open: Fields[] }} Leftover What an abort must finish. */
+/** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
 
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {

@@ -3,19 +3,8 @@
 import { Uncertain, isExpected } from "../base/errors.js";
 
 /** @import { Execution } from "./execution.js" */
+/** @import { Undo } from "./journal.js" */
 /** @import { Operation } from "./scheduler.js" */
-
-/**
- * An effect for a field of the reply, and the operation that records it.
- * @typedef {object} Undo
- * @property {string} field
- * @property {import("../base/json.js").Fields} effect
- * @property {string} name
- * @property {string} checksum
- * @property {string} [after] The action that it probably reverses, which the node needs after a restore.
- * @property {number} [retry]
- * @property {number} [backoff] In seconds.
- */
 
 /**
  * @typedef {object} UndoOptions

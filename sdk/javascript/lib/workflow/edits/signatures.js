@@ -9,13 +9,8 @@ import { stem } from "../../base/source.js";
 import { attach, detach } from "../../values/notes.js";
 import { Invalid } from "../../values/validators.js";
 
+/** @import { Signature } from "../../agents/parameters.js" */
 /** @import { Tool } from "../../agents/tool.js" */
-
-/**
- * @typedef {object} Signature
- * @property {string[]} names
- * @property {string} [uses] Of a minified function: the order in which it uses its parameters.
- */
 
 /** @typedef {[keys: (string | number)[], value: unknown]} Default The first key is the parameter's position. */
 

@@ -230,7 +230,7 @@ import { Effects } from "./effects.js";
 import * as json from "../base/json.js";
 import * as time from "../base/time.js";
 import type { AnyFunction } from "./tool.js";
-import type { CallArguments } from "../workflow/context.js";
+import type { CallArguments } from "./tool.js";
 import { Reply } from "./effects.js";
 import type { Tools } from "./tool.js";
 import type { Validator } from "../values/validators.js";

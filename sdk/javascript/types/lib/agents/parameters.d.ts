@@ -23,12 +23,19 @@ export function assignedParameter(fn: Function): string | undefined;
 /**
  * @param {Function} fn
  * @param {string[]} names
- * @returns {import("../workflow/edits/signatures.js").Signature}
+ * @returns {Signature}
  */
-export function signatureOf(fn: Function, names: string[]): import("../workflow/edits/signatures.js").Signature;
+export function signatureOf(fn: Function, names: string[]): Signature;
 /**
  * Returns the parameters for the keys of a call if a bundler has only added or removed suffixes.
  * @param {string[]} keys
  * @param {string[]} names
  */
 export function matchByStem(keys: string[], names: string[]): string[] | undefined;
+export type Signature = {
+    names: string[];
+    /**
+     * Of a minified function: the order in which it uses its parameters.
+     */
+    uses?: string | undefined;
+};

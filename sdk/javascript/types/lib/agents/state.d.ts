@@ -1,3 +1,12 @@
+/**
+ * Warns if a handler seems to return its new state. The value cannot become the state, because it also answers an ask,
+ * and an arrow function returns whatever it assigns.
+ * @param {string} handler
+ * @param {json.Fields} state
+ * @param {any} answer
+ * @param {boolean} asked
+ */
+export function checkReturned(handler: string, state: json.Fields, answer: any, asked: boolean): void;
 /** @import { Note } from "../values/notes.js" */
 /**
  * A state during its step.
@@ -60,5 +69,5 @@ export type Loaded = {
      */
     verbatim?: boolean | undefined;
 };
-import { Conversions } from "../values/conversions.js";
 import * as json from "../base/json.js";
+import { Conversions } from "../values/conversions.js";

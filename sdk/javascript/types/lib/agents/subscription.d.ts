@@ -7,8 +7,8 @@ export function readOptions({ maxAge, latest, retained }: {
     latest?: unknown;
     retained?: unknown;
 }): Options;
-/** @param {import("../host/app.js").WorkflowOptions} options */
-export function readTriggers({ schedule, topic, listen, overlap, maxAge }: import("../host/app.js").WorkflowOptions): {
+/** @param {WorkflowOptions} options */
+export function readTriggers({ schedule, topic, listen, overlap, maxAge }: WorkflowOptions): {
     schedules: string[];
     topics: string[];
     listen: string[];
@@ -24,6 +24,16 @@ export function readTriggers({ schedule, topic, listen, overlap, maxAge }: impor
  * @typedef {{ filter: string, agent: string, run?: string, mode?: string } & Options} Subscription
  */
 /** @typedef {{ rule: string, run?: string, mode?: string }} Rule A schedule or a connect trigger. */
+/**
+ * @typedef {object} WorkflowOptions
+ * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
+ *   After a bug or a mismatch, the run performs its undo list and fails.
+ * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
+ * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
+ * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
+ * @property {import("../base/time.js").Duration} [maxAge] A message that has waited for longer starts no run.
+ * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
+ */
 export const OPTIONS: string[];
 /**
  * The fields have the names of the declaration, which omits those that are undefined.
@@ -49,4 +59,31 @@ export type Rule = {
     rule: string;
     run?: string;
     mode?: string;
+};
+export type WorkflowOptions = {
+    /**
+     * No failure waits for a person. A call whose outcome is unknown throws Uncertain.
+     * After a bug or a mismatch, the run performs its undo list and fails.
+     */
+    unattended?: boolean | undefined;
+    /**
+     * Each tick starts a new run, whose data is the tick.
+     */
+    schedule?: string | readonly string[] | undefined;
+    /**
+     * Each message on these MQTT filters starts a new run with its payload.
+     */
+    topic?: string | readonly string[] | undefined;
+    /**
+     * Starts a run even while the previous one of that schedule or topic is unfinished.
+     */
+    overlap?: boolean | undefined;
+    /**
+     * A message that has waited for longer starts no run.
+     */
+    maxAge?: string | undefined;
+    /**
+     * The MQTT filters within which ctx.message can wait.
+     */
+    listen?: string | readonly string[] | undefined;
 };

@@ -12,6 +12,11 @@
  *   P[I] extends Validator<infer T> ? T : P[I] extends readonly [string, Validator<infer T>] ? T : any }} Arguments
  */
 /**
+ * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
+ * @template T
+ * @typedef {T extends (...args: infer A) => any ? A : [args?: unknown]} CallArguments
+ */
+/**
  * @typedef {object} ToolOptions
  * @property {string} [description] Tells a model what the tool does.
  * @property {boolean} [idempotent] The node may retry a call whose outcome is unknown.
@@ -63,8 +68,8 @@ export class Tool {
     }[];
     /** Its parameters have their names from the source, where a bundler may change them. */
     renamable: boolean;
-    /** @type {import("../workflow/edits/signatures.js").Signature} */
-    signature: import("../workflow/edits/signatures.js").Signature;
+    /** @type {import("./parameters.js").Signature} */
+    signature: import("./parameters.js").Signature;
     result: Validator<any> | undefined;
     describe(): {
         name: string;
@@ -114,9 +119,9 @@ export class Tool {
     packArguments(named: any, conversions: Conversions, live: boolean): any;
     /**
      * Warns if the result validator would have made a difference to code that reads the result without it.
-     * @param {import("../values/values.js").Sent} sent
+     * @param {import("../values/notes.js").Sent} sent
      */
-    warnUnvalidated(sent: import("../values/values.js").Sent): void;
+    warnUnvalidated(sent: import("../values/notes.js").Sent): void;
     /**
      * @param {unknown} named
      * @param {Call} call
@@ -170,6 +175,10 @@ export type Param = Validator | string | readonly [string, Validator];
  * The types of the arguments that a list of Params describes.
  */
 export type Arguments<P extends readonly Param[]> = { -readonly [I in keyof P]: P[I] extends Validator<infer T> ? T : P[I] extends readonly [string, Validator<infer T>] ? T : any; };
+/**
+ * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
+ */
+export type CallArguments<T> = T extends (...args: infer A) => any ? A : [args?: unknown];
 export type ToolOptions = {
     /**
      * Tells a model what the tool does.

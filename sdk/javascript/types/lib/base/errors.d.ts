@@ -74,6 +74,9 @@ export class Cancelled extends Error {
     /** @readonly */
     readonly name: "Cancelled";
 }
+/** A step has failed, so that a node would pause its run, or wait for other code. The message has the stack. */
+export class Paused extends Error {
+}
 /** Carries the data of ctx.restart to the top of the workflow. */
 export class Restart extends Error {
     /** @param {{ data: unknown, types?: object }} start */

@@ -1,3 +1,4 @@
+/** @import { WorkflowOptions } from "../agents/subscription.js" */
 /** @import { AnyFunction, Arguments, Param, ToolOptions } from "../agents/tool.js" */
 /** @import { Validator } from "../values/validators.js" */
 /** @import { Workflow } from "../workflow/context.js" */
@@ -5,16 +6,6 @@
  * A tool's function. If its options have a result validator, ctx.call returns that validator's type.
  * @template F, O
  * @typedef {O extends Validator<infer T> ? F & { readonly "~result": T } : F} Declared
- */
-/**
- * @typedef {object} WorkflowOptions
- * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
- *   After a bug or a mismatch, the run performs its undo list and fails.
- * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
- * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
- * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
- * @property {import("../base/time.js").Duration} [maxAge] A message that has waited for longer starts no run.
- * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
  */
 /** The agents, workflows and tools of a program. */
 export class App {
@@ -158,37 +149,11 @@ export class App {
 export type Declared<F, O> = O extends Validator<infer T> ? F & {
     readonly "~result": T;
 } : F;
-export type WorkflowOptions = {
-    /**
-     * No failure waits for a person. A call whose outcome is unknown throws Uncertain.
-     * After a bug or a mismatch, the run performs its undo list and fails.
-     */
-    unattended?: boolean | undefined;
-    /**
-     * Each tick starts a new run, whose data is the tick.
-     */
-    schedule?: string | readonly string[] | undefined;
-    /**
-     * Each message on these MQTT filters starts a new run with its payload.
-     */
-    topic?: string | readonly string[] | undefined;
-    /**
-     * Starts a run even while the previous one of that schedule or topic is unfinished.
-     */
-    overlap?: boolean | undefined;
-    /**
-     * A message that has waited for longer starts no run.
-     */
-    maxAge?: string | undefined;
-    /**
-     * The MQTT filters within which ctx.message can wait.
-     */
-    listen?: string | readonly string[] | undefined;
-};
 import type { AnyFunction } from "../agents/tool.js";
 import type { Param } from "../agents/tool.js";
 import type { Arguments } from "../agents/tool.js";
 import type { Validator } from "../values/validators.js";
 import type { ToolOptions } from "../agents/tool.js";
 import type { Workflow } from "../workflow/context.js";
+import type { WorkflowOptions } from "../agents/subscription.js";
 import { Agent } from "../agents/handler.js";

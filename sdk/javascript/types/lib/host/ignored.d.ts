@@ -1,12 +1,3 @@
-/**
- * Warns if a handler seems to return its new state. The value cannot become the state, because it also answers an ask,
- * and an arrow function returns whatever it assigns.
- * @param {string} handler
- * @param {json.Fields} state
- * @param {any} answer
- * @param {boolean} asked
- */
-export function checkReturned(handler: string, state: json.Fields, answer: any, asked: boolean): void;
 /** Collects the warnings about a program's declarations, each with the line that is running. */
 export class Ignored {
     /** @type {Set<string>} */
@@ -33,5 +24,4 @@ export class Ignored {
      */
     state(agent: string, declared: unknown): void;
 }
-import * as json from "../base/json.js";
 import type { Handler } from "../agents/handler.js";

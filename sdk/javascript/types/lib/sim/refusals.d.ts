@@ -31,7 +31,6 @@ export function typesFit({ types, data }: json.Fields, remote: boolean, maxRecor
 export function refuse(message: string): never;
 export const MAX_RECORD: number;
 export const MAX_RESULT: number;
-export const MAX_INPUT: number;
 export const MAX_CONTINUE: 10000;
 export const PLACEHOLDER: RegExp;
 import * as json from "../base/json.js";

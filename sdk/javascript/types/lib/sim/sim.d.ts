@@ -1,6 +1,3 @@
-/** A step has failed, so that a node would pause its run, or wait for other code. The message has the stack. */
-export class Paused extends Error {
-}
 /**
  * Runs apps in memory, with virtual time. The promise of each action resolves when nothing more is due. Name a run on
  * another node as RUN@NODE.

@@ -93,6 +93,22 @@ export type Note = {
      */
     originals?: boolean | undefined;
 };
+export type Sent = {
+    data: unknown;
+    notes?: Note[] | undefined;
+    /**
+     * It may come from a device or a model, whose habits are tolerated.
+     */
+    lenient?: boolean | undefined;
+    /**
+     * Its fields are text, whatever they mean.
+     */
+    form?: boolean | undefined;
+    /**
+     * The validator alone decides, as in the journals before version 4.
+     */
+    legacy?: boolean | undefined;
+};
 import type { Keys } from "./places.js";
 import * as json from "../base/json.js";
 import type { Validator } from "./validators.js";

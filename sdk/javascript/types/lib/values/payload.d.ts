@@ -10,12 +10,12 @@ export function repair(validator: Validator, data: unknown, form?: boolean): any
  * @template {{ value: unknown }} R
  * @param {Validator | undefined} validator
  * @param {json.Fields} input
- * @param {(sent: import("./values.js").Sent) => R} read
+ * @param {(sent: import("./notes.js").Sent) => R} read
  * @returns {R}
  */
 export function readPayload<R extends {
     value: unknown;
-}>(validator: Validator | undefined, { data: message, payload }: json.Fields, read: (sent: import("./values.js").Sent) => R): R;
+}>(validator: Validator | undefined, { data: message, payload }: json.Fields, read: (sent: import("./notes.js").Sent) => R): R;
 export type Refusal = {
     at: Keys;
     expected?: string;

@@ -40,21 +40,6 @@ export class Reading {
     audit(owner: string, sent?: unknown): this;
     #private;
 }
-export type Sent = {
-    data: unknown;
-    notes?: Note[] | undefined;
-    /**
-     * It may come from a device or a model, whose habits are tolerated.
-     */
-    lenient?: boolean | undefined;
-    /**
-     * Its fields are text, whatever they mean.
-     */
-    form?: boolean | undefined;
-    /**
-     * The validator alone decides, as in the journals before version 4.
-     */
-    legacy?: boolean | undefined;
-};
 import type { Note } from "./notes.js";
 import type { Validator } from "./validators.js";
+import type { Sent } from "./notes.js";

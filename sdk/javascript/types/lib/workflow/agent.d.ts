@@ -4,9 +4,9 @@ export class WorkflowAgent {
      * @param {import("../values/validators.js").Validator | undefined} validator
      * @param {(ctx: Workflow, data: any) => unknown} fn
      * @param {import("../agents/tool.js").Tools} tools
-     * @param {import("../host/app.js").WorkflowOptions} [options]
+     * @param {import("../agents/subscription.js").WorkflowOptions} [options]
      */
-    constructor(name: string, validator: import("../values/validators.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("../agents/tool.js").Tools, options?: import("../host/app.js").WorkflowOptions);
+    constructor(name: string, validator: import("../values/validators.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("../agents/tool.js").Tools, options?: import("../agents/subscription.js").WorkflowOptions);
     kind: string;
     pure: boolean;
     /** @type {Map<string, import("../host/program.js").AnyAgent> | undefined} The agents of the app. */

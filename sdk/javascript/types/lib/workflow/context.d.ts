@@ -5,11 +5,6 @@
  * @property {time.Duration} [backoff] The first delay, 1s by default. It doubles up to 5 minutes.
  */
 /**
- * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
- * @template T
- * @typedef {T extends (...args: infer A) => any ? A : [args?: unknown]} CallArguments
- */
-/**
  * @template T
  * @typedef {T extends { readonly "~result": infer R } ? R
  *   : T extends (...args: any[]) => infer R ? json.Stored<Awaited<R>> : any} CallResult
@@ -199,10 +194,6 @@ export type CallOptions = {
      */
     backoff?: string | undefined;
 };
-/**
- * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
- */
-export type CallArguments<T> = T extends (...args: infer A) => any ? A : [args?: unknown];
 export type CallResult<T> = T extends {
     readonly "~result": infer R;
 } ? R : T extends (...args: any[]) => infer R ? json.Stored<Awaited<R>> : any;
@@ -216,6 +207,7 @@ export type Message<T> = {
 };
 import { Effects } from "../agents/effects.js";
 import type { AnyFunction } from "../agents/tool.js";
+import type { CallArguments } from "../agents/tool.js";
 import * as json from "../base/json.js";
 import * as time from "../base/time.js";
 import type { Validator } from "../values/validators.js";

@@ -37,10 +37,10 @@ export class Execution {
     /** @type {string | undefined} Why new operations throw Cancelled. */
     stopped: string | undefined;
     compensating: boolean;
-    /** @type {import("./undo.js").Undo[]} */
-    undo: import("./undo.js").Undo[];
-    /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
-    registered: import("./undo.js").Undo[];
+    /** @type {import("./journal.js").Undo[]} */
+    undo: import("./journal.js").Undo[];
+    /** @type {import("./journal.js").Undo[]} The items that this step has added to undo. */
+    registered: import("./journal.js").Undo[];
     /** @type {string[]} The calls and asks that have succeeded, and that no undo has followed. */
     acted: string[];
     /** The compensation has left an action in place. */
@@ -142,7 +142,7 @@ export class Execution {
     fail(reason: string): void;
     /** Returns what must be finished if the code is given up. */
     leftover(): {
-        undo: import("./undo.js").Undo[];
+        undo: import("./journal.js").Undo[];
         open: Fields[];
     };
     /**

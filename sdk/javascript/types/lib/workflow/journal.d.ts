@@ -1,12 +1,18 @@
-/** @typedef {{ undo: import("./undo.js").Undo[], open: Fields[] }} Leftover What an abort must finish. */
-/** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
-/**
- * @param {unknown} state
- * @returns {state is Fields}
- */
-export function isJournal(state: unknown): state is Fields;
 /** @import { Fields } from "../base/json.js" */
 export const VERSION: 4;
+/**
+ * An item of the undo list: an effect for a field of the reply, and the operation that records it.
+ * @typedef {object} Undo
+ * @property {string} field
+ * @property {Fields} effect
+ * @property {string} name
+ * @property {string} checksum
+ * @property {string} [after] The action that it probably reverses, which the node needs after a restore.
+ * @property {number} [retry]
+ * @property {number} [backoff] In seconds.
+ */
+/** @typedef {{ undo: Undo[], open: Fields[] }} Leftover What an abort must finish. */
+/** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {
     /**
@@ -112,10 +118,28 @@ export class Journal {
     #private;
 }
 /**
+ * An item of the undo list: an effect for a field of the reply, and the operation that records it.
+ */
+export type Undo = {
+    field: string;
+    effect: Fields;
+    name: string;
+    checksum: string;
+    /**
+     * The action that it probably reverses, which the node needs after a restore.
+     */
+    after?: string | undefined;
+    retry?: number | undefined;
+    /**
+     * In seconds.
+     */
+    backoff?: number | undefined;
+};
+/**
  * What an abort must finish.
  */
 export type Leftover = {
-    undo: import("./undo.js").Undo[];
+    undo: Undo[];
     open: Fields[];
 };
 export type Topic = "classes" | "defaults" | "functions" | "parameters";

@@ -41,13 +41,6 @@ export class Signatures {
     check(owner: string, call: json.Fields): void;
     #private;
 }
-export type Signature = {
-    names: string[];
-    /**
-     * Of a minified function: the order in which it uses its parameters.
-     */
-    uses?: string | undefined;
-};
 /**
  * The first key is the parameter's position.
  */
