@@ -1,7 +1,7 @@
 // Checks the generated declarations. It is compiled, and never run.
 
 import { z } from "../../../.ci/js/node_modules/zod/index.js";
-import { App, Failure, Sim, type Result, type Workflow } from "../index.js";
+import { App, Client, Failure, Sim, type Result, type Workflow } from "../index.js";
 
 type Equal<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
 declare function is<Want>(): <Got>(got: Got, ...mismatch: Equal<Got, Want> extends true ? [] : [never]) => void;
@@ -77,6 +77,9 @@ app.agent("eager").on("go", async () => {});
 app.agent("answers").on("object", () => ({ ok: true })).on("list", () => [1]);
 
 is<Promise<void>>()(new Sim(app, { charge: () => "receipt" }).send("order", "o1", "start", { id: "o1" }));
+new Client(new Sim(app));
+// @ts-expect-error A client needs a URL or a Sim.
+new Client(app);
 app.main(import.meta);
 
 class Declined extends Failure {

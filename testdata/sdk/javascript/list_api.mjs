@@ -51,7 +51,8 @@ function printType(path, type, depth) {
   } else if (!(type.flags & ts.TypeFlags.Instantiable)) {
     for (const signature of type.getCallSignatures()) printSignature(path, signature, depth);
     for (const property of type.getProperties()) {
-      if (property.name.startsWith("#") || !inSDK(property.declarations?.[0])) continue;
+      const isPrivate = property.name.startsWith("#") || property.name.startsWith("__@TRANSPORT@");
+      if (isPrivate || !inSDK(property.declarations?.[0])) continue;
       print(`${path}.${property.name}`);
       printType(`${path}.${property.name}`, checker.getTypeOfSymbol(property), depth + 1);
     }

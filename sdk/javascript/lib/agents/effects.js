@@ -7,8 +7,10 @@ import { isDiscreet, notesIn } from "../values/notes.js";
 import { checkOptions, checkText } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 
-/** @import { AnyAgent } from "../host/program.js" */
 /** @import { Note } from "../values/notes.js" */
+/** @import { Validator } from "../values/validators.js" */
+
+/** @typedef {Map<string, { readerOf(type?: string): { validator?: Validator } | undefined }>} Peers */
 
 /**
  * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
@@ -35,7 +37,7 @@ export class Reply {
 
   /**
    * @param {json.Fields} request
-   * @param {Map<string, AnyAgent>} [peers] The agents of the app.
+   * @param {Peers} [peers] The agents of the app.
    */
   constructor(request = {}, peers) {
     this.#peers = peers;

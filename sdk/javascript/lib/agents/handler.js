@@ -55,6 +55,15 @@ export const EVERY_RUN = "*";
 
 /** @typedef {{ kind: string, key: any, run: string, options?: Options, validator?: Validator, fn: AnyFunction }} Handler */
 
+/**
+ * Warns about declarations that would have no effect.
+ * @typedef {object} Linter
+ * @property {(text: string) => void} add
+ * @property {(what: string, fn: unknown, surplus: number) => void} declaration
+ * @property {(agent: string, handler: Handler, earlier: Handler[]) => void} handler
+ * @property {(agent: string, declared: unknown) => void} state
+ */
+
 /** What a handler can do in its step. */
 export class Context extends Effects {
   #reply;
@@ -217,7 +226,7 @@ export class Agent {
 
 export class HandlerAgent {
   kind = "handler";
-  /** @type {Map<string, import("../host/program.js").AnyAgent> | undefined} The agents of the app. */
+  /** @type {import("./effects.js").Peers | undefined} The agents of the app. */
   peers;
   /** @type {Handler[]} */
   #handlers = [];
@@ -229,7 +238,7 @@ export class HandlerAgent {
    * @param {string} name
    * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} options
    * @param {Tools} tools
-   * @param {import("../host/ignored.js").Ignored} ignored
+   * @param {Linter} ignored
    */
   constructor(name, options, tools, ignored) {
     const known = ["state", "migrate", "pure", "unattended"];

@@ -7,8 +7,6 @@ import { MAX_INPUT } from "../base/limits.js";
 import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { inProcess } from "../host/program.js";
-import { routesOf } from "../sim/routes.js";
-import { Sim } from "../sim/sim.js";
 import { checkOptions, checkText } from "../values/validators.js";
 import { Http } from "./http.js";
 
@@ -28,6 +26,11 @@ import { Http } from "./http.js";
 const MAX_WAIT = 25_000; // of one request, which is below the usual timeouts of proxies
 const PATIENCE = 10_000; // for the response to a first attempt; it doubles, so that a large body can pass a slow link
 const RETRIED = [0, 408, 500, 502, 503, 504];
+
+/** The method by which a Sim gives a client a replacement for HTTP. */
+export const TRANSPORT = Symbol("transport");
+
+/** @typedef {{ [TRANSPORT](): Pick<Http, "now" | "exchange"> }} Sim */
 
 /** A request has not succeeded. If the node has refused it, httpStatus says why. */
 export class ClientError extends Error {
@@ -94,7 +97,7 @@ export class Client {
   constructor(node = "http://127.0.0.1:8420", options = {}) {
     checkOptions("Client", options, ["token", "tenant", "caFile", "timeout"]);
     this.#timeout = milliseconds(options.timeout ?? "30s");
-    this.#node = node instanceof Sim ? routesOf(node) : new Http(String(node), options);
+    this.#node = isSim(node) ? node[TRANSPORT]() : new Http(String(node), options);
   }
 
   /**
@@ -218,6 +221,14 @@ export class Client {
       await sleep(delay, null, { signal }).catch(() => {}); // the next round throws the signal's reason
     }
   }
+}
+
+/**
+ * @param {unknown} node
+ * @returns {node is Sim}
+ */
+function isSim(node) {
+  return TRANSPORT in Object(node);
 }
 
 /**

@@ -9,6 +9,8 @@ import { runningLine } from "../base/stack.js";
 import { WorkflowAgent } from "../workflow/agent.js";
 import { Ignored } from "./ignored.js";
 
+/** @import { Cache } from "../workflow/cache/cache.js" */
+
 /** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
 
 export const FEATURES = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"];
@@ -73,7 +75,7 @@ export class Program {
    * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
    * @param {json.Fields} request
    * @param {() => void} [heartbeat]
-   * @param {import("../workflow/cache/cache.js").Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+   * @param {Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
    * @returns {string | Promise<string | Buffer[]>}
    */
   step(request, heartbeat = () => {}, cache) {

@@ -10,17 +10,7 @@ import { milliseconds } from "../base/time.js";
 
 const TICK = 100; // milliseconds of virtual time by which a wait advances first
 
-/** @type {WeakMap<Sim, SimRoutes>} */
-const shared = new WeakMap();
-
-/** @param {Sim} sim */
-export function routesOf(sim) {
-  const routes = shared.get(sim) ?? new SimRoutes(sim);
-  shared.set(sim, routes);
-  return routes;
-}
-
-class SimRoutes {
+export class SimRoutes {
   #sim;
   /** @type {Map<string, Request[]>} By run. */
   #accepted = new Map();

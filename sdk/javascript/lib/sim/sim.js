@@ -6,12 +6,14 @@ import { MAX_INPUT } from "../base/limits.js";
 import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { overlap } from "../base/topics.js";
+import { TRANSPORT } from "../client/client.js";
 import { App } from "../host/app.js";
 import { Program, programs } from "../host/program.js";
 import { checkOptions } from "../values/validators.js";
 import { isLocal } from "./cron.js";
 import { SimNode } from "./node.js";
 import { MAX_RECORD, MAX_RESULT, checkInput, checkTopic, payloadOf } from "./refusals.js";
+import { SimRoutes } from "./routes.js";
 import { NODE } from "./run.js";
 
 /**
@@ -33,6 +35,7 @@ export class Sim {
   skipped = [];
 
   #node;
+  #routes = new SimRoutes(this);
   #busy = false;
 
   /**
@@ -62,6 +65,11 @@ export class Sim {
     const start = now ?? new Date(local ? "2030-01-01T00:00:00" : "2030-01-01T00:00:00Z");
     const options = { now: start.getTime(), maxRecord, maxResult: toolMaxResult };
     this.#node = new SimNode(this, program, new Map(Object.entries(fakes)), options);
+  }
+
+  /** All clients share the routes, which remember the idempotency keys. */
+  [TRANSPORT]() {
+    return this.#routes;
   }
 
   get now() {

@@ -20,7 +20,7 @@ const REFUSED_REPLY = /invalid (effects|reply)/;
 export class WorkflowAgent {
   kind = "workflow";
   pure = false;
-  /** @type {Map<string, import("../host/program.js").AnyAgent> | undefined} The agents of the app. */
+  /** @type {import("../agents/effects.js").Peers | undefined} The agents of the app. */
   peers;
   declaration = new Error();
   /** @type {Set<string>} The lines with side effects that this process has logged. */

@@ -5,6 +5,8 @@ import { ensureLocation, location, runningLine, synchronousLocation } from "../b
 import { Flow } from "./runtime/causes.js";
 import { microtasks, watchMissingMembers } from "./runtime/patches.js";
 
+/** @import { Trace } from "./runtime/causes.js" */
+
 export const FOREIGN_AWAIT =
   "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
 
@@ -26,7 +28,7 @@ export class Operation {
   onAbandon;
   /** @type {(() => void) | undefined} Called once, when the workflow next waits for it. */
   onWait;
-  /** @type {{ site: Error, trace: import("./runtime/causes.js").Trace } | undefined} A then that was added as soon as it existed. */
+  /** @type {{ site: Error, trace: Trace } | undefined} A then that was added as soon as it existed. */
   callback;
   /** @type {{ stack?: string }} Has the stack of its creator. */
   origin;

@@ -53,7 +53,13 @@ export class Combinators {
   #races;
   #open;
 
-  /** @param {import("../execution.js").Execution} execution */
+  /**
+   * @param {object} execution
+   * @param {import("../scheduler.js").Scheduler} execution.scheduler
+   * @param {import("../journal.js").Journal} execution.journal
+   * @param {import("./races.js").Races} execution.races
+   * @param {ReadonlyMap<string, { kind: string, cancelling?: unknown }>} execution.open
+   */
   constructor({ scheduler, journal, races, open }) {
     this.#open = open;
     this.#scheduler = scheduler;

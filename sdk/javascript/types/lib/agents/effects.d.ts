@@ -13,8 +13,9 @@ export function askerOf(input: json.Fields): json.Fields | undefined;
  * @returns {json.Fields}
  */
 export function command(agent: string, run: string, type: string, data: unknown, reply: Reply): json.Fields;
-/** @import { AnyAgent } from "../host/program.js" */
 /** @import { Note } from "../values/notes.js" */
+/** @import { Validator } from "../values/validators.js" */
+/** @typedef {Map<string, { readerOf(type?: string): { validator?: Validator } | undefined }>} Peers */
 /**
  * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
  * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
@@ -28,9 +29,9 @@ export const CANCEL_ANSWER: "reply.cancel";
 export class Reply {
     /**
      * @param {json.Fields} request
-     * @param {Map<string, AnyAgent>} [peers] The agents of the app.
+     * @param {Peers} [peers] The agents of the app.
      */
-    constructor(request?: json.Fields, peers?: Map<string, AnyAgent>);
+    constructor(request?: json.Fields, peers?: Peers);
     /** @type {json.Fields} */
     fields: json.Fields;
     enabled: boolean;
@@ -145,6 +146,11 @@ export class Effects {
     }): void;
     #private;
 }
+export type Peers = Map<string, {
+    readerOf(type?: string): {
+        validator?: Validator;
+    } | undefined;
+}>;
 /**
  * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
  */
@@ -164,5 +170,5 @@ export type Effect = {
 };
 import * as json from "../base/json.js";
 import { Conversions } from "../values/conversions.js";
-import type { AnyAgent } from "../host/program.js";
 import * as time from "../base/time.js";
+import type { Validator } from "../values/validators.js";

@@ -27,6 +27,14 @@ export const EVERY_RUN: "*";
  * @typedef {void | null | string | number | bigint | boolean | (object & { then?: undefined })} Answer
  */
 /** @typedef {{ kind: string, key: any, run: string, options?: Options, validator?: Validator, fn: AnyFunction }} Handler */
+/**
+ * Warns about declarations that would have no effect.
+ * @typedef {object} Linter
+ * @property {(text: string) => void} add
+ * @property {(what: string, fn: unknown, surplus: number) => void} declaration
+ * @property {(agent: string, handler: Handler, earlier: Handler[]) => void} handler
+ * @property {(agent: string, declared: unknown) => void} state
+ */
 /** What a handler can do in its step. */
 export class Context extends Effects {
     /**
@@ -123,21 +131,21 @@ export class HandlerAgent {
      * @param {string} name
      * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} options
      * @param {Tools} tools
-     * @param {import("../host/ignored.js").Ignored} ignored
+     * @param {Linter} ignored
      */
     constructor(name: string, options: {
         state?: unknown;
         migrate?: (old: any) => unknown;
         pure?: boolean;
         unattended?: boolean;
-    }, tools: Tools, ignored: import("../host/ignored.js").Ignored);
+    }, tools: Tools, ignored: Linter);
     kind: string;
-    /** @type {Map<string, import("../host/program.js").AnyAgent> | undefined} The agents of the app. */
-    peers: Map<string, import("../host/program.js").AnyAgent> | undefined;
+    /** @type {import("./effects.js").Peers | undefined} The agents of the app. */
+    peers: import("./effects.js").Peers | undefined;
     name: string;
     pure: boolean;
     unattended: boolean | undefined;
-    ignored: import("../host/ignored.js").Ignored;
+    ignored: Linter;
     /**
      * @param {any} trigger
      * @param {unknown} validator
@@ -225,6 +233,15 @@ export type Handler = {
     options?: Options;
     validator?: Validator;
     fn: AnyFunction;
+};
+/**
+ * Warns about declarations that would have no effect.
+ */
+export type Linter = {
+    add: (text: string) => void;
+    declaration: (what: string, fn: unknown, surplus: number) => void;
+    handler: (agent: string, handler: Handler, earlier: Handler[]) => void;
+    state: (agent: string, declared: unknown) => void;
 };
 import { Effects } from "./effects.js";
 import * as json from "../base/json.js";

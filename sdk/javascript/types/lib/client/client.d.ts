@@ -1,3 +1,6 @@
+/** The method by which a Sim gives a client a replacement for HTTP. */
+export const TRANSPORT: unique symbol;
+/** @typedef {{ [TRANSPORT](): Pick<Http, "now" | "exchange"> }} Sim */
 /** A request has not succeeded. If the node has refused it, httpStatus says why. */
 export class ClientError extends Error {
     /**
@@ -111,6 +114,9 @@ export type Status = {
     cause: string | null;
     code: any;
 };
+export type Sim = {
+    [TRANSPORT](): Pick<Http, "now" | "exchange">;
+};
 declare class NoResult extends ClientError {
     /**
      * @param {string} run
@@ -124,5 +130,5 @@ declare class NoResult extends ClientError {
     progress: any;
 }
 import type { Duration } from "../base/time.js";
-import { Sim } from "../sim/sim.js";
+import { Http } from "./http.js";
 export {};

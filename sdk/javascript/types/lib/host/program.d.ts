@@ -1,3 +1,4 @@
+/** @import { Cache } from "../workflow/cache/cache.js" */
 /** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
 export const FEATURES: string[];
 /** @type {WeakMap<object, Program>} */
@@ -31,14 +32,15 @@ export class Program {
      * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
      * @param {json.Fields} request
      * @param {() => void} [heartbeat]
-     * @param {import("../workflow/cache/cache.js").Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+     * @param {Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
      * @returns {string | Promise<string | Buffer[]>}
      */
-    step(request: json.Fields, heartbeat?: () => void, cache?: import("../workflow/cache/cache.js").Cache): string | Promise<string | Buffer[]>;
+    step(request: json.Fields, heartbeat?: () => void, cache?: Cache): string | Promise<string | Buffer[]>;
     #private;
 }
 export type AnyAgent = import("../agents/handler.js").HandlerAgent | WorkflowAgent;
 import { Ignored } from "./ignored.js";
 import { Tools } from "../agents/tool.js";
 import * as json from "../base/json.js";
+import type { Cache } from "../workflow/cache/cache.js";
 import { WorkflowAgent } from "../workflow/agent.js";

@@ -1,7 +1,4 @@
-/** @param {Sim} sim */
-export function routesOf(sim: Sim): SimRoutes;
-import type { Sim } from "./sim.js";
-declare class SimRoutes {
+export class SimRoutes {
     /** @param {Sim} sim */
     constructor(sim: Sim);
     now(): number;
@@ -11,4 +8,4 @@ declare class SimRoutes {
 }
 import type { Request } from "../client/http.js";
 import type { Response } from "../client/http.js";
-export {};
+import type { Sim } from "./sim.js";

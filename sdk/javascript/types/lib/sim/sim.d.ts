@@ -164,6 +164,10 @@ export class Sim {
      * @param {string} run
      */
     error(run: string): string;
+    /** All clients share the routes, which remember the idempotency keys. */
+    [TRANSPORT](): SimRoutes;
     #private;
 }
 import { App } from "../host/app.js";
+import { TRANSPORT } from "../client/client.js";
+import { SimRoutes } from "./routes.js";

@@ -9,8 +9,8 @@ export class WorkflowAgent {
     constructor(name: string, validator: import("../values/validators.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("../agents/tool.js").Tools, options?: import("../agents/subscription.js").WorkflowOptions);
     kind: string;
     pure: boolean;
-    /** @type {Map<string, import("../host/program.js").AnyAgent> | undefined} The agents of the app. */
-    peers: Map<string, import("../host/program.js").AnyAgent> | undefined;
+    /** @type {import("../agents/effects.js").Peers | undefined} The agents of the app. */
+    peers: import("../agents/effects.js").Peers | undefined;
     declaration: Error;
     /** @type {Set<string>} The lines with side effects that this process has logged. */
     warned: Set<string>;

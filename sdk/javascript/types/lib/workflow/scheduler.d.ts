@@ -1,3 +1,4 @@
+/** @import { Trace } from "./runtime/causes.js" */
 export const FOREIGN_AWAIT: "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
 /** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
 export class Operation {
@@ -8,17 +9,17 @@ export class Operation {
     value: unknown;
     /** @type {unknown} */
     error: unknown;
-    trace: import("./runtime/causes.js").Trace;
+    trace: Trace;
     observed: boolean;
     waiters: number;
     /** @type {(() => void) | undefined} Called when it has lost a race, and nothing else waits for it. */
     onAbandon: (() => void) | undefined;
     /** @type {(() => void) | undefined} Called once, when the workflow next waits for it. */
     onWait: (() => void) | undefined;
-    /** @type {{ site: Error, trace: import("./runtime/causes.js").Trace } | undefined} A then that was added as soon as it existed. */
+    /** @type {{ site: Error, trace: Trace } | undefined} A then that was added as soon as it existed. */
     callback: {
         site: Error;
-        trace: import("./runtime/causes.js").Trace;
+        trace: Trace;
     } | undefined;
     /** @type {{ stack?: string }} Has the stack of its creator. */
     origin: {
@@ -122,6 +123,7 @@ export class Scheduler {
     foreign(stack: Error): void;
     #private;
 }
+import type { Trace } from "./runtime/causes.js";
 import { Flow } from "./runtime/causes.js";
 import { Restart } from "../base/errors.js";
 import { Cancelled } from "../base/errors.js";

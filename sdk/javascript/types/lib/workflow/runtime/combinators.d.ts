@@ -29,8 +29,22 @@ export class Member {
     get step(): any;
 }
 export class Combinators {
-    /** @param {import("../execution.js").Execution} execution */
-    constructor({ scheduler, journal, races, open }: import("../execution.js").Execution);
+    /**
+     * @param {object} execution
+     * @param {import("../scheduler.js").Scheduler} execution.scheduler
+     * @param {import("../journal.js").Journal} execution.journal
+     * @param {import("./races.js").Races} execution.races
+     * @param {ReadonlyMap<string, { kind: string, cancelling?: unknown }>} execution.open
+     */
+    constructor({ scheduler, journal, races, open }: {
+        scheduler: import("../scheduler.js").Scheduler;
+        journal: import("../journal.js").Journal;
+        races: import("./races.js").Races;
+        open: ReadonlyMap<string, {
+            kind: string;
+            cancelling?: unknown;
+        }>;
+    });
     /**
      * Performs Promise.all, any or race. Of several inputs that are ready, the oldest wins.
      *
