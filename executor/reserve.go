@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/executor/internal/inbox"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 )
 
@@ -164,7 +165,7 @@ const (
 			COALESCE((` + dueInputSQL + ` AND (` + timerSQL + `
 				OR i.created_branch IS NOT NULL
 				OR i.source IN ('timer', 'call')
-				OR i.type = 'workflow.message'
+				OR i.type = '` + journal.TypeMessage + `'
 				OR instr(i.source, ?4) = 1
 				OR i.attributes ->> 'reply_to' IS NOT NULL
 			) ORDER BY i.due_us LIMIT 1), 0),

@@ -1,10 +1,8 @@
 package executor
 
 import (
-	"bytes"
 	"context"
 	"slices"
-	"strings"
 
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
@@ -26,22 +24,22 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 
 	// A node stays restored for years. The workflows that begin in that time must not pay for parsing their journals.
 	if start, ok := journal.StartOf(effects.State); ok {
-		mark, _, err := c.restore.WorkflowMark(ctx, e.store, c.run, c.head.Branch, []journal.Entry{start})
+		mark, _, err := c.restore.WorkflowMark(ctx, e.store, c.run, c.head.Branch, start)
 		if err != nil || mark == 0 {
 			return err
 		}
 	}
 
 	j, _ := journal.Parse(effects.State)
-	if j.Next.Kind == journal.Start { // the step has discarded the journal that it belongs to
+	if j.Restarts() { // the step has discarded the journal that it belongs to
 		j, _ = journal.Parse(c.state)
 	}
-	if len(j.Entries) == 0 && !c.cancelled {
+	if j.Empty() && !c.cancelled {
 		return nil
 	}
 
-	mark, restored, err := c.restore.WorkflowMark(ctx, e.store, c.run, c.head.Branch, j.Entries)
-	if err != nil || mark == 0 || len(j.Entries) == 0 {
+	mark, restored, err := c.restore.WorkflowMark(ctx, e.store, c.run, c.head.Branch, j.StartEntry())
+	if err != nil || mark == 0 || j.Empty() {
 		c.cause.replayUS = mark
 		return err
 	}
@@ -52,7 +50,7 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 	isNew, err := e.isNewStep(ctx, c, &j)
 	if !isNew {
 		c.cause.replayUS = mark
-	} else if isStopped(&j) {
+	} else if j.Stopped() {
 		c.restoredUndos = restoredUndos(&j, effects.Calls, restored.Step)
 	}
 	return err
@@ -62,16 +60,8 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 // lost history may have reversed it too, whatever the workflow has done since. An undo that was registered before its
 // action is not among them: that action may be new, and such an undo must be harmless anyway.
 func restoredUndos(j *journal.Journal, calls []agent.Call, last int64) (ids []string) {
-	isNew := func(undo journal.Undo) bool {
-		tag, _, _ := strings.Cut(undo.After, ".")
-		return tag == "" || slices.ContainsFunc(j.Entries, func(e journal.Entry) bool { return e.Tag == tag && e.Step > last })
-	}
-
 	for _, call := range calls {
-		equal := slices.DeleteFunc(j.UndoCalls(), func(undo journal.Undo) bool {
-			return undo.Effect.Tool != call.Tool || !bytes.Equal(undo.Effect.Args, call.Args)
-		})
-		if len(equal) > 0 && !slices.ContainsFunc(equal, isNew) {
+		if j.UndoesUpTo(call.Tool, call.Args, last) {
 			ids = append(ids, call.ID)
 		}
 	}
@@ -88,46 +78,17 @@ func (e *Executor) isNewStep(ctx context.Context, c *claim, j *journal.Journal) 
 		FROM call INDEXED BY call_step
 		WHERE run = ? AND step >= ? AND undone = 0 AND attempts > 0 AND replay_us = 0
 			AND next_us >= (SELECT restored_us FROM meta WHERE id = 1)`,
-		c.run, j.Entries[0].Step)
+		c.run, j.FirstStep())
 	if err != nil {
 		return false, err
 	}
 
 	// The lost history may have been cancelled at any point, so no retry says that it has not compensated.
 	if !e.isUnattended(c.agent) {
-		return !isStopped(j) && followsFrom(j, performed, j.Entries[len(j.Entries)-1].Step), nil
+		return !j.Stopped() && j.FollowsFrom(performed), nil
 	}
 
 	// Nobody will retry a call here. What devices send counts as new, and a workflow that has acted must be able to undo.
 	resent := c.input != nil && slices.Contains(operatorSources, c.input.Source) && c.restore.IsRecent(c.input.dueUS)
-	return len(performed) > 0 || !isStopped(j) && !resent, nil
-}
-
-// isStopped reports whether a workflow has failed, or was cancelled or aborted.
-func isStopped(j *journal.Journal) bool { return stoppedAt(j) > 0 }
-
-// stoppedAt returns the step in which that has happened, or 0.
-func stoppedAt(j *journal.Journal) int64 {
-	for i := range j.Entries {
-		if e := &j.Entries[i]; e.Kind == journal.Cancel || e.Kind == journal.Abort || slices.Contains(e.Ops, "fail") {
-			return e.Step
-		}
-	}
-	return 0
-}
-
-// followsFrom reports whether a chain of operations leads from the success of one of the calls to a step. A parallel branch
-// has no such chain.
-func followsFrom(j *journal.Journal, calls []string, step int64) bool {
-	slices.Sort(calls)
-	follows := map[int64]bool{}
-	for _, op := range j.Operations(nil, false) {
-		if op.Result == nil || op.Result.Step <= op.Started.Step {
-			continue
-		}
-		if _, found := slices.BinarySearch(calls, op.ID); found && op.Status == journal.OK || follows[op.Started.Step] {
-			follows[op.Result.Step] = true
-		}
-	}
-	return follows[step]
+	return len(performed) > 0 || !j.Stopped() && !resent, nil
 }

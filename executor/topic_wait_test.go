@@ -14,6 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/internal/record/ingress"
+	"postrider/internal/record/journal"
 	"postrider/internal/setup"
 )
 
@@ -66,7 +67,7 @@ func waitFor(id, topic, due string) string {
 func (n *node) mustHaveAwaited(want string) {
 	n.t.Helper()
 	got := n.value(`SELECT COALESCE(group_concat(run_name || (CAST(data AS TEXT) -> 'waits'), ' ' ORDER BY id), '')
-		FROM inbox WHERE type = ?`, ingress.TypeAwaited)
+		FROM inbox WHERE type = ?`, journal.TypeMessage)
 	if got != want {
 		n.t.Errorf("the messages are for %s, want %s", got, want)
 	}

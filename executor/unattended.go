@@ -104,7 +104,7 @@ func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
 		switch j, _ := journal.Parse(plan.state); {
 		case !e.IsWorkflow(c.agent):
 			return &agent.Error{Code: agent.Terminal, Message: errLoop.Error()}
-		case !isStopped(&j):
+		case !j.Stopped():
 			return invalidEffects(c, errLoop)
 		}
 		c.continues = -1 // its compensation may need such steps too, and is finite
@@ -131,8 +131,8 @@ func allowRepeats(c *claim, plan *stepPlan) {
 	}
 
 	last := c.step
-	if j, _ := journal.Parse(plan.state); isStopped(&j) {
-		last = stoppedAt(&j) - 1
+	if j, _ := journal.Parse(plan.state); j.Stopped() {
+		last = j.StoppedAt() - 1
 	}
 	for i := range plan.calls {
 		plan.calls[i].RepeatsUpTo = last

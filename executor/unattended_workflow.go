@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 	"postrider/internal/retry"
 )
 
@@ -18,15 +19,15 @@ func setback(r *record.Record) string {
 	}
 
 	switch {
-	case r.Type == "workflow.aborted":
+	case r.Type == journal.TypeAborted:
 		return "a workflow was aborted: " + data.Reason
-	case r.Type == "workflow.undo_failed":
+	case r.Type == journal.TypeUndoFailed:
 		return "an undo did not succeed: " + data.Operation
-	case r.Type == "workflow.not_undone":
+	case r.Type == journal.TypeNotUndone:
 		return "an action was not undone: " + data.Operation
-	case r.Type == "workflow.cancel_unconfirmed":
+	case r.Type == journal.TypeCancelUnconfirmed:
 		return "the cancellation of a child is unconfirmed"
-	case r.Type == "workflow.failed" && data.Cause == "uncertain":
+	case r.Type == journal.TypeFailed && data.Cause == "uncertain":
 		return "a workflow has failed after an uncertain call"
 	}
 	return ""

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/ops"
 	"postrider/internal/rawjson"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 	"postrider/internal/replay"
 )
 
@@ -48,9 +49,6 @@ func (p *replayProgress) show(runs, total, steps int64) {
 	}
 }
 
-// sideEffectPrefix starts the line with which an SDK warns of a side effect in a workflow's own code.
-const sideEffectPrefix = "workflow.side_effect:"
-
 // codeLog is the log of the new code. It drops the lines below a level that may change, but shows each warning of a
 // side effect once.
 type codeLog struct {
@@ -65,7 +63,7 @@ func (h codeLog) Enabled(ctx context.Context, level slog.Level) bool {
 
 func (h codeLog) Handle(ctx context.Context, r slog.Record) error {
 	for attr := range r.Attrs {
-		if text := attr.Value.String(); attr.Key == "text" && strings.HasPrefix(text, sideEffectPrefix) {
+		if text := attr.Value.String(); attr.Key == "text" && strings.HasPrefix(text, journal.SideEffectPrefix) {
 			if _, repeated := h.warned.LoadOrStore(text, true); repeated {
 				return nil
 			}

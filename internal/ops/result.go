@@ -67,7 +67,7 @@ func (q ResultQuery) failurePairs(
 			return nil, err
 		}
 		for i := range last.Records {
-			if event := &last.Records[i]; event.Type == "workflow.failed" {
+			if event := &last.Records[i]; event.Type == journal.TypeFailed {
 				_ = json.Unmarshal(event.Data, &o) // any agent may emit this type
 			}
 		}

@@ -206,7 +206,7 @@ func settleQueue(ctx context.Context, tx *sqlite.Tx, run int64, why string, all 
 	}
 	queue, err := sqlite.All(ctx, tx, "list pending questions and answers", `SELECT id, type, COALESCE(attributes, '')
 		FROM inbox i INDEXED BY inbox_pending
-		WHERE run = ? AND `+PendingSQL+` AND (`+questionSQL+` OR type = '`+ingress.TypeAwaited+`')`,
+		WHERE run = ? AND `+PendingSQL+` AND (`+questionSQL+` OR type = '`+journal.TypeMessage+`')`,
 		[]any{run}, func(in *input) []any { return []any{&in.row, &in.Type, &in.Attributes} })
 	if err != nil {
 		return err
@@ -216,7 +216,7 @@ func settleQueue(ctx context.Context, tx *sqlite.Tx, run int64, why string, all 
 		q, err := readQuestion(ctx, tx, in.row)
 		switch {
 		case err != nil:
-		case in.isAnswer(), in.Type == ingress.TypeAwaited && q == nil:
+		case in.isAnswer(), in.Type == journal.TypeMessage && q == nil:
 			err = discard(ctx, tx, run, in.row, unneededAnswer)
 		case q != nil && (all || !q.waitsForOperator()):
 			if err = discard(ctx, tx, run, in.row, why+answeredNote); err == nil {

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"postrider/internal/record/journal"
@@ -119,19 +118,14 @@ var stepInputQuery = `SELECT id, due_us, COALESCE(replay_us, 0)
 	WHERE id = (SELECT c.input FROM ` + chain.Steps.At("?1", "?2") + `)`
 
 // WorkflowMark returns 0 unless the lost history may have executed the same journal: it began before the restore, or with
-// a replayed input. So the inputs after a restart of the workflow count as new.
+// a replayed input. So the inputs after a restart of the workflow count as new. start is zero if an abort has dropped
+// it, or the run is no workflow.
 func (r Restore) WorkflowMark(
-	ctx context.Context, from getter, run, branch int64, entries []journal.Entry,
+	ctx context.Context, from getter, run, branch int64, start journal.Entry,
 ) (mark int64, restored RestoredRun, err error) {
 	restored, err = ReadRestoredRun(ctx, from, run)
-	i := slices.IndexFunc(entries, func(e journal.Entry) bool { return e.Kind == journal.Start })
-	if err != nil || i < 0 { // an abort has dropped it, or the run is no workflow
+	if err != nil || start.Step <= restored.Step || start.Now.UnixMicro() < restored.AtUS {
 		return restored.MarkUS, restored, err
-	}
-
-	start := entries[i]
-	if start.Step <= restored.Step || start.Now.UnixMicro() < restored.AtUS {
-		return restored.MarkUS, restored, nil
 	}
 
 	var row, dueUS, stored int64

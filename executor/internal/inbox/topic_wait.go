@@ -13,6 +13,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 )
 
@@ -54,7 +55,7 @@ func findWaits(ctx context.Context, from sqlite.Querier, in *ingress.Inbound, st
 		WHERE ` + PendingSQL + ` AND i.received_us <= ?3 AND (i.due_us > ?4 OR ?5) AND r.status NOT IN ('done', 'failed')
 			AND (r.status <> 'paused' AND r.status <> 'unhosted' AND r.last_error IS NULL OR NOT EXISTS (
 				SELECT 1 FROM inbox i
-				WHERE i.run = r.id AND i.type = '` + ingress.TypeAwaited + `' AND ` + PendingSQL + `
+				WHERE i.run = r.id AND i.type = '` + journal.TypeMessage + `' AND ` + PendingSQL + `
 				LIMIT 1 OFFSET 99
 			))`
 

@@ -17,16 +17,7 @@ func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string
 	if err != nil || j == nil {
 		return nil, false, err
 	}
-	if !j.Started() {
-		return []string{journal.Start}, false, nil
-	}
-
-	for _, op := range j.Operations(nil, false) {
-		if op.Status == journal.Waiting {
-			types = append(types, op.Types...)
-		}
-	}
-	return types, true, nil
+	return j.AwaitedTypes(), j.Started(), nil
 }
 
 // readJournal returns a run's journal, which is empty before its first step. It returns nil if the run is no workflow, or

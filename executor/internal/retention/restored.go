@@ -40,18 +40,19 @@ func (p *prunePlan) keepRestoredWorkflow(ctx context.Context, store *sqlite.Stor
 	if err != nil && !errors.Is(err, history.ErrPruned) { // the run may have been removed meanwhile
 		return err
 	}
-	first, ok := journal.StartOf(state)
+	start, ok := journal.StartOf(state)
+	first := start.Step
 	if !ok { // an abort drops the start
 		j, _ := journal.Parse(state)
-		if len(j.Entries) == 0 {
+		if j.Empty() {
 			return nil
 		}
-		first = j.Entries[0]
+		first = j.FirstStep()
 	}
 
-	mark, _, err := restore.WorkflowMark(ctx, store, p.run, p.live, []journal.Entry{first})
+	mark, _, err := restore.WorkflowMark(ctx, store, p.run, p.live, start)
 	if mark != 0 {
-		p.limit = min(p.limit, max(first.Step, step+1-maxRestoredSteps))
+		p.limit = min(p.limit, max(first, step+1-maxRestoredSteps))
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"postrider/internal/rawjson"
+	"postrider/internal/record/journal"
 )
 
 // The rules and schedules of a workflow name no run. They have a mode in its place, which no valid template equals.
@@ -13,11 +14,6 @@ const (
 	ModeOverlap = "{overlap}" // a new run
 	ModeListen  = "{listen}"  // the runs that wait for the topic
 )
-
-// TypeAwaited is the type of the input that brings a message to a waiting run.
-const TypeAwaited = "workflow.message"
-
-const typeStart = "start"
 
 // IsMode reports whether the run of a rule or a schedule is a mode.
 func IsMode(run string) bool { return run == ModeStart || run == ModeOverlap || run == ModeListen }
@@ -29,7 +25,8 @@ func (in *Ingress) Listens() bool {
 
 // IsPlain reports whether an input's data has the form of a plain message.
 func IsPlain(inputType, source string) bool {
-	return inputType == TypeRaw || inputType == TypeAwaited || inputType == typeStart && strings.HasPrefix(source, "mqtt:")
+	return inputType == TypeRaw || inputType == journal.TypeMessage ||
+		inputType == journal.Start && strings.HasPrefix(source, "mqtt:")
 }
 
 // workflowInput converts a message for a rule with a mode. A workflow selects by topic and not by type, so a CloudEvent gets
@@ -44,8 +41,8 @@ func (m *inboundMessage) workflowInput(r Rule) Inbound {
 		data := append(rawjson.AppendField(nil, `{"topic":`, m.topic), `,"json":`...)
 		i.Source, i.Data = "mqtt:"+m.topic, append(append(data, i.Data...), `,"retained":false}`...)
 	}
-	if i.Type = typeStart; i.Mode == ModeListen {
-		i.Type = TypeAwaited
+	if i.Type = journal.Start; i.Mode == ModeListen {
+		i.Type = journal.TypeMessage
 	}
 	return i
 }

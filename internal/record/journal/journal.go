@@ -1,4 +1,5 @@
-// Package journal decodes the state of an SDK workflow. docs/reference/sdk.md describes its format.
+// Package journal decodes and interprets the state of an SDK workflow. No other package walks its entries or splits
+// the IDs of its operations. docs/reference/sdk.md describes its format.
 package journal
 
 import (
@@ -6,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -50,6 +52,41 @@ func (j *Journal) Has(kind string) bool {
 	return slices.ContainsFunc(j.Entries, func(e Entry) bool { return e.Kind == kind })
 }
 
+// Empty reports whether there are no entries, as for any state that is no journal.
+func (j *Journal) Empty() bool { return len(j.Entries) == 0 }
+
+// FirstStep returns the step of the oldest entry, or 0.
+func (j *Journal) FirstStep() int64 {
+	if j.Empty() {
+		return 0
+	}
+	return j.Entries[0].Step
+}
+
+// StartEntry returns the entry that has started the workflow. It is zero before the start, or if an abort has dropped it.
+func (j *Journal) StartEntry() Entry {
+	if i := slices.IndexFunc(j.Entries, func(e Entry) bool { return e.Kind == Start }); i >= 0 {
+		return j.Entries[i]
+	}
+	return Entry{}
+}
+
+// Restarts reports whether the latest step has called ctx.restart, which discards the entries.
+func (j *Journal) Restarts() bool { return j.Next.Kind == Start }
+
+// Stopped reports whether the workflow has failed, or was cancelled or aborted.
+func (j *Journal) Stopped() bool { return j.StoppedAt() > 0 }
+
+// StoppedAt returns the step in which the workflow was first stopped, or 0.
+func (j *Journal) StoppedAt() int64 {
+	for i := range j.Entries {
+		if e := &j.Entries[i]; e.Kind == Cancel || e.Kind == Abort || slices.Contains(e.Ops, "fail") {
+			return e.Step
+		}
+	}
+	return 0
+}
+
 // Undo is an item of the undo list.
 type Undo struct {
 	Field  string // of the reply
@@ -67,6 +104,20 @@ func (j *Journal) UndoCalls() []Undo {
 		items = append(items, j.Entries[i].Undo...)
 	}
 	return slices.DeleteFunc(items, func(u Undo) bool { return u.Field != "calls" })
+}
+
+// UndoesUpTo reports whether a call is in the undo list, and every equal item reverses an action of a step up to last.
+// An action whose entry was dropped counts as that old. An item that was registered before its action does not.
+func (j *Journal) UndoesUpTo(tool string, args []byte, last int64) bool {
+	isNewer := func(u Undo) bool {
+		tag, _, _ := strings.Cut(u.After, ".")
+		return tag == "" || slices.ContainsFunc(j.Entries, func(e Entry) bool { return e.Tag == tag && e.Step > last })
+	}
+
+	equal := slices.DeleteFunc(j.UndoCalls(), func(u Undo) bool {
+		return u.Effect.Tool != tool || !bytes.Equal(u.Effect.Args, args)
+	})
+	return len(equal) > 0 && !slices.ContainsFunc(equal, isNewer)
 }
 
 // Summary is what the SDK says about the workflow after its latest step. A cancellation by force does not update it.

@@ -64,6 +64,36 @@ func (j *Journal) Operations(timers []string, ended bool) []*Operation {
 	return r.list
 }
 
+// AwaitedTypes returns the types of the inputs that the workflow is waiting for.
+func (j *Journal) AwaitedTypes() (types []string) {
+	if !j.Started() {
+		return []string{Start}
+	}
+
+	for _, op := range j.Operations(nil, false) {
+		if op.Status == Waiting {
+			types = append(types, op.Types...)
+		}
+	}
+	return types
+}
+
+// FollowsFrom reports whether a chain of operations leads from the success of one of the calls to the latest entry. A
+// parallel branch has no such chain.
+func (j *Journal) FollowsFrom(callIDs []string) bool {
+	sorted := slices.Sorted(slices.Values(callIDs))
+	follows := map[int64]bool{}
+	for _, op := range j.Operations(nil, false) {
+		if op.Result == nil || op.Result.Step <= op.Started.Step {
+			continue
+		}
+		if _, found := slices.BinarySearch(sorted, op.ID); found && op.Status == OK || follows[op.Started.Step] {
+			follows[op.Result.Step] = true
+		}
+	}
+	return !j.Empty() && follows[j.Entries[len(j.Entries)-1].Step]
+}
+
 // reader follows a journal as the SDKs do, but without the workflow's code.
 type reader struct {
 	list    []*Operation
@@ -256,7 +286,7 @@ func parseOperation(recorded string) *Operation {
 		op.Types = []string{op.Name}
 	case "message":
 		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
-		op.Types = []string{"workflow.message"}
+		op.Types = []string{TypeMessage}
 	case "select":
 		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
 		_ = json.Unmarshal([]byte(op.Name), &op.Types) // a malformed list matches no input

@@ -207,7 +207,7 @@ var arrows = map[string][]string{
 	"internal/rawjson":        {},
 	"internal/record":         {},
 	"internal/record/control": {"internal/record"},
-	"internal/record/ingress": {"internal/record"},
+	"internal/record/ingress": {"internal/record", "internal/record/journal"},
 	"internal/series":         {},
 	"internal/reload":         {"agent", "internal/sqlite"},
 	"internal/record/journal": {},

@@ -104,7 +104,7 @@ func (c *Console) readInbox(ctx context.Context, w *workflow) error {
 			switch in := &inputs[i]; {
 			case in.State == query.InputDead:
 				w.refused[in.Type] = in
-			case in.Type == "workflow.timer":
+			case in.Type == journal.TypeTimer:
 				w.timers[commandID(in.ID)] = in
 			case w.queued[in.Type] == nil:
 				w.queued[in.Type] = in
