@@ -166,7 +166,7 @@ func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (
 		Correlation: c.cause.correlation,
 		Causation:   c.cause.causation,
 		Trace:       c.cause.trace,
-		ReplayUS:    c.cause.replayUS,
+		RestoreMark: c.cause.restoreMark,
 	}, plan.calls)
 }
 
@@ -214,9 +214,9 @@ func yieldToResults(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 func saveReplay(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (marked bool, err error) {
 	var mark int64
 	if next == agent.Continue {
-		mark = c.cause.replayUS
+		mark = c.cause.restoreMark
 	}
-	if mark == 0 && !c.runReplays {
+	if mark == 0 && !c.runMarked {
 		return false, nil
 	}
 

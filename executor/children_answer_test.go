@@ -194,7 +194,7 @@ func TestLateAnswerNeedsNoOperator(t *testing.T) {
 }
 
 // The lost history may have had the same forced cancellation, and the parent's calls after it.
-func TestAnswerForARestoredChildThatIsEndedByForceIsReplayed(t *testing.T) {
+func TestAnswerForARestoredChildThatIsEndedByForceIsMarked(t *testing.T) {
 	t.Parallel()
 	n := parentWithChild(t)
 	backup := n.path + ".backup"

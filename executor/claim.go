@@ -40,7 +40,7 @@ type claim struct {
 	cause         cause         // from the step's input, or else from the run's last input
 	continues     int64
 	hasCalls      bool     // the run may have unfinished calls
-	runReplays    bool     // run.replay_us is set
+	runMarked     bool     // run.replay_us is set
 	hold          string   // run.hold; only a cancellation is claimed while it is set
 	cancellable   bool     // run.cancellable
 	cancelled     bool     // input is the run's cancellation
@@ -80,7 +80,7 @@ func (c *claim) setInput(in *claimedInput) {
 		correlation: cmp.Or(in.correlation, in.ID),
 		causation:   in.ID,
 		trace:       in.traceID,
-		replayUS:    c.restore.ReplayUS(in.row, in.dueUS, in.replayUS),
+		restoreMark: c.restore.InputMark(in.row, in.dueUS, in.restoreMark),
 	}
 }
 
@@ -88,17 +88,17 @@ func (c *claim) setInput(in *claimedInput) {
 // caused it, and a W3C traceparent.
 type cause struct {
 	correlation, causation, trace string
-	replayUS                      int64 // not 0 if the input is replayed after a restore; see package inbox
+	restoreMark                   int64 // not 0 if the input is replayed after a restore; see package inbox
 }
 
 type claimedInput struct {
 	row int64 // inbox.id
 	agent.Input
-	atUS, dueUS, replayUS int64
-	receivedUS            int64 // 0: the same as dueUS
-	expiresUS             int64 // 0: never
-	correlation, traceID  string
-	attributes            string // see ingress.Attributes
+	atUS, dueUS, restoreMark int64
+	receivedUS               int64 // 0: the same as dueUS
+	expiresUS                int64 // 0: never
+	correlation, traceID     string
+	attributes               string // see ingress.Attributes
 }
 
 // inputColumns are the columns of table inbox that claimedInput.dest scans.
@@ -119,7 +119,7 @@ const inputColumns = `id,
 func (c *claimedInput) dest() []any {
 	return []any{
 		&c.row, &c.dueUS, &c.expiresUS, &c.ID, &c.Type, (*[]byte)(&c.Data), &c.Source, &c.atUS, &c.correlation,
-		&c.traceID, &c.attributes, &c.replayUS, &c.receivedUS,
+		&c.traceID, &c.attributes, &c.restoreMark, &c.receivedUS,
 	}
 }
 
@@ -130,7 +130,7 @@ func (c *claimedInput) equal(d *claimedInput) bool {
 	}
 	return c.row == d.row && c.dueUS == d.dueUS && c.expiresUS == d.expiresUS && c.ID == d.ID && c.Type == d.Type &&
 		bytes.Equal(c.Data, d.Data) && c.Source == d.Source && c.atUS == d.atUS && c.correlation == d.correlation &&
-		c.traceID == d.traceID && c.attributes == d.attributes && c.replayUS == d.replayUS && c.receivedUS == d.receivedUS
+		c.traceID == d.traceID && c.attributes == d.attributes && c.restoreMark == d.restoreMark && c.receivedUS == d.receivedUS
 }
 
 func (c *claimedInput) expired(steadyUS int64) bool {
@@ -196,12 +196,12 @@ func claimStep(
 ) (*claim, error) {
 	c := claim{run: run, claimInfo: info}
 	var next string
-	var checkpointBranch, replayUS, cancelInput int64
+	var checkpointBranch, restoreMark, cancelInput int64
 	err := tx.Get(ctx, claimQuery, []any{run, tx.SteadyUS},
 		&c.tenant, &c.name, &c.originalName, &c.agent,
 		&c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
 		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
-		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput, &c.lastInput)
+		&checkpointBranch, &next, &c.state, &restoreMark, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput, &c.lastInput)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -221,7 +221,7 @@ func claimStep(
 	}
 
 	c.ownHead = checkpointBranch == c.head.Branch
-	c.runReplays = replayUS != 0
+	c.runMarked = restoreMark != 0
 	if c.state != nil {
 		c.bases = []history.Base{{ID: c.headID, Step: c.step - 1, Size: int64(len(c.state))}}
 	}
@@ -233,7 +233,7 @@ func claimStep(
 		if c.cause, err = lastCause(ctx, tx, c.headID); err != nil {
 			return nil, err
 		}
-		c.cause.replayUS = replayUS
+		c.cause.restoreMark = restoreMark
 	}
 
 	return recordClaim(ctx, tx, &c, agent.Next(next))

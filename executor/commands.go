@@ -72,7 +72,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		CreatedBranch: c.head.Branch,
 		CreatedStep:   c.step,
 		CommandID:     cmd.ID,
-		ReplayUS:      c.cause.replayUS,
+		RestoreMark:   c.cause.restoreMark,
 		Routed:        otherNode || !pl.hosted(name),
 	}
 	if !cmd.At.IsZero() {
@@ -92,12 +92,12 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		a.AwaitTopic(cmd.Topic)
 	}
 
-	var replayUS int64 // only another node needs the mark in the attributes
+	var restoreMark int64 // only another node needs the mark in the attributes
 	if a.Routed {
-		replayUS = a.ReplayUS - max(cmd.In.Microseconds(), a.AtUS-stamp.Occurred, 0)
+		restoreMark = a.RestoreMark - max(cmd.In.Microseconds(), a.AtUS-stamp.Occurred, 0)
 	}
 	from := ingress.Sender{Node: pl.node, Agent: c.agent, Run: c.name, ID: cmp.Or(cmd.ID, id)}
-	a.Attributes = ingress.CommandAttributes(from, cmd.ReplyTo, replayUS)
+	a.Attributes = ingress.CommandAttributes(from, cmd.ReplyTo, restoreMark)
 	if ingress.IsQuestion(cmd.ID) && (c.isUnattended(c.agent) || !a.Routed && c.isUnattended(name)) {
 		a.Attributes = ingress.WithUnattended(a.Attributes)
 	}

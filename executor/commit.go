@@ -38,7 +38,7 @@ func commitStep(
 	if err != nil {
 		return nil, err
 	}
-	runReplays, err := saveReplay(ctx, tx, c, plan.next)
+	runMarked, err := saveReplay(ctx, tx, c, plan.next)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func commitStep(
 		return nil, err
 	}
 
-	after := c.successor(plan, head, checkpoint, runReplays, tx.SteadyUS)
+	after := c.successor(plan, head, checkpoint, runMarked, tx.SteadyUS)
 	return claimNext(ctx, tx, c, after, plan, yield, maxContinue)
 }
 
@@ -232,7 +232,7 @@ func moveHead(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, ch
 }
 
 // successor builds the claim on the step after c's. It has no input yet, and is not stored.
-func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, runReplays bool, readyUS int64) *claim {
+func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, runMarked bool, readyUS int64) *claim {
 	after := &claim{
 		run:          c.run,
 		tenant:       c.tenant,
@@ -252,7 +252,7 @@ func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, ru
 		cause:        c.cause,
 		readyUS:      readyUS,
 		hasCalls:     c.hasCalls || len(plan.calls) > 0,
-		runReplays:   runReplays,
+		runMarked:    runMarked,
 		cancellable:  c.cancellable || plan.cancellable,
 	}
 

@@ -18,7 +18,7 @@ import (
 // markDecision marks c's step as replayed if the lost history may have had its effects.
 func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Effects) error {
 	passesMark := len(effects.Calls)+len(effects.Commands) > 0 || effects.Next == agent.Continue
-	if c.restore == (inbox.Restore{}) || c.cause.replayUS != 0 || c.grouped || !passesMark {
+	if c.restore == (inbox.Restore{}) || c.cause.restoreMark != 0 || c.grouped || !passesMark {
 		return nil
 	}
 
@@ -40,7 +40,7 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 
 	mark, restored, err := c.restore.WorkflowMark(ctx, e.store, c.run, c.head.Branch, j.StartEntry())
 	if err != nil || mark == 0 || j.Empty() {
-		c.cause.replayUS = mark
+		c.cause.restoreMark = mark
 		return err
 	}
 	if err := c.early.Settle(); err != nil { // the claim's transaction may have changed the run's calls
@@ -49,7 +49,7 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 
 	isNew, err := e.isNewStep(ctx, c, &j)
 	if !isNew {
-		c.cause.replayUS = mark
+		c.cause.restoreMark = mark
 	} else if j.Stopped() {
 		c.restoredUndos = restoredUndos(&j, effects.Calls, restored.Step)
 	}

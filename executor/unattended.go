@@ -117,7 +117,7 @@ func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
 		}
 	}
 
-	if c.input == nil || c.restore.ReplayUS(c.input.row, c.input.dueUS, 0) == 0 {
+	if c.input == nil || c.restore.InputMark(c.input.row, c.input.dueUS, 0) == 0 {
 		allowRepeats(c, plan)
 	}
 	return nil
@@ -126,7 +126,7 @@ func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
 // allowRepeats lets the calls of a replayed step repeat those that the restore has made uncertain. An undo may repeat only
 // the workflow's own code, as the closing of a valve does. Equal items of the list are separate actions.
 func allowRepeats(c *claim, plan *stepPlan) {
-	if c.cause.replayUS == 0 || len(plan.calls) == 0 {
+	if c.cause.restoreMark == 0 || len(plan.calls) == 0 {
 		return
 	}
 

@@ -199,12 +199,12 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 		return Rewound{}, err
 	}
 
-	replayUS, err := inbox.MarkRewind(ctx, tx, run.id)
+	restoreMark, err := inbox.MarkRewind(ctx, tx, run.id)
 	if err != nil {
 		return Rewound{}, err
 	}
 	if r.Inject != nil {
-		out.Injected, err = r.inject(ctx, tx, run.id, replayUS, fork.status())
+		out.Injected, err = r.inject(ctx, tx, run.id, restoreMark, fork.status())
 		if err != nil {
 			return Rewound{}, err
 		}
@@ -311,20 +311,20 @@ func (r *Rewinding) openBranch(ctx context.Context, tx *sqlite.Tx, run int64, fo
 var stepQuery = "SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes FROM " + chain.Steps.At("?1", "?2")
 
 // inject stores a new input ahead of all pending inputs of its run.
-func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run, replayUS int64, status string) (string, error) {
+func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run, restoreMark int64, status string) (string, error) {
 	if status != "ready" {
 		return "", fmt.Errorf("%w: run %s is %s at step %d and accepts no input there",
 			validate.ErrConflict, r.Run, status, r.To)
 	}
 
 	a := inbox.Arrival{
-		Tenant:   r.Tenant,
-		Run:      r.Run,
-		ID:       ulid.Make().String(),
-		Type:     r.Inject.Type,
-		Source:   r.Inject.Source,
-		Data:     r.Inject.Data,
-		ReplayUS: replayUS,
+		Tenant:      r.Tenant,
+		Run:         r.Run,
+		ID:          ulid.Make().String(),
+		Type:        r.Inject.Type,
+		Source:      r.Inject.Source,
+		Data:        r.Inject.Data,
+		RestoreMark: restoreMark,
 	}
 
 	var first int64

@@ -45,7 +45,7 @@ func TestPruningDoesNotStopTheUndoOfARestoredWorkflow(t *testing.T) {
 	})
 }
 
-func TestPruningDoesNotHideThatAWorkflowsStartWasReplayed(t *testing.T) {
+func TestPruningDoesNotHideThatAWorkflowsStartWasMarked(t *testing.T) {
 	test(t, runner.Options{Poll: 10 * time.Second}, func(w *world) {
 		w.workflow, w.steps.KeepSteps, w.steps.Poll = true, 1, 10*time.Second
 		w.agent = keepState

@@ -71,7 +71,7 @@ func TestInputsOfTheBackupCauseUncertainCalls(t *testing.T) {
 	}
 }
 
-func TestStepWithoutInputIsReplayed(t *testing.T) {
+func TestStepWithoutInputIsMarked(t *testing.T) {
 	test(t, runner.Options{}, func(w *world) {
 		pause := func(then string) string { return `{"next":"continue","pause":"wait","state":{"then":` + then + `}}` }
 		resume := func() {
@@ -90,7 +90,7 @@ func TestStepWithoutInputIsReplayed(t *testing.T) {
 	})
 }
 
-func TestWhatFollowsAReplayedCall(t *testing.T) {
+func TestWhatFollowsAMarkedCall(t *testing.T) {
 	t.Parallel()
 	next := callsOf("c2 pay")
 	for name, c := range map[string]struct {
@@ -114,7 +114,7 @@ func TestWhatFollowsAReplayedCall(t *testing.T) {
 }
 
 // The lost history may have rejected the call too, and then continued.
-func TestRetriedCallThatIsRejectedStaysReplayed(t *testing.T) {
+func TestRetriedCallThatIsRejectedStaysMarked(t *testing.T) {
 	test(t, runner.Options{Approve: []string{"refund"}}, func(w *world) {
 		w.send("r", callsOf("c1 refund"))
 		w.agent = func(_ context.Context, s agent.Step) (e agent.Effects, _ error) {
@@ -131,7 +131,7 @@ func TestRetriedCallThatIsRejectedStaysReplayed(t *testing.T) {
 }
 
 // The command has a new ID, so its receiver cannot tell that the lost history sent it too. This node stands in for the receiver.
-func TestReplayFollowsACommandToAnotherNode(t *testing.T) {
+func TestRestoreMarkFollowsACommandToAnotherNode(t *testing.T) {
 	test(t, runner.Options{}, func(w *world) {
 		command := func(run, in string) string {
 			return `{"agent":"a@n2","run":"` + run + `","type":"do","in":"` + in + `","data":` + callsOf(run+" pay") + `}`
@@ -156,7 +156,7 @@ func TestReplayFollowsACommandToAnotherNode(t *testing.T) {
 	})
 }
 
-func TestPeriodicTimerOutlivesItsReplay(t *testing.T) {
+func TestPeriodicTimerOutlivesItsRestoreMark(t *testing.T) {
 	t.Parallel()
 	tick := func(id, then string) string {
 		return `{"calls":[{"id":"` + id + `","tool":"pay","args":"` + id + `"}],"commands":[{"in":"3s","type":"do","data":` + then + `}]}`

@@ -57,7 +57,7 @@ type Call struct {
 	NeedsApproval, Approved bool
 	RepeatRisk              int64
 	Attempts, Failures      int64
-	NextUS, ReplayUS        int64
+	NextUS, RestoreMark     int64
 	Correlation, Trace      string
 	Parallel                bool
 	Unblocked               bool             // column first; see package callorder
@@ -91,7 +91,7 @@ func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 		[]any{row},
 		&c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error,
 		&c.Outcome, &c.Undone, &c.NeedsApproval, &c.Approved, &c.RepeatRisk, &c.Attempts, &c.Failures, &c.NextUS,
-		&c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep, &c.Parallel, &c.Unblocked, &c.ExpiresUS, &c.Stopped,
+		&c.RestoreMark, &c.Correlation, &c.Trace, &c.reportedStep, &c.Parallel, &c.Unblocked, &c.ExpiresUS, &c.Stopped,
 		&c.DeclaredIdempotent)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = validate.ErrNotFound
@@ -166,7 +166,7 @@ func (c *Call) NeedsIdempotence() string {
 	case c.DeclaredIdempotent && c.MaybePerformed():
 		return EarlierAttempt + ", and the tool is no longer idempotent"
 	case c.RepeatRisk != noRisk:
-		return replayedReason
+		return restoredReason
 	}
 	return ""
 }
@@ -203,7 +203,7 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 			updated_us = ?
 		WHERE id = ?`,
 		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts,
-		c.Failures, c.NextUS, c.ReplayUS, c.reportedStep, sqlite.NullIfZero(c.ExpiresUS),
+		c.Failures, c.NextUS, c.RestoreMark, c.reportedStep, sqlite.NullIfZero(c.ExpiresUS),
 		sqlite.NullIfZero(string(c.Stopped)), c.DeclaredIdempotent, c.finished(), tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)
@@ -293,7 +293,7 @@ func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) e
 		Trace:         c.Trace,
 		CreatedBranch: c.Branch,
 		CreatedStep:   c.Step,
-		ReplayUS:      c.ReplayUS,
+		RestoreMark:   c.RestoreMark,
 	})
 }
 

@@ -32,10 +32,10 @@ type Origin struct {
 	Tenant, RunName, Agent        string
 	Branch, Step                  int64
 	Correlation, Causation, Trace string
-	ReplayUS                      int64 // see inbox.Arrival
+	RestoreMark                   int64 // see inbox.Arrival
 }
 
-const replayedReason = "its cause is older than the restore or copy of the database, " +
+const restoredReason = "its cause is older than the restore or copy of the database, " +
 	"so the action may have been performed already"
 
 // Create stores the calls of a step, and returns the events that the step must append for them.
@@ -57,7 +57,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			CallID:       r.ID,
 			Tool:         r.Tool,
 			Status:       Pending,
-			ReplayUS:     o.ReplayUS,
+			RestoreMark:  o.RestoreMark,
 			Correlation:  o.Correlation,
 			Trace:        o.Trace,
 			reportedStep: noEvent,
@@ -68,12 +68,12 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			return nil, err
 		}
 		if repeats { // its result is new, but the timers of its chain may still lead to calls of the lost history
-			c.ReplayUS = 0
+			c.RestoreMark = 0
 		}
 
 		switch {
-		case c.ReplayUS != 0 || r.MayHaveRun:
-			c.Status, c.RepeatRisk, c.Error = Uncertain, riskOtherKey, replayedReason
+		case c.RestoreMark != 0 || r.MayHaveRun:
+			c.Status, c.RepeatRisk, c.Error = Uncertain, riskOtherKey, restoredReason
 		case r.Unknown:
 			c.Status, c.Outcome, c.Error = Done, agent.CallError, fmt.Sprintf("this node has no tool %q", r.Tool)
 			tx.Warn("agent called an unknown tool",
@@ -108,7 +108,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.finished(), string(c.Outcome), c.Error,
-			c.RepeatRisk, tx.SteadyUS, c.ReplayUS, c.reportedStep, r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS,
+			c.RepeatRisk, tx.SteadyUS, c.RestoreMark, c.reportedStep, r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS,
 			tx.NowUS, []byte(r.Args), parallel, sqlite.NullIfZero(r.ExpiresUS), c.Unblocked)
 		if err != nil {
 			return nil, fmt.Errorf("store call %s: %w", r.ID, err)
@@ -132,7 +132,7 @@ const (
 // restore, in the same chain of results and timers. That is a retry or the next round of a poll, and is performed.
 // Otherwise the chain would stay uncertain for as long as the backup was old.
 func repeatsUncertain(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (repeats bool, err error) {
-	if o.ReplayUS == 0 || r.RepeatsUpTo == 0 {
+	if o.RestoreMark == 0 || r.RepeatsUpTo == 0 {
 		return false, nil
 	}
 

@@ -21,8 +21,8 @@ func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error
 
 	// An operator has retried a replayed call, so the lost history did not get this far in the run. Whatever follows
 	// from the call, and the timers that the run has set since the restore, are new.
-	if c.ReplayUS != 0 && c.RepeatRisk == noRisk {
-		c.ReplayUS = 0
+	if c.RestoreMark != 0 && c.RepeatRisk == noRisk {
+		c.RestoreMark = 0
 		if err := inbox.EndReplay(ctx, tx, c.Run); err != nil {
 			return nil, err
 		}
@@ -201,7 +201,7 @@ func EachUnfinished(ctx context.Context, tx *sqlite.Tx, visit func(c *Call) erro
 func Restored(ctx context.Context, tx *sqlite.Tx) error {
 	return EachUnfinished(ctx, tx, func(c *Call) error {
 		c.RepeatRisk = max(c.RepeatRisk, riskSameKey)
-		c.ReplayUS = max(c.ReplayUS, tx.SteadyUS-c.NextUS, 1)
+		c.RestoreMark = max(c.RestoreMark, tx.SteadyUS-c.NextUS, 1)
 		if c.Status == Uncertain {
 			return c.save(ctx, tx)
 		}

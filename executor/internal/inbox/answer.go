@@ -61,13 +61,13 @@ func (q *question) answer(ctx context.Context, tx *sqlite.Tx, answerType string,
 		Type:          answerType,
 		Source:        nodeSource(from.Node, q.Tenant),
 		Data:          data,
-		Attributes:    ingress.CommandAttributes(from, q.asker.ID, q.ReplayUS),
+		Attributes:    ingress.CommandAttributes(from, q.asker.ID, q.RestoreMark),
 		Correlation:   q.correlationID(),
 		Causation:     q.ID,
 		Trace:         q.Trace,
 		CreatedBranch: q.CreatedBranch,
 		CreatedStep:   q.CreatedStep,
-		ReplayUS:      q.ReplayUS,
+		RestoreMark:   q.RestoreMark,
 	}, nil
 }
 

@@ -32,7 +32,7 @@ type Arrival struct {
 	CreatedStep        int64
 	CreatedUS          int64 // when a step here or on another node created the command; 0: unknown or not needed
 	CommandID          string
-	ReplayUS           int64 // the mark of the replayed step or call that causes the input; see replay.go
+	RestoreMark        int64 // the mark of the replayed step or call that causes the input; see replay.go
 	// By the wall clock, the creation time of a command or tick that may be redelivered after a restore.
 	OriginUS int64
 	TickUS   int64 // the steady time of a tick; see position.go

@@ -52,7 +52,7 @@ func CancelRun(ctx context.Context, tx *sqlite.Tx, run int64, cause Arrival, rea
 		Trace:         cause.Trace,
 		CreatedBranch: cause.CreatedBranch,
 		CreatedStep:   cause.CreatedStep,
-		ReplayUS:      cause.ReplayUS,
+		RestoreMark:   cause.RestoreMark,
 		OriginUS:      cause.OriginUS,
 	}, "")
 	if err != nil {
@@ -88,7 +88,7 @@ func parseChildCancel(a Arrival) *childCancel {
 		data.ID = ingress.QuestionPrefix
 	}
 	c := &childCancel{question{Arrival: a, asker: *attributes.From}, record.Truncate(data.Reason, 1024)}
-	c.asker.ID, c.ReplayUS = data.ID, max(a.ReplayUS, attributes.ReplayUS)
+	c.asker.ID, c.RestoreMark = data.ID, max(a.RestoreMark, attributes.RestoreMark)
 	return c
 }
 
@@ -110,7 +110,7 @@ func (q *question) cancellation(reason string) Arrival {
 	a := q.Arrival
 	a.ID, a.Type, a.Source, a.Expires = q.inputID(from.ID), TypeCancelChild, nodeSource(from.Node, q.Tenant), 0
 	a.Data, _ = json.Marshal(cancelData{q.asker.ID, reason}) // strings always marshal
-	a.Attributes = ingress.CommandAttributes(from, "", q.ReplayUS)
+	a.Attributes = ingress.CommandAttributes(from, "", q.RestoreMark)
 	return a
 }
 

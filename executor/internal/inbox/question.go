@@ -45,7 +45,7 @@ const questionSQL = `instr(i.attributes, '"` + ingress.QuestionPrefix + `')`
 const UnansweredSQL = "COALESCE(" + questionSQL + " AND COALESCE(i.expires_us > ?1, 1) AND i.reason NOT LIKE '%" +
 	answeredNote + "', 0)"
 
-// question is a command that is owed an answer. The answer inherits its cause, its creator and its ReplayUS.
+// question is a command that is owed an answer. The answer inherits its cause, its creator and its RestoreMark.
 type question struct {
 	Arrival
 	asker      ingress.Sender
@@ -60,7 +60,7 @@ func openQuestion(tx *sqlite.Tx, a Arrival, reason string) *question {
 		return nil
 	}
 
-	a.ReplayUS = max(a.ReplayUS, attributes.ReplayUS)
+	a.RestoreMark = max(a.RestoreMark, attributes.RestoreMark)
 	return &question{Arrival: a, asker: *attributes.From, unattended: attributes.Unattended}
 }
 
@@ -81,7 +81,7 @@ func readQuestion(ctx context.Context, tx *sqlite.Tx, row int64) (*question, err
 		[]any{row}, func(s *stored) []any {
 			return []any{
 				&s.Tenant, &s.Run, &s.Agent, &s.Node, &s.ID, &s.Type, &s.Data, &s.Attributes, &s.Correlation,
-				&s.Trace, &s.Expires, &s.ReplayUS, &s.dueUS, &s.reason,
+				&s.Trace, &s.Expires, &s.RestoreMark, &s.dueUS, &s.reason,
 			}
 		})
 	if err != nil || len(rows) == 0 {
@@ -97,7 +97,7 @@ func readQuestion(ctx context.Context, tx *sqlite.Tx, row int64) (*question, err
 	}
 
 	restore, err := LastRestore(ctx, tx)
-	s.ReplayUS = restore.ReplayUS(row, s.dueUS, s.ReplayUS)
+	s.RestoreMark = restore.InputMark(row, s.dueUS, s.RestoreMark)
 	return openQuestion(tx, s.Arrival, s.reason), err
 }
 
@@ -178,7 +178,7 @@ func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
 		return err
 	}
 	if tx.NowUS < restored.AtUS+redoPeriod.Microseconds() { // the operator may be repeating lost work
-		q.ReplayUS = restored.MarkUS
+		q.RestoreMark = restored.MarkUS
 	}
 	for _, q.asker = range askers {
 		if err := q.fail(ctx, tx, why); err != nil {

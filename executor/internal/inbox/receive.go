@@ -186,7 +186,7 @@ func (a *Arrival) complete(tx *sqlite.Tx, in *ingress.Inbound) {
 
 	a.expireAt(tx, in.Expires)
 	if attributes, err := ingress.ParseAttributes(in.Attributes); err == nil {
-		a.ReplayUS = attributes.ReplayUS
+		a.RestoreMark = attributes.RestoreMark
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // A restored or copied database has lost part of its history, and does not know which calls that part performed. An
 // input is replayed if the lost history may have consumed it too:
 //
-//   - it was stored before the restore (see Restore.ReplayUS);
+//   - it was stored before the restore (see Restore.InputMark);
 //   - it is a command of another node or a tick of a schedule, and its time is before the restore;
 //   - a step with a replayed input caused it: a command, a timer or a call's result. A command for another node carries
 //     the mark in its attributes;
@@ -69,8 +69,8 @@ func LastRestore(ctx context.Context, from getter) (r Restore, err error) {
 	return r, nil
 }
 
-// ReplayUS returns the mark of an input from its columns id, due_us and replay_us. 0 means that it is not replayed.
-func (r Restore) ReplayUS(row, dueUS, stored int64) int64 {
+// InputMark returns the mark of an input from its columns id, due_us and replay_us. 0 means that it is not replayed.
+func (r Restore) InputMark(row, dueUS, stored int64) int64 {
 	if row > r.lastInput {
 		return stored
 	}
@@ -136,7 +136,7 @@ func (r Restore) WorkflowMark(
 	if err != nil {
 		return 0, restored, fmt.Errorf("read the input that has started run %d: %w", run, err)
 	}
-	return r.ReplayUS(row, dueUS, stored), restored, nil
+	return r.InputMark(row, dueUS, stored), restored, nil
 }
 
 // MarkRewind replaces the mark of a run that has just been rewound, and returns it for an injected input. There is none
@@ -161,7 +161,7 @@ func MarkRewind(ctx context.Context, tx *sqlite.Tx, run int64) (mark int64, err 
 
 // markReplayed stores the mark of a new input, if it has one.
 func markReplayed(ctx context.Context, tx *sqlite.Tx, row int64, a *Arrival) error {
-	left := a.ReplayUS - (a.due(tx) - tx.SteadyUS)
+	left := a.RestoreMark - (a.due(tx) - tx.SteadyUS)
 	if a.OriginUS != 0 {
 		r, err := LastRestore(ctx, tx)
 		if err != nil {

@@ -41,8 +41,8 @@ type Attributes struct {
 	ReplyTo string          `json:"reply_to,omitempty"`
 	Types   json.RawMessage `json:"types,omitempty"` // counts toward MaxAttributes only between nodes
 
-	// ReplayUS is not for the agent. It marks the command of a step that a restored node may have taken before.
-	ReplayUS int64 `json:"replay_us,omitempty"`
+	// RestoreMark is not for the agent. It marks the command of a step that a restored node may have taken before.
+	RestoreMark int64 `json:"replay_us,omitempty"`
 	// Unattended is not for the agent either. It marks a question that no operator will requeue.
 	Unattended bool `json:"unattended,omitempty"`
 }
@@ -55,17 +55,17 @@ type Sender struct {
 	ID    string `json:"id"`
 }
 
-// CommandAttributes returns the stored form of the Attributes of a run's command. It leaves out replayUS unless that is
+// CommandAttributes returns the stored form of the Attributes of a run's command. It leaves out restoreMark unless that is
 // positive.
-func CommandAttributes(from Sender, replyTo string, replayUS int64) string {
+func CommandAttributes(from Sender, replyTo string, restoreMark int64) string {
 	b := rawjson.AppendField(make([]byte, 0, 192), `{"from":{"node":`, from.Node)
 	b = rawjson.AppendField(b, `,"agent":`, from.Agent)
 	b = rawjson.AppendField(b, `,"run":`, from.Run)
 	b = append(rawjson.AppendField(b, `,"id":`, from.ID), '}')
 
 	b = rawjson.AppendOptional(b, `,"reply_to":`, replyTo)
-	if replayUS > 0 {
-		b = rawjson.AppendNumber(b, `,"replay_us":`, replayUS)
+	if restoreMark > 0 {
+		b = rawjson.AppendNumber(b, `,"replay_us":`, restoreMark)
 	}
 	return string(append(b, '}'))
 }
