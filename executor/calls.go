@@ -157,16 +157,17 @@ func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (
 		return nil, nil
 	}
 	return calls.Create(ctx, tx, calls.Origin{
-		Run:         c.run,
-		Tenant:      c.tenant,
-		RunName:     c.name,
-		Agent:       c.agent,
-		Branch:      c.head.Branch,
-		Step:        c.step,
-		Correlation: c.cause.correlation,
-		Causation:   c.cause.causation,
-		Trace:       c.cause.trace,
-		RestoreMark: c.cause.restoreMark,
+		Run:          c.run,
+		Tenant:       c.tenant,
+		RunName:      c.name,
+		Agent:        c.agent,
+		Branch:       c.head.Branch,
+		Step:         c.step,
+		Correlation:  c.cause.correlation,
+		Causation:    c.cause.causation,
+		Trace:        c.cause.trace,
+		RestoreMark:  c.cause.restoreMark,
+		RestoreRules: plan.restoreRules,
 	}, plan.calls)
 }
 
@@ -207,18 +208,4 @@ func yieldToResults(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 		return err
 	}
 	return inbox.AdvanceResults(ctx, tx, c.run, c.input.row)
-}
-
-// saveReplay keeps the mark of a replayed step for the step without input that follows it, and otherwise removes it. It
-// reports whether the run has a mark afterwards. See package inbox.
-func saveReplay(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (marked bool, err error) {
-	var mark int64
-	if next == agent.Continue {
-		mark = c.cause.restoreMark
-	}
-	if mark == 0 && !c.runMarked {
-		return false, nil
-	}
-
-	return mark != 0, inbox.MarkReplay(ctx, tx, c.run, mark)
 }

@@ -8,7 +8,7 @@ import (
 
 	"postrider/executor/admin"
 	"postrider/executor/internal/history"
-	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/internal/sqlite"
 )
 
@@ -147,7 +147,7 @@ func TestChildsCancellationInheritsTheMarkOfARestore(t *testing.T) {
 		remote.take(n.outgoing())
 
 		n.send("a", "p", "", `{"commands":[`+cancellationFor(to)+`]}`)
-		n.write(inbox.NoteRestore)
+		n.write(restored.Note)
 		n.restart(t, familyAgents(), noBackoff)
 		remote.take(n.outgoing())
 		n.take(remote.outgoing())

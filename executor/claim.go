@@ -39,13 +39,12 @@ type claim struct {
 	input         *claimedInput // nil: a step after next: continue
 	cause         cause         // from the step's input, or else from the run's last input
 	continues     int64
-	hasCalls      bool     // the run may have unfinished calls
-	runMarked     bool     // run.replay_us is set
-	hold          string   // run.hold; only a cancellation is claimed while it is set
-	cancellable   bool     // run.cancellable
-	cancelled     bool     // input is the run's cancellation
-	lastInput     int64    // the input of the previous claim on this step; 0: none
-	restoredUndos []string // IDs of the step's calls; see markDecision
+	hasCalls      bool   // the run may have unfinished calls
+	runMark       int64  // the run's stored restore mark; see restored.AfterStep
+	hold          string // run.hold; only a cancellation is claimed while it is set
+	cancellable   bool   // run.cancellable
+	cancelled     bool   // input is the run's cancellation
+	lastInput     int64  // the input of the previous claim on this step; 0: none
 	lastError     string
 	startedUS     int64
 	nowUS         int64         // agent.Step.Now; set when the agent is invoked
@@ -88,7 +87,7 @@ func (c *claim) setInput(in *claimedInput) {
 // caused it, and a W3C traceparent.
 type cause struct {
 	correlation, causation, trace string
-	restoreMark                   int64 // not 0 if the input is replayed after a restore; see package inbox
+	restoreMark                   int64 // see package restored
 }
 
 type claimedInput struct {
@@ -130,7 +129,8 @@ func (c *claimedInput) equal(d *claimedInput) bool {
 	}
 	return c.row == d.row && c.dueUS == d.dueUS && c.expiresUS == d.expiresUS && c.ID == d.ID && c.Type == d.Type &&
 		bytes.Equal(c.Data, d.Data) && c.Source == d.Source && c.atUS == d.atUS && c.correlation == d.correlation &&
-		c.traceID == d.traceID && c.attributes == d.attributes && c.restoreMark == d.restoreMark && c.receivedUS == d.receivedUS
+		c.traceID == d.traceID && c.attributes == d.attributes && c.restoreMark == d.restoreMark &&
+		c.receivedUS == d.receivedUS
 }
 
 func (c *claimedInput) expired(steadyUS int64) bool {
@@ -196,12 +196,12 @@ func claimStep(
 ) (*claim, error) {
 	c := claim{run: run, claimInfo: info}
 	var next string
-	var checkpointBranch, restoreMark, cancelInput int64
+	var checkpointBranch, cancelInput int64
 	err := tx.Get(ctx, claimQuery, []any{run, tx.SteadyUS},
 		&c.tenant, &c.name, &c.originalName, &c.agent,
 		&c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
 		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
-		&checkpointBranch, &next, &c.state, &restoreMark, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput, &c.lastInput)
+		&checkpointBranch, &next, &c.state, &c.runMark, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput, &c.lastInput)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -221,7 +221,6 @@ func claimStep(
 	}
 
 	c.ownHead = checkpointBranch == c.head.Branch
-	c.runMarked = restoreMark != 0
 	if c.state != nil {
 		c.bases = []history.Base{{ID: c.headID, Step: c.step - 1, Size: int64(len(c.state))}}
 	}
@@ -233,7 +232,7 @@ func claimStep(
 		if c.cause, err = lastCause(ctx, tx, c.headID); err != nil {
 			return nil, err
 		}
-		c.cause.restoreMark = restoreMark
+		c.cause.restoreMark = c.runMark
 	}
 
 	return recordClaim(ctx, tx, &c, agent.Next(next))

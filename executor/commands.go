@@ -10,6 +10,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/validate"
 	"postrider/internal/rawjson"
 	"postrider/internal/record"
@@ -94,7 +95,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 
 	var restoreMark int64 // only another node needs the mark in the attributes
 	if a.Routed {
-		restoreMark = a.RestoreMark - max(cmd.In.Microseconds(), a.AtUS-stamp.Occurred, 0)
+		restoreMark = restored.Delayed(a.RestoreMark, max(cmd.In.Microseconds(), a.AtUS-stamp.Occurred))
 	}
 	from := ingress.Sender{Node: pl.node, Agent: c.agent, Run: c.name, ID: cmp.Or(cmd.ID, id)}
 	a.Attributes = ingress.CommandAttributes(from, cmd.ReplyTo, restoreMark)

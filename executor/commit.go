@@ -10,6 +10,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -38,7 +39,7 @@ func commitStep(
 	if err != nil {
 		return nil, err
 	}
-	runMarked, err := saveReplay(ctx, tx, c, plan.next)
+	runMark, err := restored.AfterStep(ctx, tx, c.run, c.runMark, c.cause.restoreMark, plan.next)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +49,7 @@ func commitStep(
 		return nil, err
 	}
 
-	after := c.successor(plan, head, checkpoint, runMarked, tx.SteadyUS)
+	after := c.successor(plan, head, checkpoint, runMark, tx.SteadyUS)
 	return claimNext(ctx, tx, c, after, plan, yield, maxContinue)
 }
 
@@ -232,7 +233,7 @@ func moveHead(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, ch
 }
 
 // successor builds the claim on the step after c's. It has no input yet, and is not stored.
-func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, runMarked bool, readyUS int64) *claim {
+func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint, runMark, readyUS int64) *claim {
 	after := &claim{
 		run:          c.run,
 		tenant:       c.tenant,
@@ -252,7 +253,7 @@ func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, ru
 		cause:        c.cause,
 		readyUS:      readyUS,
 		hasCalls:     c.hasCalls || len(plan.calls) > 0,
-		runMarked:    runMarked,
+		runMark:      runMark,
 		cancellable:  c.cancellable || plan.cancellable,
 	}
 

@@ -32,7 +32,7 @@
 //	reserve.go      chooses the runs that may use the last disk space
 //	register.go     stores the agents, routes and limits at startup
 //	recovery.go     retries steps after a crash
-//	restore.go      forks runs after a restore; restore_decisions.go marks the steps that may repeat the lost history
+//	restore.go      forks runs after a restore, and asks package restored which steps may repeat the lost history
 //	maintenance.go  schedules, routing and retention
 //	unsent.go       reports the messages and commands that expire unsent
 //	leftover.go     logs the inputs that ended runs have left pending

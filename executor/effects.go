@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/validate"
 	"postrider/internal/delta"
 	"postrider/internal/record"
@@ -47,6 +48,8 @@ type stepPlan struct {
 
 	setbacks []retry.Cause // see planSetbacks
 	untyped  string        // the type of a command that is sent without its types
+
+	restoreRules restored.CallRules
 }
 
 func (p *stepPlan) endsRun() bool { return p.next == agent.Done || p.next == agent.Fail }

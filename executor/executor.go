@@ -14,6 +14,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/retention"
 	"postrider/executor/internal/ticker"
 	"postrider/internal/record"
@@ -116,9 +117,9 @@ func (e *Executor) retentionPolicy() retention.Policy {
 type Executor struct {
 	store     *sqlite.Store
 	node      string
-	boot      string        // boot ID of the machine
-	restore   inbox.Restore // set before the first step
-	olderCopy bool          // likewise
+	boot      string           // boot ID of the machine
+	restore   restored.Restore // set before the first step
+	olderCopy bool             // likewise
 	skip      *inbox.SkipRules
 	agents    map[string]agent.Agent
 	o         Options

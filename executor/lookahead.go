@@ -93,7 +93,7 @@ func (l *lookahead) assumeNext(ctx context.Context, a *attempt) *claim {
 	}
 
 	c := a.claim
-	after := c.successor(a.plan, c.head, history.Uncommitted, false, 0)
+	after := c.successor(a.plan, c.head, history.Uncommitted, 0, 0)
 	after.grouped = true
 	if a.plan.endsRun() || c.pauseReason(after, a.plan, l.e.o.MaxContinue) != "" ||
 		history.NeedsUncommitted(after.step, after.bases) {

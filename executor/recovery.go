@@ -10,6 +10,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
@@ -39,7 +40,7 @@ type claimInfo struct {
 	alone bool   // no other step was in flight in this process
 	boot  string // boot ID of the machine
 
-	restore  inbox.Restore
+	restore  restored.Restore
 	skip     *inbox.SkipRules
 	mayGroup func(run int64, agent string) bool // nil: never
 	catchUp  *inbox.CatchUp
@@ -153,7 +154,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		if err := e.register(ctx, tx); err != nil {
 			return err
 		}
-		if e.restore, err = inbox.LastRestore(ctx, tx); err != nil {
+		if e.restore, err = restored.Last(ctx, tx); err != nil {
 			return err
 		}
 

@@ -3,9 +3,11 @@ package executor
 import (
 	"context"
 
+	"postrider/agent"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -33,20 +35,20 @@ func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) error
 // forkRestored moves every run to a new branch. After a possible rollback, it sets r.NewIDs and r.NewKeys.
 func forkRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err error) {
 	data := record.NodeRestored{Epoch: r.Epoch, BackupEpoch: r.BackupEpoch}
-	restored := record.Record{
+	event := record.Record{
 		Kind:     record.Event,
 		Type:     record.TypeNodeRestored,
 		Data:     data.AppendData(nil),
 		Occurred: tx.NowUS,
 	}
 	if !r.MaybeRolledBack {
-		return history.ForkAll(ctx, tx, "restore", restored)
+		return history.ForkAll(ctx, tx, "restore", event)
 	}
 
 	if r.NewIDs, err = inbox.QualifyCommands(ctx, tx); err != nil {
 		return err
 	}
-	r.NewKeys, err = history.Rekey(ctx, tx, "restore", restored)
+	r.NewKeys, err = history.Rekey(ctx, tx, "restore", event)
 	return err
 }
 
@@ -63,8 +65,36 @@ func (e *Executor) forkCopy(ctx context.Context) error {
 // distrustHistory keeps a restored or copied database from repeating the calls that its original may have performed
 // since.
 func distrustHistory(ctx context.Context, tx *sqlite.Tx) error {
-	if err := inbox.NoteRestore(ctx, tx); err != nil {
+	if err := restored.Note(ctx, tx); err != nil {
 		return err
 	}
 	return calls.Restored(ctx, tx)
+}
+
+// applyRestore gives c's step the mark that package restored decides on, and returns the rules for its calls.
+func (e *Executor) applyRestore(ctx context.Context, c *claim, effects *agent.Effects) (restored.CallRules, error) {
+	if !c.restore.Affects(c.cause.restoreMark) {
+		return restored.CallRules{}, nil
+	}
+
+	s := restored.Step{
+		Run:        c.run,
+		Branch:     c.head.Branch,
+		Number:     c.step,
+		Mark:       c.cause.restoreMark,
+		State:      c.state,
+		Effects:    *effects,
+		Cancelled:  c.cancelled,
+		Grouped:    c.grouped,
+		Unattended: e.isUnattended(c.agent),
+		Workflow:   e.IsWorkflow(c.agent),
+		Hold:       c.early,
+	}
+	if c.input != nil {
+		s.InputRow, s.InputDueUS, s.InputSource = c.input.row, c.input.dueUS, c.input.Source
+	}
+
+	mark, rules, err := c.restore.Decide(ctx, e.store, &s)
+	c.cause.restoreMark = mark
+	return rules, err
 }

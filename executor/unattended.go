@@ -112,31 +112,8 @@ func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
 
 	if e.IsWorkflow(c.agent) {
 		e.planSetbacks(c, plan)
-		for i := range plan.calls {
-			plan.calls[i].MayHaveRun = slices.Contains(c.restoredUndos, plan.calls[i].ID)
-		}
-	}
-
-	if c.input == nil || c.restore.InputMark(c.input.row, c.input.dueUS, 0) == 0 {
-		allowRepeats(c, plan)
 	}
 	return nil
-}
-
-// allowRepeats lets the calls of a replayed step repeat those that the restore has made uncertain. An undo may repeat only
-// the workflow's own code, as the closing of a valve does. Equal items of the list are separate actions.
-func allowRepeats(c *claim, plan *stepPlan) {
-	if c.cause.restoreMark == 0 || len(plan.calls) == 0 {
-		return
-	}
-
-	last := c.step
-	if j, _ := journal.Parse(plan.state); j.Stopped() {
-		last = j.StoppedAt() - 1
-	}
-	for i := range plan.calls {
-		plan.calls[i].RepeatsUpTo = last
-	}
 }
 
 // resumeUnattended resumes the runs that a failure had paused before their agent became unattended.

@@ -229,7 +229,8 @@ func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects
 			return nil, err
 		}
 	}
-	if err := e.markDecision(ctx, c, &effects); err != nil {
+	restoreRules, err := e.applyRestore(ctx, c, &effects)
+	if err != nil {
 		return nil, err
 	}
 
@@ -247,6 +248,7 @@ func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects
 	if err != nil {
 		return nil, invalidEffects(c, err)
 	}
+	plan.restoreRules = restoreRules
 	if e.isUnattended(c.agent) {
 		if err := e.planUnattended(c, plan); err != nil {
 			return nil, err

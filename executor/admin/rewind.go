@@ -10,6 +10,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -199,7 +200,7 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 		return Rewound{}, err
 	}
 
-	restoreMark, err := inbox.MarkRewind(ctx, tx, run.id)
+	restoreMark, err := restored.MarkRewind(ctx, tx, run.id)
 	if err != nil {
 		return Rewound{}, err
 	}

@@ -235,14 +235,10 @@ func (r *Runner) mayRepeat(c *calls.Call) bool {
 	idempotent := r.wasIdempotent(c.Tool, c.DeclaredIdempotent)
 	if r.isUnattendedWorkflow(c.Agent) {
 		// A restored call without an attempt has no declaration yet, so start decides.
-		return (idempotent || c.Attempts == 0) && c.MayRepeat()
+		return (idempotent || c.Attempts == 0) && c.MayRepeat(false)
 	}
 
-	// In the lost history the call may have failed, and its workflow may have used another key or compensated.
-	if c.RepeatRisk != 0 && r.o.IsWorkflow(c.Agent) {
-		return false
-	}
-	return idempotent && c.MayRepeat() && c.Failures < int64(r.o.MaxAttempts)
+	return idempotent && c.MayRepeat(r.o.IsWorkflow(c.Agent)) && c.Failures < int64(r.o.MaxAttempts)
 }
 
 // repeat schedules the retry that mayRepeat allows.

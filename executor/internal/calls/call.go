@@ -12,6 +12,7 @@ import (
 	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -27,13 +28,6 @@ const (
 	Done             = "done"
 	Rejected         = "rejected"
 	Cancelled        = "cancelled"
-)
-
-// Values of Call.RepeatRisk: what a history that was lost in a restore may have done with the call.
-const (
-	noRisk       = 0
-	riskSameKey  = 1 // it may have performed this very call
-	riskOtherKey = 2 // it may have performed the same action under another key, so no retry is safe
 )
 
 // ResultIDPrefix, followed by a call's ID, is the ID of the input with its result.
@@ -152,10 +146,10 @@ func (c *Call) finished() bool {
 }
 
 // MaybePerformed reports whether a tool has or may have received the call.
-func (c *Call) MaybePerformed() bool { return c.Attempts > 0 || c.RepeatRisk != noRisk }
+func (c *Call) MaybePerformed() bool { return c.Attempts > 0 || c.RepeatRisk != restored.NoRisk }
 
 // MaybePerformedEarlier is MaybePerformed for a started call, apart from the attempt in flight.
-func (c *Call) MaybePerformedEarlier() bool { return c.Attempts > 1 || c.RepeatRisk != noRisk }
+func (c *Call) MaybePerformedEarlier() bool { return c.Attempts > 1 || c.RepeatRisk != restored.NoRisk }
 
 // EarlierAttempt is part of the error of a call that an attempt with an unknown outcome keeps from ending.
 const EarlierAttempt = "an earlier attempt may have had its effect"
@@ -165,7 +159,7 @@ func (c *Call) NeedsIdempotence() string {
 	switch {
 	case c.DeclaredIdempotent && c.MaybePerformed():
 		return EarlierAttempt + ", and the tool is no longer idempotent"
-	case c.RepeatRisk != noRisk:
+	case c.RepeatRisk != restored.NoRisk:
 		return restoredReason
 	}
 	return ""

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"postrider/agent"
+	"postrider/executor/internal/restored"
 	"postrider/internal/sqlite"
 )
 
@@ -73,7 +74,7 @@ func cancel(
 			return 0, err
 		}
 		if olderCopy { // its original may have performed the call
-			c.RepeatRisk = max(c.RepeatRisk, riskSameKey)
+			c.RepeatRisk = max(c.RepeatRisk, restored.RiskSameKey)
 		}
 
 		if err := c.stop(ctx, tx, agent.CallCancelled); err != nil {

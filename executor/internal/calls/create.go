@@ -9,6 +9,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/callorder"
+	"postrider/executor/internal/restored"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -20,8 +21,6 @@ type Request struct {
 	NeedsApproval bool
 	Withdrawn     bool  // by its own step
 	ExpiresUS     int64 // steady time; 0: never
-	RepeatsUpTo   int64 // the last step whose call it may repeat; see repeatsUncertain
-	MayHaveRun    bool  // in the lost history, although its step is not replayed
 
 	ReadyRow int64 // set by Create: the call's row if it may start at once, and otherwise 0
 }
@@ -32,7 +31,8 @@ type Origin struct {
 	Tenant, RunName, Agent        string
 	Branch, Step                  int64
 	Correlation, Causation, Trace string
-	RestoreMark                   int64 // see inbox.Arrival
+	RestoreMark                   int64
+	RestoreRules                  restored.CallRules
 }
 
 const restoredReason = "its cause is older than the restore or copy of the database, " +
@@ -57,23 +57,20 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			CallID:       r.ID,
 			Tool:         r.Tool,
 			Status:       Pending,
-			RestoreMark:  o.RestoreMark,
 			Correlation:  o.Correlation,
 			Trace:        o.Trace,
 			reportedStep: noEvent,
 		}
 
-		repeats, err := repeatsUncertain(ctx, tx, o, r)
+		c.RestoreMark, c.RepeatRisk, err = o.RestoreRules.NewCall(ctx, tx,
+			restored.Call{Call: r.Call, Run: o.Run, Correlation: o.Correlation, Mark: o.RestoreMark})
 		if err != nil {
 			return nil, err
 		}
-		if repeats { // its result is new, but the timers of its chain may still lead to calls of the lost history
-			c.RestoreMark = 0
-		}
 
 		switch {
-		case c.RestoreMark != 0 || r.MayHaveRun:
-			c.Status, c.RepeatRisk, c.Error = Uncertain, riskOtherKey, restoredReason
+		case c.RepeatRisk != restored.NoRisk:
+			c.Status, c.Error = Uncertain, restoredReason
 		case r.Unknown:
 			c.Status, c.Outcome, c.Error = Done, agent.CallError, fmt.Sprintf("this node has no tool %q", r.Tool)
 			tx.Warn("agent called an unknown tool",
@@ -120,32 +117,6 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 	}
 
 	return events, nil
-}
-
-// Limits of repeatsUncertain.
-const (
-	maxUncertain = 16   // calls of one tool in one chain, if their arguments keep changing
-	maxSearched  = 1000 // the newest calls of a run
-)
-
-// repeatsUncertain reports whether a replayed step repeats a call that an unattended agent's run has given up since the
-// restore, in the same chain of results and timers. That is a retry or the next round of a poll, and is performed.
-// Otherwise the chain would stay uncertain for as long as the backup was old.
-func repeatsUncertain(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (repeats bool, err error) {
-	if o.RestoreMark == 0 || r.RepeatsUpTo == 0 {
-		return false, nil
-	}
-
-	err = tx.Get(ctx, `SELECT count(*) >= ? OR total(args = ?) > 0
-		FROM call
-		WHERE id IN (SELECT id FROM call INDEXED BY call_step WHERE run = ? ORDER BY step DESC LIMIT ?)
-			AND outcome = 'uncertain' AND replay_us > 0 AND undone = 0 AND tool = ? AND correlation = ?
-			AND step <= ? AND next_us >= (SELECT restored_us FROM meta WHERE id = 1)`,
-		[]any{maxUncertain, []byte(r.Args), o.Run, maxSearched, r.Tool, o.Correlation, r.RepeatsUpTo}, &repeats)
-	if err != nil {
-		return false, fmt.Errorf("look for an earlier call like %s: %w", r.ID, err)
-	}
-	return repeats, nil
 }
 
 // Unfinished counts the unfinished calls of a run's live lineage.

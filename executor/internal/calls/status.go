@@ -7,7 +7,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/callorder"
-	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/restored"
 	"postrider/internal/sqlite"
 )
 
@@ -19,13 +19,8 @@ func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error
 		return nil, fmt.Errorf("read the arguments of call %s: %w", c.ID, err)
 	}
 
-	// An operator has retried a replayed call, so the lost history did not get this far in the run. Whatever follows
-	// from the call, and the timers that the run has set since the restore, are new.
-	if c.RestoreMark != 0 && c.RepeatRisk == noRisk {
-		c.RestoreMark = 0
-		if err := inbox.EndReplay(ctx, tx, c.Run); err != nil {
-			return nil, err
-		}
+	if c.RestoreMark, err = restored.StartCall(ctx, tx, c.Run, c.RestoreMark, c.RepeatRisk); err != nil {
+		return nil, err
 	}
 
 	c.Status, c.Error = Started, ""
@@ -123,12 +118,14 @@ func (c *Call) MarkUncertain(ctx context.Context, tx *sqlite.Tx, reason string) 
 
 // GiveUp ends a call whose outcome is unknown, without an operator. No process may still work on it.
 func (c *Call) GiveUp(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	c.NextUS = tx.SteadyUS // for repeatsUncertain
+	c.NextUS = tx.SteadyUS // package restored compares it with the time of the restore
 	return c.Finish(ctx, tx, agent.CallUncertain, nil, reason)
 }
 
 // MayRepeat reports whether an idempotent tool can safely get the call again without an operator.
-func (c *Call) MayRepeat() bool { return !c.Undone && c.Stopped == "" && c.RepeatRisk != riskOtherKey }
+func (c *Call) MayRepeat(attendedWorkflow bool) bool {
+	return !c.Undone && c.Stopped == "" && restored.MayRetry(c.RepeatRisk, attendedWorkflow)
+}
 
 // Repeat schedules another attempt of a started or uncertain call.
 func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
@@ -144,7 +141,7 @@ func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay t
 // Retry is Repeat for an operator, who states that the uncertain call has not had its effect. The operator's
 // request overrides a cancellation, and an expiry that has passed.
 func (c *Call) Retry(ctx context.Context, tx *sqlite.Tx) error {
-	c.RepeatRisk, c.Failures, c.Stopped, c.DeclaredIdempotent = noRisk, 0, "", false
+	c.RepeatRisk, c.Failures, c.Stopped, c.DeclaredIdempotent = restored.NoRisk, 0, "", false
 	if c.expired(tx) {
 		c.ExpiresUS = 0
 	}
@@ -200,8 +197,7 @@ func EachUnfinished(ctx context.Context, tx *sqlite.Tx, visit func(c *Call) erro
 // Restored makes every unfinished call uncertain, because the database has lost whatever happened after it was copied.
 func Restored(ctx context.Context, tx *sqlite.Tx) error {
 	return EachUnfinished(ctx, tx, func(c *Call) error {
-		c.RepeatRisk = max(c.RepeatRisk, riskSameKey)
-		c.RestoreMark = max(c.RestoreMark, tx.SteadyUS-c.NextUS, 1)
+		c.RestoreMark, c.RepeatRisk = restored.UnfinishedCall(c.RestoreMark, c.RepeatRisk, tx.SteadyUS-c.NextUS)
 		if c.Status == Uncertain {
 			return c.save(ctx, tx)
 		}

@@ -32,7 +32,7 @@ type Arrival struct {
 	CreatedStep        int64
 	CreatedUS          int64 // when a step here or on another node created the command; 0: unknown or not needed
 	CommandID          string
-	RestoreMark        int64 // the mark of the replayed step or call that causes the input; see replay.go
+	RestoreMark        int64 // of the step or call that causes the input; see package restored
 	// By the wall clock, the creation time of a command or tick that may be redelivered after a restore.
 	OriginUS int64
 	TickUS   int64 // the steady time of a tick; see position.go

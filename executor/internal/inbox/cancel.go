@@ -12,6 +12,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -37,7 +38,7 @@ func IsCancellation(id, inputType string) bool {
 }
 
 // CancelRun stores the input of a cancellation in place of any earlier one, and holds the run's calls. cause names the run.
-// The input inherits its creator and its replay mark.
+// The input inherits its creator and its restore mark.
 func CancelRun(ctx context.Context, tx *sqlite.Tx, run int64, cause Arrival, reason string) error {
 	row, err := Insert(ctx, tx, run, Arrival{
 		Tenant:        cause.Tenant,
@@ -88,7 +89,7 @@ func parseChildCancel(a Arrival) *childCancel {
 		data.ID = ingress.QuestionPrefix
 	}
 	c := &childCancel{question{Arrival: a, asker: *attributes.From}, record.Truncate(data.Reason, 1024)}
-	c.asker.ID, c.RestoreMark = data.ID, max(a.RestoreMark, attributes.RestoreMark)
+	c.asker.ID, c.RestoreMark = data.ID, restored.Merge(a.RestoreMark, attributes.RestoreMark)
 	return c
 }
 

@@ -17,7 +17,7 @@
 //	workflow.go                            the inputs that a workflow waits for
 //	question.go, answer.go                 the answers that the node gives in place of a run, and late answers
 //	cancel.go                              the cancellation of a run, by an operator or by its parent
-//	replay.go, qualify.go                  inputs after a restore
+//	qualify.go                             the IDs of commands after a rollback
 //	state.go                               an input's state as SQL
 //	*_legacy.go                            dead letters that version 0.1.0 stored
 package inbox

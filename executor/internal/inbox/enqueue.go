@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -144,7 +145,8 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
 	}
 
-	if err := markReplayed(ctx, tx, row, &a); err != nil || deadReason == "" {
+	err = restored.MarkInput(ctx, tx, restored.Input{Row: row, Mark: a.RestoreMark, DueUS: a.due(tx), OriginUS: a.OriginUS})
+	if err != nil || deadReason == "" {
 		return row, err
 	}
 

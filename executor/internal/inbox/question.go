@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -60,7 +61,7 @@ func openQuestion(tx *sqlite.Tx, a Arrival, reason string) *question {
 		return nil
 	}
 
-	a.RestoreMark = max(a.RestoreMark, attributes.RestoreMark)
+	a.RestoreMark = restored.Merge(a.RestoreMark, attributes.RestoreMark)
 	return &question{Arrival: a, asker: *attributes.From, unattended: attributes.Unattended}
 }
 
@@ -96,7 +97,7 @@ func readQuestion(ctx context.Context, tx *sqlite.Tx, row int64) (*question, err
 		return nil, err
 	}
 
-	restore, err := LastRestore(ctx, tx)
+	restore, err := restored.Last(ctx, tx)
 	s.RestoreMark = restore.InputMark(row, s.dueUS, s.RestoreMark)
 	return openQuestion(tx, s.Arrival, s.reason), err
 }
@@ -173,12 +174,8 @@ func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
 		return err
 	}
 
-	restored, err := ReadRestoredRun(ctx, tx, run)
-	if err != nil {
+	if q.RestoreMark, err = restored.AbortMark(ctx, tx, run); err != nil {
 		return err
-	}
-	if tx.NowUS < restored.AtUS+redoPeriod.Microseconds() { // the operator may be repeating lost work
-		q.RestoreMark = restored.MarkUS
 	}
 	for _, q.asker = range askers {
 		if err := q.fail(ctx, tx, why); err != nil {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
+	"postrider/executor/internal/restored"
 	"postrider/internal/sqlite"
 )
 
@@ -65,7 +66,7 @@ func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) 
 }
 
 // removeOldCalls deletes the finished calls of pruned steps. A call stays while a rewind could retract its last event,
-// which must then be emitted again. One that ended as uncertain after a restore stays while its repeat could be replayed too.
+// which must then be emitted again.
 func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 	left, full := c.batch(), false
 	var ids []int64
@@ -74,7 +75,7 @@ func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 		FROM run r
 		CROSS JOIN call c INDEXED BY call_step ON c.run = r.id AND c.step < r.oldest
 		WHERE r.id >= ? AND r.oldest > 0 AND c.finished = 1 AND c.reported_step < r.oldest
-			AND (c.outcome <> 'uncertain' OR c.next_us + c.replay_us <= ?)
+			AND `+restored.RemovableCallSQL+`
 		ORDER BY r.id LIMIT ?`,
 		[]any{c.pass.callRun, c.store.SteadyUS(), left.rows},
 		func(rows *sql.Rows) error {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/restored"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
 )
@@ -59,7 +60,7 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	}
 
 	if own[0].id <= old {
-		if err := p.keepRestoredWorkflow(ctx, store); err != nil {
+		if p.limit, err = restored.PruneLimit(ctx, store, p.run, p.live, p.limit); err != nil {
 			return err
 		}
 	}

@@ -71,14 +71,14 @@ var arrows = map[string][]string{
 	"examples/embed":        {"agent", "executor/query", "node"},
 	"examples/embed/follow": {"fold"},
 	"executor": {
-		"executor/internal/runstate", "internal/setup",
+		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
 		"internal/sqlite/chain", "internal/record/journal",
 	},
 	"executor/admin": {
-		"executor/internal/runstate", "internal/setup",
+		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
 		"executor/runner", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
@@ -86,7 +86,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/callorder": {"internal/sqlite"},
 	"executor/internal/calls": {
-		"executor/internal/callorder",
+		"executor/internal/callorder", "executor/internal/restored",
 		"agent", "executor/internal/history", "executor/internal/inbox", "executor/internal/validate",
 		"internal/record", "internal/sqlite", "outbox",
 	},
@@ -97,12 +97,15 @@ var arrows = map[string][]string{
 	"executor/internal/inbox": {
 		"agent", "executor/internal/runstate", "internal/record/journal", "internal/sqlite/chain",
 		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
-		"internal/sqlite", "outbox", "internal/setup",
+		"internal/sqlite", "outbox", "internal/setup", "executor/internal/restored",
+	},
+	"executor/internal/restored": {
+		"agent", "executor/internal/history", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
 	},
 	"executor/internal/retention": {
 		"internal/record/journal", "internal/delta", "internal/setup",
 		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/record/control",
-		"internal/sqlite", "outbox", "internal/sqlite/chain",
+		"internal/sqlite", "outbox", "internal/sqlite/chain", "executor/internal/restored",
 	},
 	"executor/internal/runstate": {
 		"agent", "executor/internal/callorder", "executor/internal/history", "internal/record", "internal/sqlite",
