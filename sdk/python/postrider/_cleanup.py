@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from types import FrameType
 from typing import NamedTuple
 
-from . import _errors
+from . import _stack
 
 Lines = list[tuple[str, int]]  # files and line numbers
 
@@ -22,7 +22,7 @@ class Block(NamedTuple):
 
 
 def lines(frames: Iterable[FrameType]) -> Lines:
-    return [(f.f_code.co_filename, f.f_lineno) for f in frames if _errors.in_application(f.f_code.co_filename)]
+    return [(f.f_code.co_filename, f.f_lineno) for f in frames if _stack.in_application(f.f_code.co_filename)]
 
 
 def around(stack: Lines) -> set[Block]:

@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
-import functools
-import inspect
-import os
 import re
 import sys
-import sysconfig
 import traceback
 from collections.abc import Iterator
-from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-_SDK_DIRECTORY = os.path.dirname(__file__) + os.sep
+from . import _stack
 
 # Exceptions as PACKAGE.CLASS, so that the SDK need not import them. Those of requests, urllib and pyserial are OSErrors.
 _TRANSIENT = {
@@ -181,49 +176,9 @@ def _chain(error: BaseException) -> Iterator[tuple[BaseException, set[str]]]:
         chain += [cause for cause in causes if cause is not None and not any(cause is seen for seen in chain)]
 
 
-def in_sdk(filename: str) -> bool:
-    return filename.startswith(_SDK_DIRECTORY)
-
-
-@functools.lru_cache(maxsize=1024)
-def in_application(filename: str) -> bool:
-    """Reports whether a source file is the user's own, and not part of the SDK, of Python or of an installed package."""
-    if in_sdk(filename) or filename.startswith("<"):
-        return False
-    installed = {"site-packages", "dist-packages"} & set(filename.split(os.sep))
-    return not installed and not filename.startswith(sysconfig.get_path("stdlib") + os.sep)
-
-
-@functools.lru_cache(maxsize=1024)
-def defined_in_application(kind: Any) -> bool:
-    return in_application(getattr(sys.modules.get(kind.__module__), "__file__", None) or "<builtin>")
-
-
-@functools.cache
-def defined_at(target: Any) -> str:
-    """Returns " (FILE:LINE)" for a class or a function, or nothing if its source is unavailable."""
-    try:
-        return f" ({os.path.basename(inspect.getfile(inspect.unwrap(target)))}:{inspect.getsourcelines(target)[1]})"
-    except (OSError, TypeError, SyntaxError):
-        return ""
-
-
-def location(frame: FrameType | None) -> str | None:
-    """Returns FILE:LINE for the innermost frame of a stack that is outside the SDK."""
-    while frame is not None and in_sdk(frame.f_code.co_filename):
-        frame = frame.f_back
-    return None if frame is None else f"{os.path.basename(frame.f_code.co_filename)}:{frame.f_lineno}"
-
-
-def raised_at(error: BaseException) -> str | None:
-    """Returns FILE:LINE for the last line of the application that an exception has passed through."""
-    frames = [f for f in traceback.extract_tb(error.__traceback__) if in_application(f.filename)]
-    return f"{os.path.basename(frames[-1].filename)}:{frames[-1].lineno}" if frames else None
-
-
 def summary(error: BaseException) -> str:
     """Returns an exception's type and location. Its text is left out, because a summary may be published."""
-    where = raised_at(error)
+    where = _stack.raised_at(error)
     return f"{type(error).__name__} at {where}" if where else type(error).__name__
 
 
@@ -235,6 +190,6 @@ def last_line(error: BaseException) -> str:
 def detail(error: BaseException) -> str:
     """Returns an exception's traceback, starting where the SDK called the application."""
     frames = error.__traceback__
-    while frames is not None and in_sdk(frames.tb_frame.f_code.co_filename):
+    while frames is not None and _stack.in_sdk(frames.tb_frame.f_code.co_filename):
         frames = frames.tb_next
     return "".join(traceback.format_exception(type(error), error, frames))

@@ -12,7 +12,7 @@ from datetime import datetime
 from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
-from . import _defaults, _errors, _failure, _journal, _json, _messages, _time
+from . import _defaults, _errors, _failure, _journal, _json, _messages, _stack, _time
 from ._effects import ASK_PREFIX, CANCEL_ASK, Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._fingerprints import Fingerprints
@@ -197,12 +197,7 @@ class Execution:
 
     def caller(self) -> str:
         """Returns the line of the workflow that is running or waiting. Frames outside the scheduler do not count."""
-        frame: Any = sys._getframe()
-        frames, scheduler = [], self.scheduler
-        while (frame := frame.f_back) is not None:
-            if frame.f_code.co_name == "_apply" and _errors.in_sdk(frame.f_code.co_filename):
-                break
-            frames.append(frame)
+        frames, scheduler = _stack.workflow_frames(sys._getframe(1)), self.scheduler
         if scheduler.running is not None:  # it may just have begun to wait
             frames += scheduler.running.frames()[::-1]
         return source_line(frames, scheduler.running) or scheduler.waiting_at() or "the workflow"

@@ -10,7 +10,7 @@ import sys
 from types import CodeType, ModuleType
 from typing import Any
 
-from . import _errors, _json
+from . import _json, _stack
 from ._errors import Stuck
 from ._journal import Journal
 
@@ -45,9 +45,7 @@ def fingerprint(function: Any) -> str | None:
 
 def _spelling() -> tuple[str, ...]:
     """Returns the names in the arguments of the ctx.run that is being executed."""
-    frame: Any = sys._getframe()
-    while _errors.in_sdk(frame.f_code.co_filename):
-        frame = frame.f_back
+    frame: Any = _stack.outside_sdk(sys._getframe())
     return _names_since_run(frame.f_code, frame.f_lasti)
 
 
@@ -76,7 +74,7 @@ class Fingerprints:
         """Records the function of an operation. It returns an error if the function belongs to another one."""
         marks: list[str] = self._journal.entry.setdefault(KEY, {}).setdefault(id.rpartition(".")[2], [])
         if mark not in marks:
-            where = _errors.location(sys._getframe()) or "the workflow"
+            where = _stack.location(sys._getframe()) or "the workflow"
             if mark in self._recorded if marks else mark in self._replaced and mark not in self._current:
                 return _moved(where)
             if marks and _code_of(marks[-1]) in _defined_by_callers():
@@ -105,11 +103,7 @@ def _moved(where: str) -> Stuck:
 
 
 def _defined_by_callers() -> set[str]:
-    codes: list[CodeType] = []
-    frame: Any = sys._getframe()
-    while frame is not None and frame.f_code.co_name != "_apply":
-        codes.append(frame.f_code)
-        frame = frame.f_back
+    codes = [frame.f_code for frame in _stack.workflow_frames(sys._getframe(1))]
     for code in codes:
         codes += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
     return set(map(_hash_code, codes))

@@ -19,7 +19,7 @@ from typing import Any, cast
 
 from pydantic import BaseModel, TypeAdapter
 
-from . import _errors
+from . import _stack
 
 _REF, _CLASS, _VALUE = "postrider/ref", "postrider/class", "postrider/value"
 _MAPPINGS = (dict, Counter, OrderedDict)
@@ -51,7 +51,7 @@ class Snapshot:
         if value is None or kind in (str, int, bool) or (kind is float and value - value == 0):
             return value
 
-        is_root = local and not path and hasattr(value, "__dict__") and _errors.defined_in_application(kind)
+        is_root = local and not path and hasattr(value, "__dict__") and _stack.defined_in_application(kind)
         if kind in (list, set, *_MAPPINGS) or _is_record(kind) or is_root:
             self._containers.append(self._add(value))
         elif not issubclass(kind, (tuple, frozenset)):

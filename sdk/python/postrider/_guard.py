@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import contextvars
 import functools
-import opcode
 import sys
-from types import FrameType
 from typing import Any, Protocol
 
-from . import _errors
+from . import _errors, _stack
 
 REMEDY = "every step repeats it, so move it into a tool, or into ctx.run if it only reads"
 
 _LAST_OF_ASYNCIO = ("asyncio.unix_events", "asyncio.windows_events")  # the package imports one after all else
-_BLOCKING = ("_redirects.py", "_loop.py")  # the files through which a workflow calls asyncio.run and the like
+
 
 _SIDE_EFFECTS = {
     **dict.fromkeys(("socket.connect", "socket.sendto", "socket.sendmsg", "socket.getaddrinfo"), "uses the network"),
@@ -44,20 +42,12 @@ def misuse(error: BaseException) -> BaseException:
     return error if workflow is None else workflow.misused(error)
 
 
-def reads_attribute(frame: FrameType) -> bool:
-    """Reports whether the app's code reads an attribute directly, and does not probe for it with hasattr or getattr."""
-    instruction = opcode.opname[frame.f_code.co_code[frame.f_lasti]]
-    return instruction in ("LOAD_ATTR", "LOAD_METHOD") and _errors.in_application(frame.f_code.co_filename)
-
-
 def watch_caller() -> None:
     """Notices if the calling function passes an operation to a library, which refuses it with an error of its own.
 
     Only a tracer sees an error that is caught. It is slow, so it ends at the next await, and never replaces a debugger's.
     """
-    frame: Any = sys._getframe()
-    while _errors.in_sdk(frame.f_code.co_filename):
-        frame = frame.f_back
+    frame: Any = _stack.outside_sdk(sys._getframe())
 
     def trace(_: object, event: str, arg: Any) -> Any:
         if event == "exception" and issubclass(arg[0], (TypeError, ValueError)) and "Operation" in str(arg[1]):
@@ -76,7 +66,9 @@ def install() -> None:
     """Installs the hook, which affects only an active workflow."""
 
     def audit(event: str, arguments: Any) -> None:
-        if event in _SIDE_EFFECTS and (workflow := active.get()) is not None and (line := _application_line()):
+        if event in _SIDE_EFFECTS and (workflow := active.get()) is not None:
+            if (line := _stack.side_effect_line(sys._getframe().f_back)) is None:
+                return
             if strict.get():
                 raise misuse(_errors.Stuck(f"{line} {_SIDE_EFFECTS[event]} in a workflow; {REMEDY}"))
             workflow.side_effect(line, _SIDE_EFFECTS[event])
@@ -84,17 +76,3 @@ def install() -> None:
             workflow.execution.provide_loop()
 
     sys.addaudithook(audit)
-
-
-def _application_line() -> str | None:
-    """Returns the app's innermost line, unless it belongs to logging or an import, which a replay does not repeat."""
-    line = outermost = None
-    frame: Any = sys._getframe(2)
-    while frame is not None and (not _errors.in_sdk(file := frame.f_code.co_filename) or file.endswith(_BLOCKING)):
-        if frame.f_globals.get("__name__", "").partition(".")[0] in ("logging", "importlib", "_frozen_importlib"):
-            return None
-        outermost = _errors.location(frame)
-        if line is None and _errors.in_application(frame.f_code.co_filename):
-            line = outermost
-        frame = frame.f_back
-    return line or outermost

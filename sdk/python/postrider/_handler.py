@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
 
-from . import _effects, _errors, _failure, _hints, _nesting, _notes, _payload, _time, _topics, _types
+from . import _effects, _errors, _failure, _hints, _nesting, _notes, _payload, _stack, _time, _topics, _types
 from ._effects import Effects, Reply
 from ._errors import Broken, Failure, Refused, Stuck
 from ._journal import VERSION_KEY
@@ -331,7 +331,7 @@ class HandlerAgent:
                 else:
                     handler.arguments(input)
         except (Stuck, Refused, _errors.Invalid) as error:
-            raise Stuck(f"{error}{_errors.defined_at(handler.method if handler else self.cls)}") from None
+            raise Stuck(f"{error}{_stack.defined_at(handler.method if handler else self.cls)}") from None
 
     def _check_distinct(self, first: Trigger, second: Trigger) -> None:
         """The node does not say which rule an input has matched, so the input alone must determine its handler."""

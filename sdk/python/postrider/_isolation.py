@@ -20,15 +20,14 @@ from collections import deque
 from types import CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
 
-from . import _errors
+from . import _stack
 from ._json import SCALARS
-from ._scheduler import package
 
 # Functions that change the process in a way that no snapshot shows.
 _PROCESS_WIDE = {"acquire", "chdir", "enter_context", "flock", "lockf", "seed", "setlocale", "setstate", "tzset"}
 
 # The packages whose own with blocks hold nothing that another run needs, and the managers of which that is true anywhere.
-_HARMLESS_PACKAGES = {__package__, "agents", "anyio", "asyncio", "pydantic_ai", "pydantic_graph"}
+_HARMLESS_PACKAGES = {"agents", "anyio", "asyncio", "pydantic_ai", "pydantic_graph"}
 _HARMLESS_MANAGERS = {
     *("contextlib.suppress", "contextlib.nullcontext", "asyncio.Timeout", "asyncio.TaskGroup"),
     *("anyio.CancelScope", "anyio.TaskGroup", "anyio.fail_after", "anyio.fail_at", "pydantic_ai.iter"),
@@ -57,13 +56,7 @@ class Sites:
     def add(self, operation: str, live: bool) -> None:
         words = operation.split(" ", 2)
         site: list[Any] = words[: 2 if words[0] == "call" else 1]  # a topic or a type may differ in each iteration
-        frame: Any = sys._getframe(2)
-        while frame is not None:
-            if frame.f_globals.get("__package__") != __package__:
-                site += id(frame.f_code), frame.f_lasti
-            elif frame.f_code.co_name in ("_main", "_apply"):
-                break
-            frame = frame.f_back
+        site += _stack.call_site(sys._getframe(2))
         (self.live if live else self.replayed).add(key := hash(tuple(site)))
         if live:
             self.latest.add(key)
@@ -95,7 +88,7 @@ def _parts(value: Any) -> list[Any]:
             return [len(value), *itertools.islice(value, _MAX_ITEMS)]
         if value is os.environ:
             return [hash(tuple(vars(value)["_data"].values()))]
-        if kind in (SimpleNamespace, threading.local) or _errors.defined_in_application(kind):
+        if kind in (SimpleNamespace, threading.local) or _stack.defined_in_application(kind):
             return list(vars(value).values()) if hasattr(value, "__dict__") else gc.get_referents(value)
     except Exception:  # another thread is changing it
         return [object()]
@@ -163,11 +156,11 @@ class Shared:
         if kind in (MethodType, staticmethod, classmethod, property, functools.partial):
             return gc.get_referents(value)
         if issubclass(kind, type):
-            return [*vars(value).values(), *value.__bases__] if _errors.defined_in_application(value) else []
+            return [*vars(value).values(), *value.__bases__] if _stack.defined_in_application(value) else []
         if kind is not FunctionType:
             return [kind, *_parts(value)] if kind in (dict, list, tuple) and len(value) < _MAX_ITEMS else [kind]
 
-        if value is not self._function and not _errors.in_application(value.__code__.co_filename):
+        if value is not self._function and not _stack.in_application(value.__code__.co_filename):
             return [] if hasattr(value, "__postrider_tool__") else [getattr(value, "__wrapped__", None)]
         if value.__code__ in self._outside:
             return []
@@ -202,15 +195,15 @@ class Shared:
 
 def _has_variables(value: Any) -> bool:
     if isinstance(value, ModuleType):
-        return value is os or _errors.in_application(vars(value).get("__file__") or "<builtin>")
-    return isinstance(value, type) and _errors.defined_in_application(value)
+        return value is os or _stack.in_application(vars(value).get("__file__") or "<builtin>")
+    return isinstance(value, type) and _stack.defined_in_application(value)
 
 
 def in_with_block(coroutine: Any, loop: object) -> bool:
     """Reports whether a coroutine waits inside a with block, which may hold a lock, a file or a transaction."""
     while frame := getattr(coroutine, "cr_frame", None):
-        is_checked = _errors.in_application(frame.f_code.co_filename) or package(frame) not in _HARMLESS_PACKAGES
-        depth = _with_depth(frame.f_code, frame.f_lasti) if is_checked else 0
+        is_trusted = _stack.in_sdk(frame.f_code.co_filename) or _stack.in_library(frame, _HARMLESS_PACKAGES)
+        depth = 0 if is_trusted else _with_depth(frame.f_code, frame.f_lasti)
         if depth and depth > _harmless_blocks(coroutine, frame, loop):
             return True
         coroutine = coroutine.cr_await
@@ -240,7 +233,7 @@ def _is_harmless(manager: Any, loop: object) -> bool:
     module, name = type(manager).__module__.partition(".")[0], type(manager).__name__
     if module == "contextlib" and name.endswith("GeneratorContextManager"):
         frame = getattr(manager.gen, "gi_frame", None) or getattr(manager.gen, "ag_frame", None)
-        module, name = package(frame) if frame else "", getattr(manager.gen, "__name__", "")
+        module, name = _stack.package(frame) if frame else "", getattr(manager.gen, "__name__", "")
     is_own_lock = module == "asyncio" and loop is not None and getattr(manager, "_loop", None) is loop
     return is_own_lock or f"{module}.{name}" in _HARMLESS_MANAGERS
 

@@ -16,10 +16,10 @@ import traceback
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any, Callable
 
-from . import _cleanup, _errors, _redirects, _time, _tool
+from . import _cleanup, _errors, _redirects, _stack, _time, _tool
 from ._errors import Cancelled, Failure, Stuck, Timeout, Uncertain
 from ._gathers import INTERRUPTED
-from ._scheduler import DEADLINE, OUTCOMES, Branch, Operation, package, settled
+from ._scheduler import DEADLINE, OUTCOMES, Branch, Operation, settled
 from ._tasks import THREADS, Future, Task, gathered
 
 if TYPE_CHECKING:
@@ -109,7 +109,8 @@ class Loop(_Base):  # type: ignore[misc]
 
         task = Task(self, Branch(self.scheduler, coro))
         task.branch.context = contextvars.copy_context() if context is None else context
-        task.branch.origin, task.of_application = self.execution.caller(), _is_called_by_application()
+        task.branch.origin = self.execution.caller()
+        task.of_application = _stack.is_called_by_application(Branch.advance.__code__)
         task.set_name(name or f"Task-{task._number}")
         self.used, self._tasks[task] = True, None
         asyncio._register_task(task)  # type: ignore[arg-type]
@@ -354,7 +355,7 @@ class Loop(_Base):  # type: ignore[misc]
 
         equivalent: BaseException = error
         if isinstance(error, (TimeoutError, asyncio.TimeoutError)):
-            equivalent = Timeout(f"the wait at {_errors.raised_at(error) or 'an asyncio timeout'} timed out")
+            equivalent = Timeout(f"the wait at {_stack.raised_at(error) or 'an asyncio timeout'} timed out")
             equivalent.__context__ = error
         elif isinstance(error, asyncio.CancelledError) and self.execution.stopped is not None:
             equivalent = Cancelled(self.execution.stopped)
@@ -379,7 +380,7 @@ class Loop(_Base):  # type: ignore[misc]
             return outcome if isinstance(outcome, OUTCOMES) else None
         if isinstance(error, (_errors.StepError, KeyboardInterrupt, SystemExit)):
             return None
-        if isinstance(outcome, OUTCOMES) or not task.of_application or _is_of_library(error):
+        if isinstance(outcome, OUTCOMES) or not task.of_application or _stack.is_library_error(error):
             return error
 
         # Otherwise later steps would be committed before the bug pauses the run, and the fixed code would not replay.
@@ -452,19 +453,6 @@ def _run(handle: asyncio.Handle) -> None:
         handle._run()
 
 
-def _is_called_by_application() -> bool:
-    frame: Any = sys._getframe()
-    while package(frame) in (__package__, "asyncio", "anyio") and frame.f_code is not Branch.advance.__code__:
-        frame = frame.f_back
-    return _errors.in_application(frame.f_code.co_filename)
-
-
-def _is_of_library(error: BaseException) -> bool:
-    """Reports whether an installed package defines an exception. Frameworks use theirs for control flow."""
-    file = getattr(sys.modules.get(type(error).__module__), "__file__", None) or ""
-    return "-packages" in file and not _errors.in_sdk(file)
-
-
 def _refusal(name: str) -> Callable[..., Future]:
     problem = _IO if name.startswith(_IO_METHODS) else f"a workflow's event loop does not support {name}"
     return lambda loop, *_, **__: Loop.refuse(loop, problem)
@@ -473,4 +461,5 @@ def _refusal(name: str) -> Callable[..., Future]:
 for _name in vars(asyncio.AbstractEventLoop).keys() - vars(Loop).keys():
     if not _name.startswith("_"):
         setattr(Loop, _name, _refusal(_name))
+_stack.mark_asyncio(__file__, _redirects.__file__)
 _redirects.install(Loop)

@@ -6,7 +6,7 @@ import os
 import sys
 from typing import Any, Callable
 
-from . import _errors, _hints, _journal, _json, _pydantic, _schema, _warnings
+from . import _errors, _hints, _journal, _json, _pydantic, _schema, _stack, _warnings
 from ._cache import Cache
 from ._errors import Broken, Refused, StepError, Stuck
 from ._flow import WorkflowAgent
@@ -25,7 +25,7 @@ class Program:
         self.agents: dict[str, HandlerAgent | WorkflowAgent] = {}
         self.watched: set[str] = set()
         self.tools.agents = self.agents
-        self.where = _errors.location(sys._getframe())
+        self.where = _stack.location(sys._getframe())
         self.unserved: list[str] = []  # warnings about the rest of the process
 
     def add(self, agent: HandlerAgent | WorkflowAgent) -> None:
@@ -68,7 +68,7 @@ class Program:
 
     def describe(self) -> Object:
         loaded = (vars(module).get("__file__") for module in list(sys.modules.values()) if hasattr(module, "__dict__"))
-        sources = {os.path.abspath(f) for f in loaded if isinstance(f, str) and _errors.in_application(f)}
+        sources = {os.path.abspath(f) for f in loaded if isinstance(f, str) and _stack.in_application(f)}
         connects = [{"agent": agent, "run": run} for agent, run in self.connects()]
         return {
             "version": 1,

@@ -13,8 +13,7 @@ from collections.abc import Iterable, Iterator
 from types import FunctionType
 from typing import Any, Callable
 
-from . import _guard
-from ._scheduler import package
+from . import _guard, _stack
 from ._tasks import FOREIGN, Task, gathered
 
 if sys.version_info >= (3, 11):
@@ -153,7 +152,7 @@ def _hide_from_django(loop_class: type) -> None:
     def get_running_loop() -> Any:
         if type(loop := original()) is loop_class:
             caller = sys._getframe(1)
-            if package(caller) in ("django", "asgiref") and not caller.f_code.co_flags & inspect.CO_COROUTINE:
+            if _stack.package(caller) in ("django", "asgiref") and not caller.f_code.co_flags & inspect.CO_COROUTINE:
                 raise RuntimeError("no running event loop")
         return loop
 

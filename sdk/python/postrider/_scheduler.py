@@ -11,7 +11,7 @@ from contextvars import Context
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Callable, Generic, NoReturn, TypeVar
 
-from . import _errors, _guard
+from . import _errors, _guard, _stack
 from ._errors import Cancelled, Failure, Uncertain
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ class Operation(Generic[T]):
 
         def __getattr__(self, name):
             error = AttributeError(_NOT_A_RESULT)
-            is_probe = name.startswith("_") or not _errors.in_application(sys._getframe(1).f_code.co_filename)
+            is_probe = name.startswith("_") or not _stack.in_application(sys._getframe(1).f_code.co_filename)
             raise error if is_probe else _guard.misuse(error)
 
 
@@ -288,16 +288,12 @@ class Scheduler:
             sys.unraisablehook = hook
 
 
-def package(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]
-
-
 def source_line(frames: list[FrameType], branch: Branch | None) -> str | None:
     """Returns the line that best describes the frames of a branch, which are given innermost first."""
     for frame in frames:
-        if _errors.in_application(frame.f_code.co_filename):
-            return _errors.location(frame)
+        if _stack.in_application(frame.f_code.co_filename):
+            return _stack.location(frame)
     if branch is not None and branch.origin:
         return branch.origin
-    others = (f for f in frames if not _errors.in_sdk(f.f_code.co_filename) and package(f) != "asyncio")
-    return _errors.location(next(others, None))
+    others = (f for f in frames if not _stack.in_sdk(f.f_code.co_filename) and _stack.package(f) != "asyncio")
+    return _stack.location(next(others, None))

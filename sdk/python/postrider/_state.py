@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Hashable
 from typing import Any
 
-from . import _columns, _errors, _hints, _json, _notes, _records, _transfer, _values
+from . import _columns, _errors, _hints, _json, _notes, _records, _stack, _transfer, _values
 from ._errors import Invalid, Stuck
 from ._json import Object
 from ._notes import Note
@@ -243,7 +243,7 @@ def _summary(value: Any, depth: int = 3) -> Any:
     if kind in _json.SCALARS or kind is itertools.count:
         return repr(value) if kind in (float, itertools.count) else value
     if not isinstance(value, (dict, *_values.ARRAYS)):
-        is_own = kind is types.SimpleNamespace or (hasattr(value, "__dict__") and _errors.defined_in_application(kind))
+        is_own = kind is types.SimpleNamespace or (hasattr(value, "__dict__") and _stack.defined_in_application(kind))
         return _summary(vars(value), depth - 1) if depth and is_own else id(value)
     if not depth or len(value) > 100:
         return len(value)

@@ -18,6 +18,7 @@ from . import (
     _nesting,
     _notes,
     _output,
+    _stack,
     _tool,
     _transfer,
     _trial,
@@ -261,6 +262,7 @@ class Step:
             self._apply(entry, live=True)
         return entry
 
+    @_stack.runs_scheduler
     def _apply(self, entry: Object, live: bool) -> None:
         self._applied += 1
         self.execution.begin(entry, live)
@@ -306,6 +308,7 @@ class Step:
         self.started, self.asker = True, entry.get("asker")
         self.execution.scheduler.spawn(self._main(arguments))
 
+    @_stack.awaits_workflow
     async def _main(self, arguments: list[Any]) -> None:
         execution = self.execution
         coroutine: Any = self.agent.function(self.context, *arguments)
@@ -321,17 +324,17 @@ class Step:
                 if execution.scheduler.loop is not None:
                     execution.scheduler.loop.protect()
 
-            result = _encode_result(value, _errors.location(frame))
+            result = _encode_result(value, _stack.location(frame))
             snapshot = _values.clone(value) if self.asker else None  # other branches may still change it
             if execution.scheduler.cancelled is not None:
                 raise execution.scheduler.cancelled
             if execution.gathers.interrupted_by is not None:  # the branches have not done their work
                 raise execution.gathers.interrupted_by
-            execution.record("return", _errors.location(frame))
+            execution.record("return", _stack.location(frame))
             await self._cancel_tasks()
             await self._finish_branches()
         except Restart as restart:
-            execution.record("restart", _errors.location(frame))
+            execution.record("restart", _stack.location(frame))
             await self._cancel_tasks()
             await execution.drain()
             if execution.stopped is not None:
@@ -343,7 +346,7 @@ class Step:
                 self.restart = restart
         except (Failure, Uncertain, Cancelled) as error:
             self.error = error
-            execution.record("fail", _errors.location(frame))
+            execution.record("fail", _stack.location(frame))
             await self._compensate(error)
         else:
             if self.asker is not None:

@@ -13,9 +13,9 @@ import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from . import _cleanup
+from . import _cleanup, _stack
 from ._errors import Cancelled, Uncertain
-from ._scheduler import Branch, Operation, package
+from ._scheduler import Branch, Operation
 
 if TYPE_CHECKING:
     from ._loop import Loop
@@ -94,7 +94,7 @@ class Task(Future):
             return False
 
         self._requests, self._message = self._requests + 1, msg
-        if package(sys._getframe(1)) == "anyio":
+        if _stack.package(sys._getframe(1)) == "anyio":
             self._in_cancelled_scope = True
         else:
             self._pending += (_Request(self._requests, self.timeout_origin or []),)
@@ -103,7 +103,7 @@ class Task(Future):
 
     def uncancel(self) -> int:
         self._requests = max(0, self._requests - 1)
-        if package(sys._getframe(1)) != "anyio":
+        if _stack.package(sys._getframe(1)) != "anyio":
             if self._pending:
                 self._pending = self._pending[:-1]
             elif self._deferred and self._deferred[-1].number > self._requests:
@@ -186,7 +186,8 @@ class Task(Future):
     def _group(self) -> Any:
         """Returns the task group at whose end the task waits."""
         for frame in self.branch.frames()[-1:]:
-            if frame.f_code.co_name in ("__aexit__", "_aexit") and package(frame) in ("asyncio", "anyio", "taskgroup"):
+            is_exit = frame.f_code.co_name in ("__aexit__", "_aexit")
+            if is_exit and _stack.package(frame) in ("asyncio", "anyio", "taskgroup"):
                 return group if hasattr(group := frame.f_locals.get("self"), "_tasks") else None
         return None
 

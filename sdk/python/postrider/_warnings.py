@@ -13,8 +13,8 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from . import _handler, _hints, _pydantic, _topics
-from ._errors import defined_at
 from ._handler import HandlerAgent
+from ._stack import defined_at
 
 if TYPE_CHECKING:
     from ._program import Program

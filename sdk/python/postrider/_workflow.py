@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Coroutine
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Callable, Literal, NoReturn, Optional, TypeVar, Union, cast, overload
 
-from . import _effects, _fingerprints, _guard, _hints, _json, _messages, _notes, _schema, _time, _undo, _values
+from . import _effects, _fingerprints, _guard, _hints, _json, _messages, _notes, _schema, _stack, _time, _undo, _values
 from ._effects import Effects, Reply
 from ._errors import Cancelled
 from ._execution import Execution, Selected
@@ -101,7 +101,7 @@ class Workflow(Effects):
 
         def __getattr__(self, name):
             error = AttributeError(f"the ctx of a workflow has no {name}")
-            raise _guard.misuse(error) if _guard.reads_attribute(sys._getframe(1)) else error
+            raise _guard.misuse(error) if _stack.reads_attribute(sys._getframe(1)) else error
 
     @property
     def now(self) -> datetime:
