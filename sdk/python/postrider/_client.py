@@ -11,17 +11,14 @@ import time
 import uuid
 from collections.abc import Generator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Callable, TypeVar, Union, cast
+from typing import Any, Callable, Protocol, TypeVar, Union, cast
 
-from . import _app, _json, _simlimits, _time
+from . import _app, _json, _time
 from ._http import LOST, Http, Request, Response
 from ._json import Object
+from ._limits import MAX_INPUT
 from ._simnames import run_name
 from ._time import Duration
-
-if TYPE_CHECKING:
-    from ._sim import Sim
-    from ._simclient import SimRoutes
 
 T = TypeVar("T")
 Target = Union[str, Callable[..., Any]]
@@ -32,6 +29,20 @@ Plan = Generator[tuple[float, Request, float], Response, T]
 _MAX_WAIT = 25.0  # of one request, which is below the usual timeouts of proxies
 _PATIENCE = 10.0  # for the response to a first attempt; it doubles, so that a large body can pass a slow link
 _RETRIED = (408, 500, 502, 503, 504)
+
+
+class Transport(Protocol):
+    """Carries requests to a node. Timeouts are measured by its clock, in seconds."""
+
+    def clock(self) -> float: ...
+    def exchange(self, request: Request, timeout: float) -> Response: ...
+    async def exchange_async(self, request: Request, timeout: float) -> Response: ...
+
+
+class SimulatedNode(Protocol):
+    """What a client needs from a Sim."""
+
+    def _transport(self) -> Transport: ...
 
 
 @dataclass(frozen=True)
@@ -80,7 +91,7 @@ class ResultTimeout(_NoResult, TimeoutError):
 class _Plans:
     def __init__(
         self,
-        node: str | Sim = "http://127.0.0.1:8420",
+        node: str | SimulatedNode = "http://127.0.0.1:8420",
         *,
         token: str | None = None,
         tenant: str = "default",
@@ -89,13 +100,13 @@ class _Plans:
     ) -> None:
         """node is a URL or a Sim. timeout limits each call, with its retries. ca_file has a CA certificate, as PEM."""
         self._timeout = _time.seconds(timeout)
-        self._node: Http | SimRoutes
         if isinstance(node, str):
-            self._node, self._clock = Http(node, token, tenant, ca_file), time.monotonic
+            self._node: Transport = Http(node, token, tenant, ca_file)
+        elif hasattr(type(node), "_transport"):
+            self._node = node._transport()
         else:
-            from . import _simclient
-
-            self._node, self._clock = _simclient.SimRoutes(node), lambda: node.now.timestamp()
+            raise TypeError(f"a client needs a URL or a Sim, not {node!r}")
+        self._clock = self._node.clock
 
     def _start(self, workflow: Target, data: Any, run: str | None, key: str | None) -> Plan[str]:
         run = uuid.uuid4().hex if run is None else _text("run", run)
@@ -109,8 +120,8 @@ class _Plans:
 
     def _send(self, agent: Target, run: str, type: str, data: Any, key: str | None) -> Plan[None]:
         body = _json.to_bytes(_json.encode(data, path="data"))
-        if len(body) > _simlimits.MAX_INPUT:  # the node would close the connection, which looks like an outage
-            raise ValueError(f"the data has {len(body)} bytes; the limit is {_simlimits.MAX_INPUT}")
+        if len(body) > MAX_INPUT:  # the node would close the connection, which looks like an outage
+            raise ValueError(f"the data has {len(body)} bytes; the limit is {MAX_INPUT}")
         request = _request("inputs", agent, run, type=_text("type", type))
         yield from self._retry(request._replace(key=_key(key), body=body), self._clock() + self._timeout)
 

@@ -13,11 +13,10 @@ from . import _defaults, _effects, _errors, _hints, _isolation, _json, _messages
 from ._errors import Refused, StepError, Stuck
 from ._execution import Execution
 from ._json import Object
+from ._limits import MAX_STATE
 from ._step import RunFailed, Step
 from ._subscription import Options, Schedule, Subscription, Triggers
 from ._tool import Tools
-
-MAX_STATE = 16 << 20
 
 # After this many failed attempts of a step, such as crashes or timeouts, the code is not executed again.
 _ATTEMPTS_WITH_INPUT = 3

@@ -13,13 +13,12 @@ from typing import Any, Callable, NamedTuple, TypeVar
 from . import _effects, _errors, _failure, _hints, _nesting, _notes, _payload, _stack, _time, _topics, _types
 from ._effects import Effects, Reply
 from ._errors import Broken, Failure, Refused, Stuck
-from ._journal import VERSION_KEY
 from ._json import Object
+from ._limits import VERSION_KEY
 from ._state import State, StateClass
 from ._subscription import Options, Schedule, Subscription, read_options
 from ._time import Duration
-from ._tool import Request, Tools
-from ._typed import P
+from ._tool import P, Request, Tools
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -49,6 +49,9 @@ class Http:
         if token is not None:
             self._headers.append(f"Authorization: Bearer {token.strip()}")
 
+    def clock(self) -> float:
+        return time.monotonic()
+
     def exchange(self, request: Request, timeout: float) -> Response:
         deadline, chunks = time.monotonic() + timeout, []
         plain = socket.create_connection(self._address, timeout)

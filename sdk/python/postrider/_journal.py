@@ -48,8 +48,8 @@ from typing import Any, NamedTuple
 from . import _json, _memory
 from ._errors import Stuck
 from ._json import Object
+from ._limits import VERSION_KEY
 
-VERSION_KEY = "postrider_journal"
 VERSION = 4
 MAX_PROGRESS = 16 << 10
 

@@ -12,6 +12,7 @@ from ._errors import Broken, Refused, StepError, Stuck
 from ._flow import WorkflowAgent
 from ._handler import HandlerAgent
 from ._json import Object
+from ._limits import VERSION_KEY
 from ._step import RunFailed
 from ._subscription import Schedule, Subscription, Triggers
 from ._tool import Tools, check_name, in_step
@@ -122,7 +123,7 @@ class Program:
 
     def _former_workflow(self, request: Object) -> WorkflowAgent | None:
         """Stands in for a workflow that was renamed or removed. Its runs cannot replay, but they can abort."""
-        if not isinstance(request.get("state"), dict) or _journal.VERSION_KEY not in request["state"]:
+        if not isinstance(request.get("state"), dict) or VERSION_KEY not in request["state"]:
             return None
 
         async def missing(_: object) -> None:

@@ -5,15 +5,19 @@ from __future__ import annotations
 import difflib
 import sys
 from datetime import datetime, timedelta, timezone
-from typing import Any, Callable
+from typing import TYPE_CHECKING, Any, Callable
 
 from . import _cron, _json, _notes, _simlimits, _time, _topics, _transfer
 from ._app import App
+from ._limits import MAX_INPUT
 from ._program import Program
 from ._simnames import run_name
 from ._simnode import Node, Paused
 from ._simrun import NODE, Command, DeadLetter, Event, Input, Message, Record, Run
 from ._time import Duration
+
+if TYPE_CHECKING:
+    from ._client import Transport
 
 __all__ = ["Command", "DeadLetter", "Event", "Message", "Paused", "Sim"]
 
@@ -55,7 +59,7 @@ class Sim(Record):
         """Sends an input, as postrider send does. With form, data has the fields of an HTTP form."""
         self._node.check_agent(agent)
         fields = {"type": type, **_transfer.content(data), "source": "cli"}
-        _simlimits.check_input({"agent": agent, "run": run, **fields}, _simlimits.MAX_INPUT)
+        _simlimits.check_input({"agent": agent, "run": run, **fields}, MAX_INPUT)
         self._node.arrive(Input(agent, run, {**fields, "source": "http", "form": True} if form else fields))
         self._node.settle()
 
@@ -228,6 +232,11 @@ class Sim(Record):
                 return self._node.runs[key]
         known = ", ".join(found.label for found in self._node.runs.values()) or "none"
         raise KeyError(f"there is no run {run}; the runs are {known}")
+
+    def _transport(self) -> Transport:
+        from ._simclient import SimRoutes  # which imports asyncio and ssl
+
+        return SimRoutes(self)
 
 
 def _combine(apps: tuple[App, ...]) -> Program:

@@ -23,9 +23,10 @@ _lock = threading.RLock()
 
 class SimRoutes:
     def __init__(self, sim: Sim) -> None:
-        if not isinstance(sim, Sim):
-            raise TypeError(f"a client needs a URL or a Sim, not {sim!r}")
         self._sim, self._accepted = sim, _accepted.setdefault(sim, {})
+
+    def clock(self) -> float:
+        return self._sim.now.timestamp()
 
     async def exchange_async(self, request: Request, timeout: float) -> Response:
         return await asyncio.to_thread(self.exchange, request, timeout)  # async tools need their own event loop

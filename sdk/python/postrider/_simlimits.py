@@ -7,15 +7,13 @@ import re
 from typing import Any
 
 from . import _json, _topics
-from ._flow import MAX_STATE
-from ._journal import VERSION_KEY
 from ._json import Object
+from ._limits import MAX_STATE, VERSION_KEY
 from ._simnames import NAME
 from ._subscription import Subscription
 
 MAX_RECORD = 256 << 10
 MAX_RESULT = 1 << 20
-MAX_INPUT = 8 << 20
 MAX_CONTINUE = 10_000
 
 _MAX_EFFECTS, _MAX_WORKFLOW_EFFECTS, _MAX_EFFECT_BYTES = 1000, 10_000, 8 << 20

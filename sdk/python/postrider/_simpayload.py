@@ -8,6 +8,7 @@ from typing import Any
 
 from . import _json, _nesting, _simlimits
 from ._json import Object
+from ._limits import MAX_INPUT
 
 _REQUIRED = ("specversion", "id", "source", "type")
 _OPTIONAL = ("subject", "time", "datacontenttype", "data", "data_base64", "toagent", "torun", "inputid", "expirytime")
@@ -24,7 +25,7 @@ def read(payload: bytes, envelope: Object) -> Object:
         if content.keys() == {"json"}:
             fields["payload"] = payload.decode()
 
-    _simlimits.check_input(fields, _simlimits.MAX_INPUT)
+    _simlimits.check_input(fields, MAX_INPUT)
     return fields
 
 

@@ -13,10 +13,18 @@ import threading
 from collections.abc import Container, Coroutine
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Callable, NamedTuple
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple, TypeVar
 
 from . import _debugger, _errors, _guard, _hints, _json, _notes, _pydantic, _schema, _transfer, _types
 from ._json import Object
+
+if TYPE_CHECKING:
+    from typing_extensions import ParamSpec  # type checkers include it, and Python 3.9 has none
+
+    P = ParamSpec("P")  # the parameters of a tool
+else:
+    P = TypeVar("P")
+
 
 if TYPE_CHECKING:
     import asyncio

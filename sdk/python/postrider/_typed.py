@@ -7,13 +7,7 @@ from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
 from . import _guard
 from ._json import Object
 from ._scheduler import Operation
-
-if TYPE_CHECKING:
-    from typing_extensions import ParamSpec  # type checkers include it, and Python 3.9 has none
-
-    P = ParamSpec("P")
-else:
-    P = TypeVar("P")
+from ._tool import P
 
 T = TypeVar("T")
 

@@ -17,8 +17,8 @@ from ._execution import Execution, Selected
 from ._json import Object
 from ._scheduler import FOREIGN_AWAIT, Operation, Restart
 from ._time import Duration
-from ._tool import Request, Tools
-from ._typed import P, TypedTool
+from ._tool import P, Request, Tools
+from ._typed import TypedTool
 
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")

@@ -1,0 +1,6 @@
+"""The node's limits, as far as both Sim and another part of the SDK need them."""
+
+MAX_INPUT = 8 << 20
+MAX_STATE = 16 << 20
+
+VERSION_KEY = "postrider_journal"  # marks a state as a workflow's journal, whose steps may have more effects
