@@ -13,7 +13,7 @@ from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Any, Callable, Protocol, TypeVar, Union, cast
 
-from . import _app, _json, _time
+from . import _aliases, _app, _json, _time
 from ._http import LOST, Http, Request, Response
 from ._json import Object
 from ._limits import MAX_INPUT
@@ -302,3 +302,6 @@ def _error(kind: type[ClientError], text: str, request: Request, **fields: Any) 
     error = kind(text)
     vars(error).update(fields, run=request.run, key=request.key)
     return error
+
+
+_aliases.add(__name__, "_client")

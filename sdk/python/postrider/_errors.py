@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from . import _stack
+from . import _aliases, _stack
 
 # Exceptions as PACKAGE.CLASS, so that the SDK need not import them. Those of requests, urllib and pyserial are OSErrors.
 _TRANSIENT = {
@@ -193,3 +193,6 @@ def detail(error: BaseException) -> str:
     while frames is not None and _stack.in_sdk(frames.tb_frame.f_code.co_filename):
         frames = frames.tb_next
     return "".join(traceback.format_exception(type(error), error, frames))
+
+
+_aliases.add(__name__, "_errors")

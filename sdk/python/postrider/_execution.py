@@ -12,7 +12,7 @@ from datetime import datetime
 from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
-from . import _defaults, _errors, _failure, _journal, _json, _messages, _stack, _time
+from . import _aliases, _defaults, _errors, _failure, _journal, _json, _messages, _stack, _time
 from ._effects import ASK_PREFIX, CANCEL_ASK, Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._fingerprints import Fingerprints
@@ -587,3 +587,6 @@ def _loop_class() -> type[Loop]:
 
 def cancellation_text(reason: str) -> str:
     return f"cancelled: {reason}" if reason else "cancelled"
+
+
+_aliases.add(__name__, "_execution")

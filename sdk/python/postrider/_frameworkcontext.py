@@ -19,7 +19,7 @@ from typing import Any, cast
 
 from pydantic import BaseModel, TypeAdapter
 
-from . import _stack
+from . import _aliases, _stack
 
 _REF, _CLASS, _VALUE = "postrider/ref", "postrider/class", "postrider/value"
 _MAPPINGS = (dict, Counter, OrderedDict)
@@ -146,7 +146,7 @@ class Snapshot:
 
 
 def class_name(kind: Any) -> str:
-    name = f"{kind.__module__}:{kind.__qualname__}"
+    name = f"{_aliases.module_of(kind)}:{kind.__qualname__}"
     _classes[name] = kind
     return name
 

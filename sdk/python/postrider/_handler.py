@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
 
-from . import _effects, _errors, _failure, _hints, _nesting, _notes, _payload, _stack, _time, _topics, _types
+from . import _aliases, _effects, _errors, _failure, _hints, _nesting, _notes, _payload, _stack, _time, _topics, _types
 from ._effects import Effects, Reply
 from ._errors import Broken, Failure, Refused, Stuck
 from ._json import Object
@@ -424,3 +424,6 @@ def marked_methods(cls: type) -> Object:
 def _is_message(input: Object) -> bool:
     data = input["data"]
     return input["type"] == "mqtt.message" and isinstance(data, dict) and isinstance(data.get("topic"), str)
+
+
+_aliases.add(__name__, "_handler")

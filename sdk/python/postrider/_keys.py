@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from . import _errors, _json
+from . import _aliases, _errors, _json
 
 
 def _by_either_key(method: Any) -> Any:
@@ -34,3 +34,6 @@ class TypedKeys(dict[Any, Any]):
     __contains__, __getitem__, get = map(_by_either_key, (dict.__contains__, dict.__getitem__, dict.get))
     __setitem__, __delitem__ = map(_by_either_key, (dict.__setitem__, dict.__delitem__))
     pop, setdefault = map(_by_either_key, (dict.pop, dict.setdefault))
+
+
+_aliases.add(__name__, "_keys")

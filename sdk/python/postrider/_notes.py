@@ -22,6 +22,7 @@ import weakref
 from collections.abc import Iterable
 from typing import Any
 
+from . import _aliases
 from ._json import Object
 
 Note = Object
@@ -76,7 +77,7 @@ def join(parts: Iterable[tuple[Any, Note]], uniform: bool = False) -> Note:
 @functools.lru_cache(maxsize=1024)
 def name(kind: Any) -> str:
     """Returns MODULE:CLASS. The program has the name under which a test or another app imports it."""
-    return f"{main_name() if kind.__module__ == '__main__' else kind.__module__}:{kind.__qualname__}"
+    return f"{main_name() if kind.__module__ == '__main__' else _aliases.module_of(kind)}:{kind.__qualname__}"
 
 
 def main_name() -> str:

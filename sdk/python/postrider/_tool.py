@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, TypeVar
 
-from . import _debugger, _errors, _guard, _hints, _json, _notes, _pydantic, _schema, _transfer, _types
+from . import _aliases, _debugger, _errors, _guard, _hints, _json, _notes, _pydantic, _schema, _transfer, _types
 from ._json import Object
 
 if TYPE_CHECKING:
@@ -353,3 +353,6 @@ def finish(value: Any) -> Any:
     if error is not None:
         raise error
     return result
+
+
+_aliases.add(__name__, "_tool")
