@@ -13,6 +13,7 @@ import (
 // The patterns for Python name files, because a directory would include caches and leave out names that start with "_".
 //
 //go:embed sdk/python/pyproject.toml sdk/python/postrider/*.py sdk/python/postrider/py.typed
+//go:embed sdk/python/postrider/*/*.py sdk/python/postrider/*/*/*.py
 //go:embed sdk/javascript/package.json sdk/javascript/index.* sdk/javascript/lib
 //go:embed sdk/javascript/ai.* sdk/javascript/types
 var sdkSources embed.FS

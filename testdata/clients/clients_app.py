@@ -1,7 +1,8 @@
 """An app whose tool uses the clients."""
 
 import client
-from postrider import App, _errors
+from postrider import App
+from postrider._base import errors as _errors
 
 app = App()
 

@@ -5,17 +5,26 @@ Declare them on an App, call app.main(), and run the program with: postrider dev
 
 import typing as _typing
 
-from ._app import App
-from ._errors import Cancelled, Failure, Timeout, Uncertain
-from ._execution import Selected
-from ._handler import Context, Result, on
-from ._scheduler import Operation
-from ._tool import Call, current_call
-from ._workflow import Workflow
+from ._agents.handler import Context, Result, on
+from ._agents.tool import Call, current_call
+from ._base.errors import Cancelled, Failure, Timeout, Uncertain
+from ._host.app import App
+from ._workflow.context import Workflow
+from ._workflow.execution import Selected
+from ._workflow.scheduler import Operation
 
 if _typing.TYPE_CHECKING:
-    from ._client import AsyncClient, Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Status, Unavailable
-    from ._sim import Paused, Sim
+    from ._client.client import (
+        AsyncClient,
+        Client,
+        ClientError,
+        NeedsOperator,
+        ResultTimeout,
+        RunFailed,
+        Status,
+        Unavailable,
+    )
+    from ._sim.sim import Paused, Sim
 else:
 
     def __getattr__(name):
@@ -23,9 +32,9 @@ else:
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         if name in ("Paused", "Sim"):
-            from . import _sim as module
+            from ._sim import sim as module
         else:
-            from . import _client as module
+            from ._client import client as module
 
         return getattr(module, name)
 

@@ -19,14 +19,14 @@ from openai.types.responses import Response
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
-from ._app import App
-from ._errors import Failure
-from ._framework import AgentRun, resolved
-from ._frameworktools import MODEL_RETRIES, FrameworkTool, Options, Source, check_approval, refusal
-from ._json import Object
-from ._time import Duration
-from ._tool import Call
-from ._workflow import current
+from ._adapters.framework import AgentRun, resolved
+from ._adapters.tools import MODEL_RETRIES, FrameworkTool, Options, Source, check_approval, refusal
+from ._agents.tool import Call
+from ._base.errors import Failure
+from ._base.json import Object
+from ._base.time import Duration
+from ._host.app import App
+from ._workflow.context import current
 
 __all__ = ["durable"]
 

@@ -24,14 +24,14 @@ from pydantic_ai.messages import ModelRequest, ModelResponse
 from pydantic_ai.models import Model, infer_model
 from pydantic_ai.models.wrapper import WrapperModel
 
-from ._app import App
-from ._errors import Failure
-from ._framework import AgentRun
-from ._frameworktools import MODEL_RETRIES, FrameworkTool, Options, Source, check_approval, refusal
-from ._json import Object
-from ._time import Duration
-from ._tool import Call
-from ._workflow import current
+from ._adapters.framework import AgentRun
+from ._adapters.tools import MODEL_RETRIES, FrameworkTool, Options, Source, check_approval, refusal
+from ._agents.tool import Call
+from ._base.errors import Failure
+from ._base.json import Object
+from ._base.time import Duration
+from ._host.app import App
+from ._workflow.context import current
 
 __all__ = ["durable"]
 

@@ -5,7 +5,10 @@ from pathlib import Path
 import pytest
 from processes import Pool
 
-from postrider import App, Failure, Sim, _cache, _errors, _simnode
+from postrider import App, Failure, Sim
+from postrider._base import errors as _errors
+from postrider._sim import node as _node
+from postrider._workflow._cache import cache as _cache
 
 TESTDATA = Path(__file__).parents[3] / "testdata" / "sdk"
 
@@ -29,7 +32,7 @@ def use_pool(monkeypatch):
 
     def use(*args, **options):
         pools.append(Pool(*args, **options))
-        monkeypatch.setattr(_simnode, "_exchange", pools[-1].exchange)
+        monkeypatch.setattr(_node, "_exchange", pools[-1].exchange)
         return pools[-1]
 
     yield use

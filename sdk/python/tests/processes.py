@@ -4,7 +4,8 @@ import contextlib
 import io
 import random
 
-from postrider import _cache, _json
+from postrider._base import json as _json
+from postrider._workflow._cache import cache as _cache
 
 
 def frame(request):

@@ -7,7 +7,8 @@ import itertools
 import pytest
 from conftest import Shop, app_of, line_of, step
 
-from postrider import Failure, Paused, Uncertain, _flow
+from postrider import Failure, Paused, Uncertain
+from postrider._workflow import agent as _agent
 
 
 def valve(text="OPEN 100", stop="act", then=lambda ctx: ctx.receive("never")):
@@ -88,7 +89,7 @@ def test_a_cancellation_fits_into_a_full_state(monkeypatch, undo):
 
     shop = Shop(valve(then=wait) if undo else wait).start()
     shop.sim.send("flow", "r", "note", "x" * 10_000)
-    monkeypatch.setattr(_flow, "MAX_STATE", 10_000)
+    monkeypatch.setattr(_agent, "MAX_STATE", 10_000)
     shop.sim.cancel("r")
     assert shop.published == (["OPEN 100", "off", "SLOW", "CLOSE"] if undo else ["off"])
     assert (shop.log, shop.sim.status("r")) == (["stop pump"] * undo, "failed")

@@ -17,7 +17,8 @@ from conftest import Shop, app_of, line_of, step
 from test_asyncio import act, causes, join, limit, needs, undoable  # noqa: F401
 from test_generated import ASYNCIO, BLOCKS, SEEDS, play
 
-from postrider import Paused, _loop
+from postrider import Paused
+from postrider._workflow._runtime import loop as _loop
 
 
 @types.coroutine

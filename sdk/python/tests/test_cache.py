@@ -15,7 +15,11 @@ import pytest
 from conftest import app_of
 from processes import answer, frame
 
-from postrider import Failure, _cache, _checksums, _json, _program, _server, _step
+from postrider import Failure
+from postrider._base import json as _json
+from postrider._host import program as _program, server as _server
+from postrider._workflow import checksums as _checksums, step as _step
+from postrider._workflow._cache import cache as _cache
 
 LOCK, VARIABLE, LOCAL = threading.Lock(), contextvars.ContextVar("variable"), threading.local()
 SETTINGS, ACTIVE = {}, []

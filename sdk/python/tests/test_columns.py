@@ -16,7 +16,10 @@ import pytest
 from conftest import step
 from hops import exactly
 
-from postrider import _columns, _errors, _json, _state, _transfer, _types, on
+from postrider import on
+from postrider._agents import state as _state
+from postrider._base import errors as _errors, json as _json
+from postrider._values import columns as _columns, transfer as _transfer, types as _types
 
 
 class Color(enum.Enum):

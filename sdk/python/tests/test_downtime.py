@@ -7,7 +7,7 @@ import pytest
 from conftest import TESTDATA, step
 
 from postrider import App, Paused, Sim, on
-from postrider._program import FEATURES
+from postrider._host.program import FEATURES
 
 CASES = json.loads((TESTDATA / "downtime.json").read_text())
 

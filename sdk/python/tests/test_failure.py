@@ -4,7 +4,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from postrider import Failure, Sim, Timeout, _failure, on
+from postrider import Failure, Sim, Timeout, on
+from postrider._values import failure as _failure
 
 
 class Declined(Failure):

@@ -10,7 +10,8 @@ import pytest
 import shop
 from conftest import TESTDATA, app_of, line_of, step
 
-from postrider import App, Failure, Paused, Sim, _json
+from postrider import App, Failure, Paused, Sim
+from postrider._base import json as _json
 
 
 def as_version(version, reply):

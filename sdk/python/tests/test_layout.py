@@ -5,7 +5,8 @@ import pickle
 import pytest
 
 import postrider
-from postrider import _frameworkcontext, _notes
+from postrider._adapters import deps as _deps
+from postrider._values import notes as _notes
 
 
 @pytest.mark.parametrize(
@@ -17,6 +18,6 @@ def test_a_class_keeps_the_name_that_releases_have_stored(stored):
     module, name = stored.split(":")
     kind = getattr(postrider, name)
 
-    assert _notes.lookup(stored) is _frameworkcontext.find_class(stored) is kind
-    assert _notes.name(kind) == _frameworkcontext.class_name(kind) == stored
+    assert _notes.lookup(stored) is _deps.find_class(stored) is kind
+    assert _notes.name(kind) == _deps.class_name(kind) == stored
     assert pickle.loads(f"c{module}\n{name}\n.".encode()) is kind

@@ -6,7 +6,9 @@ import pytest
 from conftest import Shop
 from processes import frame
 
-from postrider import Paused, Sim, _cache, _simnode, on
+from postrider import Paused, Sim, on
+from postrider._sim import node as _node
+from postrider._workflow._cache import cache as _cache
 
 LIMIT = 900
 TOO_DEEP = [LIMIT + 1, *range(920, 1000, 3), 1500, 9999]
@@ -28,7 +30,7 @@ def deepen(monkeypatch, always_resume):
             line = head + label + input.replace(b'"DEEP"', nested(depth).encode())
             return json.loads(b"".join(program.answer(cache.parse(line), lambda: None, cache)))
 
-        monkeypatch.setattr(_simnode, "_exchange", exchange)
+        monkeypatch.setattr(_node, "_exchange", exchange)
 
     yield use
     cache.close()

@@ -12,10 +12,10 @@ from zoneinfo import ZoneInfo
 
 import pydantic
 from hops import exactly, travel
-from hypothesis import HealthCheck, given, seed, settings
-from hypothesis import strategies as st
+from hypothesis import HealthCheck, given, seed, settings, strategies as st
 
-from postrider import _errors, _hints, _payload
+from postrider._base import errors as _errors
+from postrider._values import hints as _hints, payload as _payload
 
 SEED, CASES = int(os.getenv("POSTRIDER_TEST_SEED", "1")), int(os.getenv("POSTRIDER_TEST_CASES", "150"))
 SETTINGS = settings(max_examples=CASES, deadline=None, database=None, suppress_health_check=list(HealthCheck))

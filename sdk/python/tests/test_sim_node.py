@@ -7,7 +7,9 @@ from datetime import datetime, timezone
 import pytest
 from conftest import TESTDATA, app_of
 
-from postrider import App, Paused, Sim, _simlimits, _time, on
+from postrider import App, Paused, Sim, on
+from postrider._base import time as _time
+from postrider._sim import refusals as _refusals
 
 
 def vectors(name):
@@ -106,6 +108,6 @@ def test_a_run_that_never_waits_is_paused(monkeypatch):
     async def flow(ctx):
         ctx.restart()
 
-    monkeypatch.setattr(_simlimits, "MAX_CONTINUE", 20)
+    monkeypatch.setattr(_refusals, "MAX_CONTINUE", 20)
     with pytest.raises(Paused, match="20 steps in a row without input"):
         Sim(app_of(flow)).send("flow", "r", "start")

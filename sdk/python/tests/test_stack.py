@@ -9,7 +9,7 @@ import pytest
 from conftest import Shop, app_of, line_of, step
 
 import postrider
-from postrider import _stack
+from postrider._base import stack as _stack
 
 SDK = Path(postrider.__file__).parent
 

@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 import pytest
 from conftest import line_of
 
-from postrider import App, Failure, Paused, Sim, _scheduler, _step
+from postrider import App, Failure, Paused, Sim
+from postrider._workflow import scheduler as _scheduler, step as _step
 
 
 def with_tools(*names, failing=()):

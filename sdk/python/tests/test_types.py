@@ -11,7 +11,10 @@ from uuid import UUID
 import pydantic
 import pytest
 
-from postrider import Sim, _cron, _json, _schema, _time, _topics, _types
+from postrider import Sim
+from postrider._base import json as _json, time as _time, topics as _topics
+from postrider._sim import cron as _cron
+from postrider._values import jsonschema as _jsonschema, types as _types
 
 
 def decode(hint, value, path):
@@ -79,7 +82,7 @@ def test_valid_values_survive_a_round_trip(hint, value, want):
     got = decode(hint, value, "data")
     assert (got, type(got)) == (want, type(want))
     assert decode(hint, json.loads(_json.dumps(_json.encode(got))), "data") == want
-    assert isinstance(json.dumps(_schema.describe(hint, {})), str)
+    assert isinstance(json.dumps(_jsonschema.describe(hint, {})), str)
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 from conftest import step
 
 from postrider import App, Failure, Paused, Sim, on
-from postrider._program import FEATURES
+from postrider._host.program import FEATURES
 
 UNATTENDED = {"features": [*FEATURES, "unattended"], "unattended": True}
 GO = {"type": "go", "data": None}

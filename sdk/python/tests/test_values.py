@@ -18,7 +18,8 @@ from conftest import step
 from hops import exactly, travel
 from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, field_serializer, field_validator
 
-from postrider import App, Call, Failure, Paused, Sim, _json, on
+from postrider import App, Call, Failure, Paused, Sim, on
+from postrider._base import json as _json
 
 T = TypeVar("T")
 BERLIN = ZoneInfo("Europe/Berlin")

@@ -9,7 +9,8 @@ import pytest
 import shop
 from conftest import app_of, step
 
-from postrider import App, Failure, Paused, Sim, Timeout, _output, on
+from postrider import App, Failure, Paused, Sim, Timeout, on
+from postrider._base import output as _output
 
 
 def test_nobody_decides():

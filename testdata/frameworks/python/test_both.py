@@ -14,7 +14,9 @@ import pydantic_ai
 import pytest
 from pydantic import BaseModel, Field, SecretStr, field_validator
 
-from postrider import Failure, Paused, Uncertain, _framework, _step, openai_agents
+from postrider import Failure, Paused, Uncertain, openai_agents
+from postrider._adapters import framework as _framework
+from postrider._workflow import step as _step
 from postrider.pydantic_ai import durable
 
 PAY = {"pay": {"euros": 1}}

@@ -6,8 +6,8 @@ import os
 import random
 from typing import Any
 
-from postrider._cache import Cache
-from postrider._step import Step
+from postrider._workflow._cache.cache import Cache
+from postrider._workflow.step import Step
 
 
 def append(name: str, data: bytes) -> None:

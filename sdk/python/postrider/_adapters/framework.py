@@ -1,0 +1,310 @@
+"""One run of a framework's agent in a workflow: a model request is a ctx.run, and a tool is a call."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import functools
+import inspect
+import re
+import sys
+from collections.abc import AsyncIterator, Awaitable, Iterable
+from typing import Any, Callable, NoReturn, cast
+
+from pydantic import TypeAdapter
+
+from .._agents.tool import Tool
+from .._base import errors as _errors, guard as _guard
+from .._base.errors import Cancelled, Failure, Uncertain
+from .._base.json import Object
+from .._workflow import step as _step
+from .._workflow.context import current
+from .._workflow.scheduler import Operation, settled
+from .deps import Snapshot
+from .tools import (
+    CONTEXT,
+    CONTEXT_LOST,
+    RESULT,
+    RETRY,
+    USAGE,
+    FrameworkTool,
+    Options,
+    Source,
+    failure_with_changes,
+    with_changes,
+    without_reserved,
+)
+
+_JOURNAL_SHARE = 0.9  # beyond this, nothing is retried, because a full journal would pause the run for good
+_REQUEST_SECONDS = 14 * 60  # the node ends a step after 15 minutes
+_NO_REPLY = re.compile("(API|Model)(Connection|Timeout|EmptyResponse|InvalidResponse)Error|ModelRequestTimeout")
+_ORIGIN = "postrider/origin"  # in a Failure's data, the library's error that it replaces
+_KEPT_FIELDS = ("status_code", "model_name", "provider_error_code", "provider_error_type", "retry_after", "request_id")
+
+_enclosing: contextvars.ContextVar[AgentRun | None] = contextvars.ContextVar("postrider.agent_run", default=None)
+
+
+class _Stopped(Exception):
+    """Unwinds the framework in place of the error that has stopped the run."""
+
+
+class AgentRun:
+    """The frameworks show a tool's error to the model, which calls the tool again. So once a run has stopped, it makes
+    no request and no call, whatever the framework has caught. An agent within an agent stops the outer one too.
+    """
+
+    def __init__(self, options: Options | None) -> None:
+        if (ctx := current()) is None:
+            raise RuntimeError("a durable agent runs only in a workflow; if a tool runs it, name that tool in replayed")
+
+        outer = _enclosing.get()
+        self.ctx = ctx
+        self.options: Options = options or (outer.options if outer else Options())
+        self._root: AgentRun = outer._root if outer else self
+        self._error: BaseException | None = None
+        self._calls: list[Operation[Any]] = []
+        self._task, self._outer = asyncio.current_task(), outer
+
+    async def complete(self, start: Callable[[], Awaitable[Any]], is_final: Callable[[Exception], bool]) -> Any:
+        """Runs the framework. is_final selects its errors that recorded replies cause, so that no fix would help."""
+
+        async def run() -> Any:
+            _enclosing.set(self)
+            _guard.strict.set(True)
+            try:
+                return await start()
+            except Exception as error:
+                if is_final(error) and not isinstance(error, Failure):
+                    vars(error)["code"] = type(error).__name__
+                    error.__class__ = _failure_class(cast(Any, type(error)))
+                self._root._error = self._root._error or error
+
+        try:
+            result = await asyncio.create_task(run())  # the branches of ctx.gather share their context variables
+        except asyncio.CancelledError:
+            await self._finish_calls()
+            if self._error is None:  # a timeout must not hide an uncertain call
+                raise
+        await self._finish_calls()
+
+        if isinstance(self._error, Cancelled):
+            raise self.ctx._execution.scheduler.show(self._error)
+        if self._error is not None:
+            raise self._error
+        self._check()
+        return result
+
+    def stop(self, error: BaseException) -> NoReturn:
+        if self._root._error is None or isinstance(error, Uncertain):
+            self._root._error = error
+        raise _Stopped
+
+    async def record(
+        self, name: str, function: Callable[[], Any], dump: Callable[[Any], Any], snapshot: Snapshot | None = None
+    ) -> Any:
+        """Executes a function that may ask a server, and waits with timers while that server is unavailable."""
+
+        async def attempt() -> Any:
+            try:
+                return dump(await _within(self._time_left(), resolved(function())))
+            except Failure as verdict:
+                verdict.retry = False
+                raise
+            except Exception as error:
+                if (failure := _request_failure(name, error)) is None:
+                    raise
+                if len(self.ctx._execution.journal.entries) > _JOURNAL_SHARE * _step.MAX_ENTRIES:
+                    failure.retry = False
+                failure.data[_ORIGIN] = _origin(error)
+                raise failure from None
+
+        async def retried() -> Any:
+            try:
+                return await self.ctx.run(attempt)
+            except Failure as failure:
+                if vars(failure).get("retry") is False or not self.options.model_retries:
+                    raise
+                self.ctx._execution.warn("workflow.model_unavailable", {"status": failure.data["status"]})
+            await self.ctx.sleep(1)
+            return await self.ctx.run(attempt, retry=self.options.model_retries - 1, backoff=2)
+
+        attempt.__name__ = name
+        try:
+            return await self.guard(lambda: _applied(retried(), snapshot) if snapshot else retried())
+        except Failure as failure:
+            origin = failure.data.pop(_ORIGIN, None) if isinstance(failure.data, dict) else None
+            self.stop(_restored(failure, origin))
+
+    async def callback(
+        self,
+        name: str,
+        function: Callable[[], Any],
+        context: Any,
+        dump: Callable[[Any], Any] = lambda x: x,
+        usage: Any = None,
+    ) -> Any:
+        """Records a function of the app, together with its changes to the context and to the usage."""
+        snapshot = Snapshot(self.options.shared_objects())
+
+        async def observed() -> Any:
+            snapshot.mark()
+            try:
+                return with_changes(dump(await resolved(function())), snapshot, {})
+            except Failure as failure:
+                raise failure_with_changes(failure, snapshot, {}) from None
+            finally:
+                snapshot.revert()  # a cached workflow must see the changes when a replay does
+
+        async with self._exclusive(context, self.options.shared_objects()):
+            snapshot.dump(context, local=True)
+            snapshot.dump(usage, local=True)
+            return await self.record(name, observed, lambda x: x, snapshot)
+
+    def check_context(self, sources: Iterable[Source], context: Any) -> None:
+        """Refuses a context that one of the tools could not get."""
+        for source in sources:
+            tool = self.ctx._tools.by_name.get(source.name)
+            if isinstance(tool, FrameworkTool) and source.name not in self.options.replayed:
+                tool.pack_context(context)
+
+    async def call(self, tool: Tool, arguments: Object, context: Any, usage: Any, retry: int = 0) -> Any:
+        """Performs a tool. It raises Failure only if the tool has not acted."""
+
+        def start(reserved: Object) -> Operation[Any]:
+            timeout = self.options.approval_timeout if tool.approve else None
+            call = self.ctx.call(tool.name, {**without_reserved(arguments), **reserved}, timeout=timeout)
+            self._root._calls.append(call)
+            return call
+
+        if not isinstance(tool, FrameworkTool):
+            return await self.guard(lambda: start({}))
+
+        async with self._exclusive(context if tool.needs_context else None, tool.shared):
+            snapshot, reserved = tool.pack_context(context)
+            reserved.update({RETRY: retry} if retry else {})
+            try:
+                return await self.guard(lambda: _applied(start(reserved), snapshot, usage))
+            except Failure as failure:
+                if failure.code == CONTEXT_LOST:
+                    self.stop(failure)
+                raise
+
+    async def guard(self, start: Callable[[], Awaitable[Any]]) -> Any:
+        self._check()
+        try:
+            return await start()
+        except (Cancelled, Uncertain) as error:
+            self.stop(error)
+
+    @contextlib.asynccontextmanager
+    async def _exclusive(self, context: Any, shared: list[Any]) -> AsyncIterator[None]:
+        """Waits for the workflow's earlier calls and callbacks that could change a part of the context."""
+        snapshot, done = Snapshot(shared), asyncio.Event()
+        snapshot.dump(context, local=True)
+        queue: dict[asyncio.Event, set[int]] = vars(self.ctx).setdefault("_context_users", {})
+        parts = snapshot.mutable()
+        earlier = [event for event, theirs in queue.items() if parts & theirs]
+
+        queue[done] = parts
+        try:
+            for event in earlier:
+                await self.guard(event.wait)
+            yield
+        finally:
+            del queue[done]
+            done.set()
+
+    def _time_left(self) -> float:
+        """Returns how long a request may take. A timeout around the agent cannot fire until the request has ended."""
+        own: float = cast(Any, self._task).loop.time_left(self._task)
+        return min(own, self._outer._time_left() if self._outer else _REQUEST_SECONDS)
+
+    async def _finish_calls(self) -> None:
+        """Waits for started calls. The OpenAI Agents SDK leaves the tasks behind that it has cancelled."""
+        while self._calls:
+            await settled(call := self._calls.pop())
+            if isinstance(call._error, Uncertain):
+                self._error = call._error
+
+    def _check(self) -> None:
+        if self._root._error is not None:
+            raise _Stopped
+
+
+async def _applied(operation: Awaitable[Any], snapshot: Snapshot, usage: Any = None) -> Any:
+    """Repeats the changes that come with an operation's result or failure."""
+
+    def unpack(data: Any) -> Any:
+        if not isinstance(data, dict) or CONTEXT not in data:
+            return data
+        snapshot.apply(data[CONTEXT])
+        if USAGE in data:
+            add = usage.incr if hasattr(usage, "incr") else usage.add
+            add(TypeAdapter(type(usage)).validate_python(data[USAGE]))
+        return data[RESULT]
+
+    try:
+        return unpack(await operation)
+    except Failure as failure:
+        if "data" in vars(failure):
+            vars(failure)["data"] = unpack(failure.data)
+        raise
+
+
+async def _within(seconds: float, request: Awaitable[Any]) -> Any:
+    try:
+        return await asyncio.wait_for(request, seconds)
+    except asyncio.TimeoutError as error:
+        raise TimeoutError(str(error) or f"no answer within {seconds:g} s") from None
+
+
+async def resolved(value: Any) -> Any:
+    return await value if inspect.isawaitable(value) else value
+
+
+@functools.cache
+def _failure_class(kind: Any) -> Any:
+    """Returns a class that matches both the framework's class and Failure in an except clause."""
+    return type(kind.__name__, (kind, Failure), {"_stands_in": True, "__module__": kind.__module__})
+
+
+def _origin(error: Exception) -> Object:
+    """Describes a library's error without the server's words. Pydantic AI renames classes, so __name__ is no key."""
+    module = type(error).__module__
+    names = [name for name, kind in getattr(sys.modules.get(module), "__dict__", {}).items() if kind is type(error)]
+    kept = {k: v for k, v in vars(error).items() if k in _KEPT_FIELDS and isinstance(v, (str, int, float))}
+    return {
+        "class": [module, names[0] if names and module != "builtins" else ""],
+        "fields": {**dict.fromkeys(vars(error)), **kept},
+        "members": [*map(_origin, getattr(error, "exceptions", ()))],
+    }
+
+
+def _restored(failure: Failure, origin: Any) -> Exception:
+    """Returns a failure that also has the class of the library's error, if that is possible."""
+    with contextlib.suppress(Exception):
+        module, name = origin["class"]
+        kind = _failure_class(getattr(sys.modules[module], name))
+        error: Exception = kind.__new__(kind, str(failure), [_restored(failure, m) for m in origin["members"]])
+        error.args = failure.args
+        vars(error).update(origin["fields"], message=str(failure), **vars(failure))
+        return error
+    return failure
+
+
+def _request_failure(name: str, error: Exception) -> Failure | None:
+    """Describes an error of a server or of the network. The server's words may quote the API key, so none is stored."""
+    if members := getattr(error, "exceptions", None):  # of a model with fallbacks
+        failures = [failure for member in members if (failure := _request_failure(name, member))]
+        return max(failures, key=lambda failure: failure.retry, default=None)
+
+    status = getattr(error, "status_code", None)
+    if status is None and not _errors.is_transient(error) and not _NO_REPLY.fullmatch(type(error).__name__):
+        return None
+
+    retry = status not in range(400, 500) or status in (408, 409, 429)
+    text = f"the {name.replace('_', ' ')} failed: {f'HTTP {status}' if status else 'no valid response'}"
+    words = "check the API key" if status in (401, 403) else str(error)[:500]
+    print(f"{text}:", re.sub(r"(?=[\w-]*\d)[\w-]{20,}", "...", words), file=sys.stderr)
+    return Failure(text, code="model_unavailable" if retry else "model_refused", data={"status": status}, retry=retry)

@@ -1,0 +1,225 @@
+"""Declares the tools of an agent framework on an app, and refuses what cannot be durable."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import weakref
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any, Callable
+
+from pydantic_core import to_jsonable_python
+
+from .._agents import tool as _tool
+from .._agents.tool import Call, Outcome, Tool, Tools
+from .._base import errors as _errors, guard as _guard, time as _time
+from .._base.errors import Failure, Stuck
+from .._base.json import Object
+from .._base.time import Duration
+from .._host.app import App
+from .._values import failure as _failure, notes as _notes
+from .deps import Snapshot, Unstorable
+
+CONTEXT = "postrider/context"  # beside the model's arguments; in a result or a Failure's data, the changes to it
+RESULT = "postrider/result"  # beside those changes
+USAGE = "postrider/usage"  # likewise, of the agents inside the tool
+RETRY = "postrider/retry"
+
+CONTEXT_LOST = "context_lost"  # the code of a Failure that stops the agent
+MODEL_RETRIES = 300  # about a day
+
+_toolsets: weakref.WeakSet[Tools] = weakref.WeakSet()  # of the apps with durable agents
+
+
+def refusal(what: str, remedy: str) -> BaseException:
+    """Returns the error to raise. In a workflow, the run pauses even if the framework catches it."""
+    text = f"{what} cannot be durable; {remedy}"
+    _guard.misuse(Stuck(text))
+    return TypeError(text)
+
+
+def check_approval(function: Callable[..., Any]) -> None:
+    """Keeps an agent that is not durable, inside a tool or a step, from running a function that needs an approval."""
+    if not _tool.in_step.get() and _tool._current.get(None) is None:
+        return
+
+    for tool in (tool for tools in _toolsets for tool in tools.by_name.values() if tool.approve):
+        if function in (tool.source.function if isinstance(tool, FrameworkTool) else tool.function, tool.guarded):
+            raise refusal(
+                f"the approval of {tool.name} in an inner agent",
+                "make that agent durable, and run it in the workflow or in a tool that is named in replayed",
+            )
+
+
+@dataclass
+class Source:
+    """A tool as its framework describes it."""
+
+    name: str
+    function: Callable[..., Any]
+    description: str
+    schema: Object
+    needs_approval: bool
+    takes_context: bool
+    on_error: Callable[..., Any] | None = None  # turns the context and an exception into a result
+
+
+class FrameworkTool(Tool):
+    """A tool whose arguments are the model's JSON. Validated ones could have a default that differs in a replay."""
+
+    def __init__(self, source: Source, options: Options) -> None:
+        super().__init__(lambda: None, source.name, concurrency=None, **options.wanted(source))
+        self.source, self.shared = source, options.shared_objects()
+        self.needs_context = source.takes_context or source.on_error is not None
+
+    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[Any, list[Any], Object]:
+        """Validates the arguments, and returns the framework's wrapper of the context, and those of the function."""
+        raise NotImplementedError
+
+    def dump(self, result: Any) -> Any:
+        raise NotImplementedError
+
+    def failures(self) -> contextlib.AbstractContextManager[None]:
+        """Raises Failure for the framework's own ways of saying that a tool has not acted."""
+        return contextlib.nullcontext()
+
+    def describe(self) -> Object:
+        return {**super().describe(), "description": self.source.description, "inputSchema": self.source.schema}
+
+    def check_names(self, arguments: Any) -> None:
+        """Leaves the check to prepare."""
+
+    def pack_context(self, context: Any) -> tuple[Snapshot, Object]:
+        """Returns the member of a call's arguments that carries the run's context to the tools' process."""
+        snapshot = Snapshot(self.shared)
+        try:
+            return snapshot, {CONTEXT: snapshot.dump(context)} if self.needs_context and context is not None else {}
+        except Unstorable as error:
+            remedy = "make it data, or create it at module level and give it to durable in shared=[...]"
+            raise refusal(f"{error.what}, which the tool {self.name} gets,", remedy) from None
+
+    def perform(self, arguments: Any, call: Call, fake: Callable[..., Any] | None = None) -> Outcome:
+        own, snapshot = call.agent in self.agents, Snapshot(self.shared)
+        sent = arguments if own else {}
+        try:
+            context = snapshot.load(sent.get(CONTEXT))
+        except Exception as error:
+            text = f"the tool {self.name} cannot read its context: {_errors.last_line(error)}"
+            return Outcome("error", text, Failure(text, code=CONTEXT_LOST))
+
+        snapshot.mark()
+        try:
+            ctx, args, kwargs = self.prepare(without_reserved(arguments), context, call, sent.get(RETRY, 0))
+            if fake is not None:  # it may name its parameters differently
+                bound = inspect.signature(self.source.function).bind(*args, **kwargs)
+                args, kwargs = list(bound.args), bound.kwargs
+        except Exception as error:
+            return Outcome("error", f"invalid arguments: {_errors.last_line(error)}")
+
+        def usage() -> Object:
+            return {USAGE: to_jsonable_python(ctx.usage)} if own and ctx.usage != type(ctx.usage)() else {}
+
+        def invoke() -> Any:
+            try:
+                with self.failures():
+                    return _tool.finish((fake or self.source.function)(*args, **kwargs))
+            except Failure as failure:
+                raise failure_with_changes(failure, snapshot, usage()) if own else failure from None
+            except Exception as error:
+                if self.source.on_error is None or _errors.may_be_lost_answer(error):
+                    raise
+                return _tool.finish(self.source.on_error(ctx, error))
+
+        def pack(result: Any) -> Any:
+            return with_changes(self.dump(result), snapshot, usage()) if own else self.dump(result)
+
+        return _tool.attempt(call, invoke, pack=pack)
+
+
+def with_changes(data: Any, snapshot: Snapshot, usage: Object) -> Any:
+    if (changes := snapshot.changes()) or usage or (isinstance(data, dict) and data.keys() & {CONTEXT, _notes.KEY}):
+        return {RESULT: data, CONTEXT: changes, **usage}
+    return data
+
+
+def failure_with_changes(failure: Failure, snapshot: Snapshot, usage: Object) -> Exception:
+    description = _failure.describe(failure)
+    if (data := with_changes(description.get("data"), snapshot, usage)) is description.get("data"):
+        return failure
+    if not _failure._is_portable(data):
+        return Failure("a failure can carry only 32 KiB of changes to the context", code=CONTEXT_LOST)
+    return _failure.rebuild(str(failure), {**description, "data": data})
+
+
+def without_reserved(arguments: Object) -> Object:
+    """Removes the members with which a model could forge a context or a type note."""
+    return {name: value for name, value in arguments.items() if not name.startswith("postrider/")}
+
+
+@dataclass
+class Options:
+    """The arguments of durable."""
+
+    approve: Collection[str] = ()
+    idempotent: Collection[str] = ()
+    replayed: Collection[str] = ()
+    approval_timeout: Duration | None = None
+    shared: Any = None
+    model_retries: int = MODEL_RETRIES
+
+    def __post_init__(self) -> None:
+        for names in (self.approve, self.idempotent, self.replayed):
+            if isinstance(names, str) or not all(isinstance(name, str) for name in names):
+                raise TypeError("approve, idempotent and replayed take lists of names")
+        if self.approval_timeout is not None:
+            _time.expiry(self.approval_timeout)
+        if type(self.model_retries) is not int or self.model_retries < 0:
+            raise ValueError(f"model_retries must be a number of retries, not {self.model_retries!r}")
+
+    def shared_objects(self) -> list[Any]:
+        given = self.shared if type(self.shared) in (list, tuple) else [self.shared]
+        return [value for value in given if value is not None]
+
+    def wanted(self, source: Source) -> dict[str, bool]:
+        approve = source.needs_approval or source.name in self.approve
+        return {"approve": approve, "idempotent": source.name in self.idempotent}
+
+    def declare(self, app: App, candidates: Collection[FrameworkTool]) -> None:
+        if _tool.in_step.get():
+            raise refusal("an agent declared after start-up", "call durable at module level")
+        if unknown := {*self.approve, *self.idempotent} - {tool.name for tool in candidates}:
+            raise ValueError(f"the agent has no function tool named {min(unknown)}")
+
+        _toolsets.add(tools := app._program.tools)
+        for tool in candidates:
+            if tool.name not in self.replayed and _declared(tools, tool.source) is None:
+                tool.agents = app._program.agents
+                tools.add(tool)
+            self.find(tools, tool.source)
+
+    def find(self, tools: Tools, source: Source) -> Tool | None:
+        """Returns the app's tool, or None if the function is workflow code."""
+        wanted = self.wanted(source)
+        if source.name in self.replayed:
+            if wanted["approve"]:
+                raise refusal(f"the approval of {source.name}", "remove the tool from replayed")
+            return None
+
+        if (tool := _declared(tools, source)) is None:
+            raise refusal(f"the undeclared tool {source.name}", "add it to its agent before you call durable")
+        for option, value in wanted.items():
+            if value and not getattr(tool, option):
+                raise refusal(f"the tool {source.name}", f"set {option} where it is first declared")
+        return tool
+
+    def check_replayed(self, kind: str, name: str) -> None:
+        if name not in self.replayed:
+            raise refusal(f"the {kind} {name}", f'if it may run in every replay, give durable replayed=["{name}"]')
+
+
+def _declared(tools: Tools, source: Source) -> Tool | None:
+    tool = tools.by_name.get(source.name)
+    if isinstance(tool, FrameworkTool) and tool.source.function == source.function:
+        return tool
+    return next((tool for tool in tools.by_name.values() if source.function in (tool.function, tool.guarded)), None)

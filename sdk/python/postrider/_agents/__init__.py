@@ -1,0 +1,1 @@
+"""Tools, agents with handlers, and the effects and subscriptions that workflows also use."""

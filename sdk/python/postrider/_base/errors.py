@@ -1,0 +1,198 @@
+"""The exceptions of the SDK, and how an exception is reported to the node."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import re
+import sys
+import traceback
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from . import aliases as _aliases, stack as _stack
+
+# Exceptions as PACKAGE.CLASS, so that the SDK need not import them. Those of requests, urllib and pyserial are OSErrors.
+_TRANSIENT = {
+    "aiohttp.ClientConnectionError",
+    "aiohttp.ClientPayloadError",
+    "asyncio.TimeoutError",
+    "builtins.MemoryError",
+    "builtins.OSError",
+    "concurrent.TimeoutError",
+    "http.IncompleteRead",
+    "httpx.TransportError",
+    "httpx2.TransportError",
+    "subprocess.TimeoutExpired",
+    "urllib3.HTTPError",
+}
+# Some parsers derive their errors from OSError.
+_BAD_DATA = {"builtins.ValueError", "gzip.BadGzipFile", "PIL.UnidentifiedImageError"}
+
+_BROKEN_RESPONSE = {
+    "aiohttp.ContentTypeError",
+    "aiohttp.HttpProcessingError",
+    "http.HTTPException",
+    "json.JSONDecodeError",
+    "requests.JSONDecodeError",
+    "zlib.error",
+}
+_GATEWAY_STATUSES = (408, 499, 502, 504, 520, 522, 524)
+
+_MAX_WARNINGS = 1000
+
+_warned: set[str] = set()
+_quiet = contextvars.ContextVar("postrider.quiet", default=False)
+
+
+class Failure(Exception):
+    """An expected failure. In a tool, it promises that this attempt has not acted. In a workflow, it runs the undo list.
+
+    Its class, code and data reach the workflow that has made the call or the ask. retry=False marks it as final: no
+    attempt under this idempotency key has acted, and a retry would not help.
+    """
+
+    code: Any
+    data: Any
+    retry: Any
+
+    def __init__(self, *args: Any, code: Any = None, data: Any = None, retry: bool | None = None) -> None:
+        super().__init__(*args)
+        vars(self).update({k: v for k, v in (("code", code), ("data", data), ("retry", retry)) if v is not None})
+
+    if not TYPE_CHECKING:  # as class attributes, these would become the defaults of a dataclass's fields
+
+        def __getattr__(self, name):
+            defaults = {"code": None, "data": None, "retry": True}
+            return defaults[name] if name in defaults else object.__getattribute__(self, name)
+
+
+class Timeout(Failure, TimeoutError):
+    """An operation's timeout has passed. A call that raises it has certainly not run."""
+
+
+class Uncertain(Exception):
+    """A call of an unattended workflow may have acted. It is not a Failure, so that a retry loop does not catch it."""
+
+
+class Cancelled(BaseException):
+    """The workflow is stopping. It is not an Exception, so that a retry loop does not catch it."""
+
+
+class StepError(BaseException):
+    """The SDK's own reason for not taking a step.
+
+    The node groups and publishes the failures of an unattended agent by cause. So a message that varies with the input
+    needs a cause that does not.
+    """
+
+    def __init__(self, message: str, cause: str | None = None) -> None:
+        super().__init__(message)
+        self.cause = cause or message
+
+
+class Refused(StepError):
+    """The step's input becomes a dead letter."""
+
+
+class Stuck(StepError):
+    """The run cannot continue until a person has changed something. The message must hold no user data."""
+
+
+class Broken(Stuck):
+    """This code cannot take any step of the run, whatever the input."""
+
+
+class Invalid(ValueError):
+    """A value does not have its declared type. The message names the field, and never quotes the value."""
+
+    def __init__(self, path: str, problem: str) -> None:
+        super().__init__(f"{path}: {problem}")
+        self.path = path
+
+
+@contextlib.contextmanager
+def validation(path: str) -> Iterator[None]:
+    """Turns the errors of Pydantic and of __post_init__ into Invalid."""
+    try:
+        yield
+    except Invalid:
+        raise
+    except (ValueError, TypeError, AssertionError) as error:
+        if not hasattr(error, "errors"):
+            raise Invalid(path, str(error) or "is invalid") from None
+        first = error.errors()[0]
+        inner = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in first["loc"])
+        raise Invalid(path + inner, first["msg"]) from None
+
+
+def warn(place: str, problem: str) -> None:
+    """Logs a warning once in each process."""
+    key = re.sub(r"\[\w*]", "[]", place) + problem
+    if key not in _warned and len(_warned) < _MAX_WARNINGS and not _quiet.get():
+        _warned.add(key)
+        print(f"warning: {place} {problem}", file=sys.stderr)
+
+
+@contextlib.contextmanager
+def quiet() -> Iterator[None]:
+    """Drops the warnings of a trial or a replay."""
+    token = _quiet.set(True)
+    try:
+        yield
+    finally:
+        _quiet.reset(token)
+
+
+def is_transient(error: BaseException) -> bool:
+    """Reports whether a retry might cure an exception, or one that has led to it."""
+    for link, names in _chain(error):
+        if names & _TRANSIENT and not names & _BAD_DATA:
+            return True
+        if "sqlite3.OperationalError" in names and re.search("is locked|disk is full|disk I/O", str(link)):
+            return True
+    return False
+
+
+def may_be_lost_answer(error: BaseException) -> bool:
+    """Reports whether an exception may stand for a request that has had its effect."""
+    for link, names in _chain(error):
+        status = getattr(getattr(link, "response", None), "status_code", None) or getattr(link, "status", None)
+        if names & _BROKEN_RESPONSE or status in _GATEWAY_STATUSES:
+            return True
+    return is_transient(error)
+
+
+def _chain(error: BaseException) -> Iterator[tuple[BaseException, set[str]]]:
+    """Yields an exception and those that have led to it, each with the names of its classes."""
+    chain = [error]
+    for link in chain:
+        names = {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in type(link).__mro__}
+        yield link, names
+
+        causes = [link.__cause__ if link.__suppress_context__ else link.__context__]
+        if "builtins.BaseExceptionGroup" in names:
+            causes += getattr(link, "exceptions", ())
+        chain += [cause for cause in causes if cause is not None and not any(cause is seen for seen in chain)]
+
+
+def summary(error: BaseException) -> str:
+    """Returns an exception's type and location. Its text is left out, because a summary may be published."""
+    where = _stack.raised_at(error)
+    return f"{type(error).__name__} at {where}" if where else type(error).__name__
+
+
+def last_line(error: BaseException) -> str:
+    text = str(error).partition("\n")[0]
+    return f"{summary(error)}: {text}" if text else summary(error)
+
+
+def detail(error: BaseException) -> str:
+    """Returns an exception's traceback, starting where the SDK called the application."""
+    frames = error.__traceback__
+    while frames is not None and _stack.in_sdk(frames.tb_frame.f_code.co_filename):
+        frames = frames.tb_next
+    return "".join(traceback.format_exception(type(error), error, frames))
+
+
+_aliases.add(__name__, "_errors")

@@ -1,0 +1,109 @@
+"""A client's requests over HTTP. Each has its own connection, follows no redirect and uses no proxy."""
+
+from __future__ import annotations
+
+import asyncio
+import http.client
+import io
+import os
+import re
+import socket
+import ssl
+import time
+from types import SimpleNamespace
+from typing import Any, NamedTuple
+from urllib.parse import quote, urlencode, urlsplit
+
+from .._base import json as _json
+from .._base.json import Object
+
+# What a lost connection or a truncated response raises.
+LOST = (OSError, http.client.HTTPException)
+
+Response = tuple[int, Object]
+
+
+class Request(NamedTuple):
+    action: str  # inputs, result or cancel
+    agent: str
+    run: str
+    query: dict[str, str]
+    key: str | None = None  # a request with a key is a POST
+    body: bytes = b""
+
+
+class Http:
+    def __init__(self, url: str, token: str | None, tenant: str, ca_file: str | os.PathLike[str] | None) -> None:
+        parts = urlsplit(url)
+        if parts.scheme not in ("http", "https") or not parts.hostname or "@" in parts.netloc or parts.query:
+            raise ValueError("the URL must be like http://127.0.0.1:8420, without credentials or a query")
+        if ca_file is not None and parts.scheme != "https":
+            raise ValueError("a CA certificate needs a URL with https")
+        if token is not None and not re.fullmatch(r"\s*[!-~]+\s*", token):
+            raise ValueError("the token must be one line of printable ASCII without spaces")
+
+        self._tls = ssl.create_default_context(cafile=ca_file) if parts.scheme == "https" else None
+        self._address = parts.hostname, parts.port or (443 if self._tls else 80)
+        self._base = f"{parts.path.rstrip('/')}/v1/tenants/{_segment(tenant)}"
+        self._headers = [f"Host: {parts.netloc}", "Connection: close"]
+        if token is not None:
+            self._headers.append(f"Authorization: Bearer {token.strip()}")
+
+    def clock(self) -> float:
+        return time.monotonic()
+
+    def exchange(self, request: Request, timeout: float) -> Response:
+        deadline, chunks = time.monotonic() + timeout, []
+        plain = socket.create_connection(self._address, timeout)
+        with plain, self._tls.wrap_socket(plain, server_hostname=self._address[0]) if self._tls else plain as stream:
+            stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            stream.sendall(self._format(request))
+            while chunk := stream.recv(1 << 16):
+                chunks.append(chunk)
+                stream.settimeout(max(deadline - time.monotonic(), 0.001))
+        return _parse(b"".join(chunks))
+
+    async def exchange_async(self, request: Request, timeout: float) -> Response:
+        async def exchange() -> Response:
+            reader, writer = await asyncio.open_connection(*self._address, ssl=self._tls)
+            try:
+                writer.write(self._format(request))
+                return _parse(await reader.read())
+            finally:
+                writer.transport.abort()
+
+        # Before Python 3.12, wait_for can swallow a cancellation.
+        task = asyncio.ensure_future(exchange())
+        try:
+            if not (await asyncio.wait([task], timeout=timeout))[0]:
+                raise TimeoutError("timed out")
+            return task.result()
+        finally:
+            task.cancel()
+
+    def _format(self, request: Request) -> bytes:
+        path = f"{self._base}/agents/{_segment(request.agent)}/runs/{_segment(request.run)}/{request.action}"
+        lines = [f"{'POST' if request.key else 'GET'} {path}?{urlencode(request.query)} HTTP/1.1", *self._headers]
+        if request.key:
+            lines.append(f"Idempotency-Key: {_json.dumps(request.key)}")
+            lines += ["Content-Type: application/json", f"Content-Length: {len(request.body)}"]
+        return "\r\n".join([*lines, "", ""]).encode() + request.body
+
+
+def _segment(name: str) -> str:
+    return quote(name, safe="").replace(".", "%2E")
+
+
+def _parse(data: bytes) -> Response:
+    source: Any = SimpleNamespace(makefile=lambda _: io.BytesIO(data))
+    response = http.client.HTTPResponse(source)
+    response.begin()
+    try:
+        if isinstance(body := _json.loads(response.read().decode()), dict):
+            return response.status, body
+    except ValueError:
+        pass
+
+    if response.status < 300:
+        raise http.client.HTTPException("the response is not a JSON object")
+    return response.status, {}

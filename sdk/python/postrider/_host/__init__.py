@@ -1,0 +1,1 @@
+"""An app's declarations, and the process that serves them to a node."""

@@ -1,0 +1,185 @@
+"""The declarations of a program."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Coroutine
+from typing import Any, Callable, TypeVar, cast, overload
+
+from .._agents.handler import HandlerAgent
+from .._agents.subscription import Texts, read_triggers
+from .._agents.tool import Tool
+from .._base.time import Duration
+from .._workflow.agent import WorkflowAgent
+from . import ignored as _ignored, modules as _modules, server as _server
+from .program import Program
+
+F = TypeVar("F", bound=Callable[..., Any])
+W = TypeVar("W", bound=Callable[..., Coroutine[Any, Any, Any]])
+C = TypeVar("C", bound=type)
+P = TypeVar("P", bound="str | os.PathLike[str]")
+
+_programs: list[Program] = []  # so that main notices the declarations of another App
+
+
+class App:
+    """The agents, workflows and tools of a program. Each is named like its function or class, unless it has name=."""
+
+    def __init__(self) -> None:
+        self._program = Program()
+        _programs.append(self._program)
+        if sys._getframe(1).f_globals.get("__name__") == "__main__":
+            _modules.share_main()
+
+    @overload
+    def tool(self, function: F, /) -> F: ...
+    @overload
+    def tool(
+        self, /, *, name: str | None = ..., idempotent: bool = ..., approve: bool = ..., concurrency: int | None = ...
+    ) -> Callable[[F], F]: ...
+    def tool(
+        self,
+        function: F | None = None,
+        /,
+        *,
+        name: str | None = None,
+        idempotent: bool = False,
+        approve: bool = False,
+        concurrency: int | None = None,
+    ) -> Any:
+        """Declares a function as a tool.
+
+        Raise Failure if the action has not happened. After any other exception its outcome is unknown: the node then
+        retries an idempotent tool, and otherwise waits for an operator, unless the agent is unattended. With approve,
+        each call needs an approval.
+
+        concurrency limits the tool's calls in flight. All tools with concurrency=1 take turns on the main thread, so
+        they can share a serial port or a sqlite3 connection.
+        """
+        if concurrency is not None and type(concurrency) is not int:
+            raise TypeError(f"concurrency must be an integer, not {concurrency!r}")
+        if concurrency is not None and concurrency < 1:
+            raise ValueError(f"concurrency must be at least 1, not {concurrency}; omit it for no limit")
+
+        def declare(function: F) -> F:
+            tool = Tool(_decorated(function), name or function.__name__, idempotent, approve, concurrency)
+            tool.agents = self._program.agents
+            self._program.tools.add(tool)
+            return cast(F, tool.guarded)
+
+        return declare if function is None else declare(function)
+
+    @overload
+    def workflow(self, function: W, /) -> W: ...
+    @overload
+    def workflow(
+        self,
+        /,
+        *,
+        name: str | None = ...,
+        unattended: bool | None = ...,
+        schedule: Texts = ...,
+        topic: Texts = ...,
+        listen: Texts = ...,
+        overlap: bool = ...,
+        max_age: Duration | None = ...,
+    ) -> Callable[[W], W]: ...
+    def workflow(
+        self,
+        function: W | None = None,
+        /,
+        *,
+        name: str | None = None,
+        pure: bool = False,
+        unattended: bool | None = None,
+        schedule: Texts = None,
+        topic: Texts = None,
+        listen: Texts = None,
+        overlap: bool = False,
+        max_age: Duration | None = None,
+    ) -> Any:
+        """Declares an async function as a workflow. An input of the type start begins it, and its result ends the run.
+
+        unattended declares that no failure may wait for a person. A call whose outcome is unknown raises Uncertain.
+        After a bug or a mismatch with the journal, the run performs its undo list and fails.
+
+        Each tick of a schedule, and each message on the MQTT filters of topic, starts a new run with the tick or the
+        payload. Without overlap, that is skipped while the previous run of the schedule or the exact topic is
+        unfinished. max_age skips a message that has waited for longer. listen has the filters for ctx.message.
+        """
+        if pure:
+            raise TypeError("a workflow cannot be pure, because its steps execute the functions of ctx.run")
+        _check_unattended(unattended)
+        triggers = read_triggers(schedule, topic, listen, overlap, max_age)
+
+        def declare(function: W) -> W:
+            agent = WorkflowAgent(
+                _decorated(function), name or function.__name__, self._program.tools, unattended, triggers
+            )
+            self._program.add(agent)
+            return function
+
+        return declare if function is None else declare(function)
+
+    @overload
+    def agent(self, cls: C, /) -> C: ...
+    @overload
+    def agent(
+        self, /, *, name: str | None = ..., pure: bool = ..., unattended: bool | None = ...
+    ) -> Callable[[C], C]: ...
+    def agent(
+        self, cls: C | None = None, /, *, name: str | None = None, pure: bool = False, unattended: bool | None = None
+    ) -> Any:
+        """Declares a class as an agent, named in lower case. Its fields are a run's state, and @on marks its handlers.
+
+        If the class has a static method migrate(old), it can convert the stored state before each step.
+
+        pure declares that the handlers act only through ctx and the fields. The node then commits several steps of a
+        run at once, and may discard a step and compute it again.
+
+        unattended declares that no failure may wait for a person. The input of a failed step becomes a dead letter,
+        a call whose outcome is unknown gets the result uncertain, and the run continues.
+        """
+        if not isinstance(pure, bool):
+            raise TypeError(f"pure must be True or False, not {pure!r}")
+        _check_unattended(unattended)
+
+        def declare(cls: C) -> C:
+            agent = HandlerAgent(_decorated(cls), name or cls.__name__.lower(), self._program.tools, pure, unattended)
+            self._program.add(agent)
+            return cls
+
+        return declare if cls is None else declare(cls)
+
+    def watch(self, path: P) -> P:
+        """Declares a settings file that the program reads at import, and returns path. The node treats it as code."""
+        file = os.path.abspath(os.fsdecode(path))  # keeps a symbolic link, which a deployment may point elsewhere
+        if os.path.isdir(file):
+            raise ValueError(f"cannot watch {file}, because it is a directory; watch each file in it")
+        self._program.watched.add(file)
+        return path
+
+    def main(self) -> None:
+        """Serves the node on stdin and stdout, until the node closes stdin."""
+        program, twin = self._program, _modules.twin(self)
+        if twin is not None and twin._program.names() - program.names():  # other modules have declared things there
+            program = twin._program
+            program.adopt(self._program)
+            self._program.adopt(program)
+            program.unserved.append(f"another module executes {program.where} again; import it after app = App()")
+
+        program.check()
+        program.unserved += _ignored.of_process(program, _programs, sys._getframe(1))
+        _server.serve(program)
+
+
+def _check_unattended(unattended: object) -> None:
+    if unattended is not None and not isinstance(unattended, bool):
+        raise TypeError(f"unattended must be True or False, not {unattended!r}")
+
+
+def _decorated(target: Any) -> Any:
+    if not callable(target):
+        raise TypeError(f"give a name as a keyword, as in name={target!r}")
+    return target

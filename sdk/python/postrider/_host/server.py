@@ -1,0 +1,208 @@
+"""Talks to the node: the agent protocol for steps, and MCP for declarations and tools."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import io
+import os
+import queue
+import shlex
+import sys
+import threading
+from collections.abc import Iterator
+from typing import Any, BinaryIO, Callable
+
+from .._agents.tool import Call, Outcome
+from .._base import json as _json
+from .._base.json import Object
+from .._values import failure as _failure
+from .._workflow._cache import cache as _cache
+from .program import Program
+
+_BUFFER = 1 << 16
+_MAX_BUFFER = 1 << 21  # between two lines
+_MAX_IDLE_THREADS = 16
+
+
+def serve(program: Program) -> None:
+    if sys.stdin.isatty():
+        command = shlex.quote(f"python3 {shlex.quote(sys.argv[0])}")
+        sys.exit(f"This program is a Postrider app. Run it with: postrider dev --app {command}")
+
+    cache = _cache.Cache(_cache.configured_limit())
+    requests, replies = _take_pipes()
+    with replies, contextlib.closing(cache):
+        _Server(program, replies, cache).run(map(cache.parse, _lines(requests)))
+
+
+def _lines(pipe: io.RawIOBase) -> Iterator[bytes]:
+    """Yields the lines that are not blank. readline would look at each byte of a long state in a slow loop."""
+    buffer, end = bytearray(_BUFFER), 0
+    with pipe:
+        while count := pipe.readinto(memoryview(buffer)[end:]):
+            start, searched, end = 0, end, end + count
+            while searched := buffer.find(b"\n", searched, end) + 1:
+                if not (line := bytes(memoryview(buffer)[start:searched])).isspace():
+                    yield line
+                start = searched
+
+            if start:
+                buffer[: end - start], end = buffer[start:end], end - start
+                del buffer[max(end, _MAX_BUFFER) :]
+            if end == len(buffer):
+                buffer += bytes(end)
+
+    if buffer[:end].strip():
+        yield bytes(buffer[:end])
+
+
+def _take_pipes() -> tuple[io.RawIOBase, BinaryIO]:
+    """Moves the protocol away from stdin and stdout, where the application and its child processes could disturb it."""
+    requests, replies = io.FileIO(os.dup(0)), os.fdopen(os.dup(1), "wb", _BUFFER)
+    with open(os.devnull, "rb") as nothing:
+        os.dup2(nothing.fileno(), 0)
+    os.dup2(2, 1)
+
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True, errors="backslashreplace")
+    return requests, replies
+
+
+class _Threads:
+    """Performs each call at once, on an idle thread or else a new one. A call starts without context variables."""
+
+    def __init__(self, perform: Callable[[Object], None]) -> None:
+        self._perform, self._closed = perform, False
+        self._threads: dict[threading.Thread, queue.SimpleQueue[Object | None]] = {}
+        self._idle: list[queue.SimpleQueue[Object | None]] = []
+
+    def start(self, request: Object) -> None:
+        if self._idle:  # only this thread removes items
+            return self._idle.pop().put(request)
+
+        inbox: queue.SimpleQueue[Object | None] = queue.SimpleQueue()
+        inbox.put(request)
+        thread = threading.Thread(target=self._work, args=[inbox], daemon=False)
+        thread.start()
+        self._threads = {**{t: q for t, q in self._threads.items() if t.is_alive()}, thread: inbox}
+
+    def join(self) -> None:
+        self._closed = True
+        for inbox in self._threads.values():
+            inbox.put(None)
+        for thread in self._threads:
+            thread.join()
+
+    def _work(self, inbox: queue.SimpleQueue[Object | None]) -> None:
+        while (request := inbox.get()) is not None:
+            contextvars.Context().run(self._perform, request)
+            del request
+            if len(self._idle) >= _MAX_IDLE_THREADS or self._closed:
+                return
+            self._idle.append(inbox)
+
+
+class _Server:
+    def __init__(self, program: Program, replies: BinaryIO, cache: _cache.Cache) -> None:
+        self._program, self._replies, self._cache = program, replies, cache
+        self._lock = threading.Lock()
+        self._calls = _Threads(self._perform)
+
+    def run(self, messages: Iterator[Object]) -> None:
+        """Handles all messages, and waits for the calls in flight."""
+        try:
+            for message in messages:
+                if self._is_exclusive(message):
+                    self._run_exclusive(message, messages)
+                else:
+                    self._handle(message)
+        finally:
+            self._calls.join()
+
+    def _run_exclusive(self, first: Object, rest: Iterator[Object]) -> None:
+        """Gives this thread to the tools with concurrency=1. Another thread handles the rest, so pings are answered."""
+        turns: queue.SimpleQueue[Object | BaseException | None] = queue.SimpleQueue()
+        turns.put(first)
+
+        def read() -> None:
+            try:
+                for message in rest:
+                    if self._is_exclusive(message):
+                        turns.put(message)
+                    else:
+                        self._handle(message)
+                turns.put(None)
+            except BaseException as error:
+                turns.put(error)
+
+        threading.Thread(target=read, daemon=True).start()  # after a signal, the exit must not wait for stdin
+        while (turn := turns.get()) is not None:
+            if isinstance(turn, BaseException):
+                raise turn
+            self._perform(turn)
+
+    def _is_exclusive(self, message: Object) -> bool:
+        if message.get("method") != "tools/call" or "id" not in message:
+            return False
+        tool = self._program.tools.by_name.get(message["params"]["name"])
+        return tool is not None and tool.exclusive
+
+    def _handle(self, message: Object) -> None:
+        if "jsonrpc" not in message:
+            heartbeat = {"id": message["id"], "heartbeat": True}
+            reply = self._program.answer(message, lambda: self._write(_json.to_bytes(heartbeat)), self._cache)
+            sys.stdout.flush()  # the node attributes output to the step in flight
+            sys.stderr.flush()
+            self._write(*reply)
+        elif "id" not in message or "method" not in message:
+            pass  # also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended
+        elif message["method"] == "tools/call":
+            self._calls.start(message)
+        else:
+            self._respond(message, self._describe(message["method"], message.get("params") or {}))
+
+    def _perform(self, request: Object) -> None:
+        self._respond(request, self._call(request["params"]))
+
+    def _describe(self, method: str, params: Object) -> Object | None:
+        if method == "initialize":
+            return {
+                "protocolVersion": params["protocolVersion"],
+                "capabilities": {"tools": {}},
+                "serverInfo": {"name": "postrider-app", "version": "1"},
+                "_meta": {"postrider/app": self._program.describe()},
+            }
+        if method == "tools/list":
+            return {"tools": [tool.describe() for tool in self._program.tools.by_name.values()]}
+        return {} if method == "ping" else None
+
+    def _call(self, params: Object) -> Object:
+        meta = params.get("_meta") or {}
+        caller = meta.get("postrider/call", {})
+        call = Call(meta.get("postrider/idempotency-key", ""), *(caller.get(k, "") for k in ("tenant", "agent", "run")))
+
+        tool = self._program.tools.by_name.get(params["name"])
+        if tool is None:
+            outcome = Outcome("error", f"the app has no tool {params['name']}")
+        else:
+            outcome = tool.perform(params.get("arguments") or {}, call)
+
+        result: Object = {"content": [{"type": "text", "text": outcome.text}]}
+        if outcome.status == "ok":
+            return {**result, "_meta": {"postrider/json": True}}
+        if outcome.status == "uncertain":
+            result["_meta"] = {"postrider/uncertain": True}
+        elif failure := _failure.describe(outcome.error):
+            result["structuredContent"] = {_failure.KEY: failure}
+            result["_meta"] = {"postrider/final": "retry" in failure}
+        return {**result, "isError": True}
+
+    def _respond(self, request: Object, result: Any) -> None:
+        body = {"error": {"code": -32601, "message": "method not found"}} if result is None else {"result": result}
+        self._write(_json.to_bytes({"jsonrpc": "2.0", "id": request["id"], **body}))
+
+    def _write(self, *parts: bytes) -> None:
+        with self._lock:
+            self._replies.writelines((*parts, b"\n"))
+            self._replies.flush()

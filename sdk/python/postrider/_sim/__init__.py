@@ -1,0 +1,1 @@
+"""Sim, an in-memory node for tests."""

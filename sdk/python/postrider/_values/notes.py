@@ -1,0 +1,137 @@
+"""Type notes say what a value's JSON leaves out."""
+
+# The members of a note:
+#
+#   type                  the value's class, as MODULE:NAME
+#   at, each, keys        the notes of its parts by key or index, one note for all parts, and both for a mapping's keys
+#   zone, maxlen          the time zone, and the limit of a deque
+#   factory, unset        the factory of a defaultdict, and a model's unset fields
+#   fields                the JSON of a subclass's fields that Pydantic omits
+#   attributes            the JSON of those that the constructor would not restore; private ones only if they are numbers
+#   converted, validated  the validators of its class, or of Annotated, must not convert it
+#   unchecked             the validators cannot process it at all
+#   untyped               the member of the state is a class attribute
+#   literal               the member has a dict in place of an instance
+
+from __future__ import annotations
+
+import functools
+import os
+import sys
+import weakref
+from collections.abc import Iterable
+from typing import Any
+
+from .._base import aliases as _aliases
+from .._base.json import Object
+
+Note = Object
+
+KEY = "postrider/types"
+_VALUE = "postrider/value"
+_LANGUAGE = "py"
+
+# The classes that this process has noted. It can find even those that no module has as an attribute.
+written: weakref.WeakValueDictionary[str, type] = weakref.WeakValueDictionary()
+
+
+def field(note: Note) -> Object:
+    """Returns the member of a command or a journal entry that carries a note."""
+    return {"types": {_LANGUAGE: note}} if note else {}
+
+
+def of(input: Object) -> Note:
+    note: Note = input.get("types", {}).get(_LANGUAGE, {})
+    return note
+
+
+def attach(data: Any, note: Note) -> Any:
+    """Puts a note into JSON. Data that only looks as if it had one is wrapped."""
+    is_object = isinstance(data, dict)
+    if not note and not (is_object and KEY in data):
+        return data
+    members = data if is_object and KEY not in data and _VALUE not in data else {_VALUE: data}
+    return {**members, KEY: {_LANGUAGE: note}}
+
+
+def detach(data: Any) -> tuple[Any, Note]:
+    if not isinstance(data, dict) or not isinstance(data.get(KEY), dict):
+        return data, {}
+    return data.get(_VALUE, {k: v for k, v in data.items() if k != KEY}), data[KEY].get(_LANGUAGE, {})
+
+
+def part(note: Note, key: str | int) -> Note:
+    """Returns the note of an item or a member."""
+    return note and (note.get("each") or note.get("at", {}).get(str(key), {}))
+
+
+def join(parts: Iterable[tuple[Any, Note]], uniform: bool = False) -> Note:
+    """Returns the note of a container. With uniform, items that all have the same note share it."""
+    notes = {str(key): note for key, note in parts}
+    first = next(iter(notes.values()), None)
+    if uniform and first and all(note == first for note in notes.values()):
+        return {"each": first}
+    return {"at": at} if (at := {key: note for key, note in notes.items() if note}) else {}
+
+
+@functools.lru_cache(maxsize=1024)
+def name(kind: Any) -> str:
+    """Returns MODULE:CLASS. The program has the name under which a test or another app imports it."""
+    return f"{main_name() if kind.__module__ == '__main__' else _aliases.module_of(kind)}:{kind.__qualname__}"
+
+
+def main_name() -> str:
+    main = sys.modules["__main__"]
+    spec = getattr(main, "__spec__", None)
+    return str(spec.name) if spec else os.path.splitext(os.path.basename(getattr(main, "__file__", "")))[0]
+
+
+def lookup(noted: str) -> Any:
+    """Returns the class of a name, or None. It imports nothing."""
+    module, _, path = noted.partition(":")
+    found: Any = sys.modules.get("__main__" if module == main_name() else module)
+    for attribute in path.split("."):
+        found = getattr(found, attribute, None)
+    return found if isinstance(found, type) else None
+
+
+def subclass(base: Any, noted: str) -> Any:
+    """Returns the class of a name among base and its subclasses, or None. It may have moved to another module."""
+    if noted in (name(base), name(base).partition("[")[0]):
+        return base
+    if (known := lookup(noted)) is not None:
+        return known if issubclass(known, base) else None
+
+    kinds = [base]
+    for kind in kinds:
+        kinds += reversed(type.__subclasses__(kind))
+    moved = (kind for kind in kinds if noted.endswith((f":{kind.__name__}", f".{kind.__name__}")))
+    return next((kind for kind in kinds if name(kind) == noted), next(moved, None))
+
+
+class Anchors:
+    """Keeps notes with their values while migrate moves those."""
+
+    def __init__(self, data: Any, note: Note) -> None:
+        self._note = note
+        self._by_id: dict[int, tuple[Any, Note]] = {}  # the value is kept, so that its ID is not reused
+        if note:
+            self._add(data, note)
+
+    def note_for(self, data: Any) -> Note:
+        return self._note and self._find(data, self._note)
+
+    def _add(self, data: Any, note: Note) -> None:
+        if isinstance(data, (dict, list)) or (isinstance(data, str) and len(data) > 1):  # Python shares the others
+            self._by_id[id(data)] = data, note
+        for key, item in _items(data):
+            self._add(item, part(note, key))
+
+    def _find(self, data: Any, same_place: Note) -> Note:
+        note = self._by_id.get(id(data), (data, same_place))[1]
+        own = {key: value for key, value in note.items() if key not in ("at", "each")}
+        return {**own, **join((key, self._find(item, part(note, key))) for key, item in _items(data))}
+
+
+def _items(data: Any) -> Iterable[tuple[Any, Any]]:
+    return data.items() if isinstance(data, dict) else enumerate(data) if isinstance(data, list) else ()

@@ -1,0 +1,228 @@
+"""Reads dataclasses, TypedDicts and Pydantic models."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import copy
+import decimal
+import functools
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from .._base import errors as _errors, json as _json
+from .._base.errors import Invalid, validation
+from .._base.json import Object
+from . import hints as _hints, notes as _notes, pydantic as _pydantic, validators as _validators, values as _values
+from .notes import Note
+from .scalars import expect
+
+if TYPE_CHECKING:
+    from .types import Reader
+
+_FACTORIES = (bool, int, float, str, list, dict, set, decimal.Decimal, collections.Counter, collections.deque)
+
+
+def read(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note) -> Any:
+    if "__pydantic_config__" in vars(kind) and not reader.in_model and not hasattr(kind, "__pydantic_fields__"):
+        _errors.warn(f"the Pydantic configuration of {kind.__name__}", "has no effect; make the class a model")
+
+    if _values.members_of(kind) is None:
+        fields = _hints.record_fields(kind, hint, reader.legacy)
+        decoded = reader.fields(fields, expect(dict, value, path), path + ".", note)
+        if reader.legacy:
+            return decoded
+        return {
+            key: decoded[key] if key in fields else _json.copy(value[key])
+            for key in value
+            if key in decoded or reader.state
+        }
+
+    if "type" in note:
+        kind, note = _noted_class(reader, kind, value, path, note)
+    if "fields" in note and type(value) is dict:
+        value = {**note["fields"], **value}
+
+    restores = reader.state or "converted" in note
+    if hasattr(kind, "__dataclass_fields__"):
+        record = _read_dataclass(reader, kind, hint, expect(dict, value, path), path, note, restores)
+    else:
+        record = _read_model(reader, kind, value, path, note, restores)
+    if "attributes" in note:
+        (getattr(record, "__pydantic_private__", None) or vars(record)).update(_json.copy(note["attributes"]))
+    return record
+
+
+def factory(name: str) -> Any:
+    """Returns the noted factory of a defaultdict, or None."""
+    kind = _notes.lookup(name)
+    return kind if kind in _FACTORIES or _values.members_of(kind) is not None else None
+
+
+def has_record(hint: Any) -> bool:
+    return any(_hints.is_record(kind) or _json.is_model(kind) for kind in _hints.reachable([hint]))
+
+
+def unused(data: Any, value: Any, path: str = "") -> Iterator[str]:
+    """Yields the paths of the members of data that value, its decoded form, has not used."""
+    if isinstance(data, list) and isinstance(value, _values.ARRAYS):
+        data, parts = dict(enumerate(data)), dict[Any, Any](enumerate(value))
+    elif isinstance(data, dict) and isinstance(value, dict):
+        parts = value if value.keys() <= data.keys() else dict(zip(data, value.values()))
+    elif isinstance(data, dict) and (members := _values.members(value)) is not None and not _pydantic.is_root(value):
+        infos, parts = getattr(type(value), "model_fields", {}), _values.attributes(value)
+        for name, key in members.items():
+            keys = [name, key, *(place[0] for place in _pydantic.input_paths(name, infos.get(name)))]
+            parts.update(dict.fromkeys(keys, getattr(value, name, None)))
+    else:
+        yield from [path] if data is None and value is not None else []
+        return
+
+    for key, item in data.items():
+        yield from unused(item, parts[key], f"{path}.{key}") if key in parts else [f"{path}.{key}"]
+
+
+def _noted_class(reader: Reader, declared: Any, value: Any, path: str, note: Note) -> tuple[Any, Note]:
+    """Returns the class to build, and what the note says about that class."""
+    if (kind := _notes.subclass(declared, note["type"])) is not None:
+        return kind, note
+    if reader.exact:
+        raise Invalid(path, f"was sent as {note['type']}")
+
+    own_module = note["type"].partition(":")[0] == _notes.name(declared).partition(":")[0]
+    renamed = own_module and _notes.lookup(note["type"]) is None
+    loses = type(value) is dict and value.keys() - (_values.members_of(declared) or {}).values()
+    if loses or ("converted" in note and not renamed):
+        _errors.warn(path, f"was sent as {note['type']}, but is read as a new {declared.__name__}; declare that class")
+    return declared, note if renamed else {key: note[key] for key in note.keys() & {"type", "at", "unset"}}
+
+
+@functools.lru_cache(maxsize=1024)
+def constructor(kind: Any) -> tuple[list[str], bool]:
+    """Returns the fields of a dataclass that its constructor does not take, and whether it runs the app's code."""
+    generated = getattr(getattr(kind.__init__, "__code__", None), "co_filename", "").startswith("<")
+    intercepts = kind.__setattr__ is not object.__setattr__ and not kind.__dataclass_params__.frozen
+    fields = _json.dataclass_fields(kind)
+    setters = any(hasattr(getattr(kind, f.name, None), "__set__") for f in fields) and not hasattr(kind, "__slots__")
+    return [f.name for f in fields if not f.init], hasattr(
+        kind, "__post_init__"
+    ) or not generated or intercepts or setters
+
+
+def _read_dataclass(reader: Reader, kind: Any, hint: Any, value: Object, path: str, note: Note, restores: bool) -> Any:
+    fields = _hints.record_fields(kind, hint, reader.legacy)
+    is_pydantic = hasattr(kind, "__pydantic_fields__")
+    annotated = "nothing" if is_pydantic else "check" if restores else "convert"
+    if annotated != reader.annotated and (is_pydantic or reader.annotated in ("check", "convert")):
+        reader = reader._replace(annotated=annotated)
+
+    decoded = reader.fields(fields, value, path + ".", note)
+    names, validates = constructor(kind)
+    computed = {name: decoded.pop(name) for name in names if name in decoded} if names else {}
+
+    def build(values: Object) -> Any:
+        return kind(**(_pydantic.as_input(kind, values) if is_pydantic and not reader.legacy else values))
+
+    is_agent = reader.state and "." not in path  # whose __post_init__ prepares each step
+    try:
+        record = _validators.rebuild(build, decoded, path, is_agent) if restores and validates else build(decoded)
+    except Exception:
+        if "unchecked" not in note:
+            with validation(path):  # entering it takes longer than the constructor
+                raise
+        made = {f.name: f.default_factory() for f in _json.dataclass_fields(kind) if callable(f.default_factory)}
+        record = _validators.assign(object.__new__(kind), {**made, **decoded})
+
+    if reader.state and hasattr(record, "__dict__") and not value.keys() <= fields.keys():
+        vars(record)[_json.UNKNOWN_FIELDS] = {name: value[name] for name in value if name not in fields}
+    return _validators.assign(record, computed) if computed else record
+
+
+def _read_model(reader: Reader, kind: Any, value: Any, path: str, note: Note, restores: bool) -> Any:
+    data = {_pydantic.ROOT: value} if _pydantic.is_root(kind) else value
+    parts = _within_model(reader)
+    with validation(path):
+        if restores and type(data) is dict:
+            model = _restore_model(parts, kind, data, path, note)
+            model.model_fields_set.update(name for name, key in (_values.members(model) or {}).items() if key in data)
+        else:
+            model = _pydantic.validate(kind, value, () if "type" in note else reader.blanks)
+            if "at" in note and type(data) is dict:
+                _validators.assign(model, _intact_fields(parts, model, data, path, note))
+
+    if "unset" in note:
+        model.model_fields_set.difference_update(note["unset"])
+    return model
+
+
+@functools.cache
+def _within_model(reader: Reader) -> Reader:
+    return reader._replace(in_model=True, annotated="nothing", input=False, exact=False)
+
+
+def _restore_model(reader: Reader, kind: Any, data: Object, path: str, note: Note) -> Any:
+    """Reads a model's own dump. That may have other names than its input, and values that are already converted."""
+    if "at" not in note:  # most models read it as it is
+        with contextlib.suppress(Exception):
+            plain = _pydantic.validate(kind, data)
+            if _pydantic.dump(plain) == data and len(plain.model_fields_set) == len(data):
+                return plain
+
+    members = _values.members_of(kind) or {}
+    unset = [members[n] for n in note.get("unset", ()) if n in members and kind.model_fields[n].default is None]
+    data = {key: item for key, item in data.items() if item is not None or key not in unset}  # as in note: str = None
+
+    keys = {name: key for name, key in members.items() if key in data}
+    computed = [info.alias or name for name, info in getattr(kind, "model_computed_fields", {}).items()]
+    others = {key: data[key] for key in data if key not in keys.values() and key not in computed}
+
+    def as_input(values: Object) -> Any:
+        given = {**_json.copy(others), **_pydantic.as_input(kind, values)}
+        return given[_pydantic.ROOT] if _pydantic.is_root(kind) else given
+
+    model, values = None, {}
+    with contextlib.suppress(Exception):
+        model = _pydantic.validate(kind, as_input({name: data[key] for name, key in keys.items()}))
+        values = _intact_fields(reader, model, data, path, note)
+        if len(values) == len(keys):
+            return _validators.assign(model, values)
+
+    unread = {}  # the fields that only the model's own validators understand
+    for name in [name for name in keys if name not in values]:
+        try:
+            values[name] = _read_field(reader, kind, name, data, path, note)
+        except Exception:
+            unread[name] = data[keys[name]]
+        if values.get(name) is not None and (limits := _pydantic.final_limits(kind, name)):
+            with validation(f"{path}.{name}"):
+                _pydantic.adapter(Any, *limits).validate_python(values[name])
+
+    try:
+        return _validators.rebuild(lambda v: kind.model_validate(as_input({**unread, **v}), strict=False), values, path)
+    except Exception:
+        if model is None and ("unchecked" not in note or unread):
+            raise
+    return _validators.assign(kind.model_construct(**values) if model is None else model, values)
+
+
+def _read_field(reader: Reader, kind: Any, name: str, data: Object, path: str, note: Note) -> Any:
+    info = kind.model_fields[name]
+    key = info.serialization_alias or name
+    return reader.read(info.annotation, data[key], f"{path}.{name}", _notes.part(note, key))
+
+
+def _intact_fields(reader: Reader, model: Any, data: Object, path: str, note: Note) -> Object:
+    """Returns the fields of a new model that would be written as data has them, with their noted types."""
+    dumped, intact = _pydantic.dump(model), {}
+    for name, key in (_values.members(model) or {}).items():
+        if key not in data or type(dumped) is not dict or key not in dumped or dumped[key] != data[key]:
+            continue
+
+        intact[name] = getattr(model, name)
+        if _notes.part(note, key):
+            with contextlib.suppress(Exception):  # the field has a serializer, or no type
+                noted = _read_field(reader._replace(exact=True), type(model), name, data, path, note)
+                trial = _pydantic.dump(_validators.assign(copy.copy(model), {name: noted}))
+                if trial[key] == data[key]:
+                    intact[name] = noted
+    return intact

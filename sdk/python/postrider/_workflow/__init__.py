@@ -1,0 +1,1 @@
+"""Runs workflows by replaying their journals."""

@@ -1,0 +1,1 @@
+"""Keeps suspended workflows in memory between steps."""

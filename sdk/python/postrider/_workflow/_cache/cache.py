@@ -1,0 +1,300 @@
+"""Keeps suspended workflows between steps, so that a step need not replay its journal.
+
+A kept workflow is valid if the bytes of its entries begin the request's journal. So it does not matter which process has
+taken the steps since, or whether a reply was committed.
+
+To find nondeterministic code early, a step still replays fully when the journal has doubled, after an operation from a
+call site that no replay has checked, and before a long wait: for an input, an approval, or a sleep of a minute or more.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import time
+from collections import OrderedDict
+from typing import Any, Callable, NamedTuple
+
+from ..._base import json as _json, nesting as _nesting
+from ..._base.errors import StepError
+from ..._base.json import Object
+from .. import journal as _journal
+from ..agent import WorkflowAgent
+from ..step import Step
+from . import isolation as _isolation, memory as _memory
+
+SETTING = "POSTRIDER_SDK_CACHE_MIB"
+
+_DEFAULT_MIB = 16
+_FILL = 0.75  # of the limit, because discarded workflows leave gaps in the heap
+_MAX_IDLE_SECONDS = 300
+_MIN_ENTRIES = 8  # replaying fewer costs less than keeping the workflow
+_SHORT = 16  # a journal with fewer entries is not kept during a long wait
+_MAX_SHORT = 128  # a process does not learn that another has ended a run, and most runs are short
+_MAX_NOTES = 4096  # of checked call sites, and of runs that are too large
+_OBJECTS_PER_STEP = 8  # the average effort for measuring a workflow's variables
+
+_SHARING = "a step's effects depend on more than its journal; keep a run's data in local variables"
+_STATE = b',"state":'
+
+_Key = tuple[Any, ...]
+
+
+def configured_limit() -> int:
+    """Returns the bound in bytes. It exits if the setting is invalid."""
+    text = os.environ.get(SETTING, "").strip() or str(_DEFAULT_MIB)
+    if not (text.isascii() and text.isdigit()):
+        sys.exit(f"{SETTING} must be a whole number of MiB, or 0 to turn the cache off, not {text!r}")
+    return int(text) << 20
+
+
+class _Kept:
+    """A workflow from one full replay until the next."""
+
+    def __init__(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> None:
+        self.agent, self.step = agent, Step(agent, agent.tools.with_plain_result(request), heartbeat)
+        self.context = _isolation.new_context()
+        self.context.run(self.step.__enter__)
+        self.step.execution.sites = self.sites = _isolation.Sites()
+        self.replayed = len(self.step.journal.entries)
+        self.head = b""  # of the state in its last reply
+        self.shared: _isolation.Snapshot | None = None
+        self.used = 0.0
+        self.starts, self.turn = agent.shared.starts, 0
+        self.compared: set[object] = set()  # see needs_comparison
+        self.size = self._variables = self._measure_at = self._known_sites = 0
+
+    def is_due(self, entries: int) -> bool:
+        """Reports whether the journal has doubled. The one entry that starts a wide gather counts as many."""
+        return entries - self.replayed >= max(self.replayed, len(self.step.execution.open) // 2)
+
+    def needs_check_before_waiting(self) -> bool:
+        """Reports whether a long wait is worth a full replay. In a loop, these cost a constant amount per step."""
+        entries = len(self.step.journal.entries)
+        return entries < _SHORT or 2 * entries > 3 * self.replayed or not self.sites.live <= self.sites.replayed
+
+    def needs_comparison(self, reply: Object, turn: int) -> bool:
+        """Reports whether another run may have changed a value that a resumed step has used. No scan of the code finds all
+        shared state, so each call site is compared with a full replay, once for each way in which others have run."""
+        others = self.agent.shared.starts != self.starts, turn != self.turn + 1
+        if not any(others) or not self.step.reply.fields or self.step.ran_function:
+            return False
+
+        known = len(self.compared)
+        self.compared.update((others, site) for site in self.sites.latest)
+        return len(self.compared) > known or self.step.outcome is not None
+
+    def measure(self, limit: int) -> None:
+        journal, execution = self.step.journal, self.step.execution
+        if len(journal.entries) >= self._measure_at or len(self.sites.live) > self._known_sites:
+            others = [self.step, self.step.context, execution, execution.scheduler, execution.scheduler.loop]
+            others += self.agent.shared.values()
+            roots = [*execution.holdings(), *self.context.values(), *self.step.context._latest_calls.values()]
+            self._variables, objects = _memory.reachable(roots, others, limit)
+            self._measure_at = len(journal.entries) + objects // _OBJECTS_PER_STEP
+            self._known_sites = len(self.sites.live)
+        self.size = _memory.WORKFLOW + _memory.OPERATION * len(execution.open) + 3 * len(self.head)
+        self.size += self._variables + journal.memory()
+
+    def close(self) -> None:
+        shared = self.agent.shared
+        before = shared.snapshot()
+        self.context.run(self.step.__exit__)
+        if shared.snapshot() != before:  # a finally block restores something, which other runs would have seen
+            shared.isolated = False
+
+
+class _Match(NamedTuple):
+    """Takes the place of a request's state if that continues a kept workflow."""
+
+    kept: _Kept
+    line: bytes
+    rest: Object | None  # the state without the known entries, or None if it is that of the last reply
+
+
+class Cache:
+    def __init__(self, limit: int) -> None:
+        self._limit, self._size = limit, 0
+        self._turn = 0  # counts the steps
+        self._kept: OrderedDict[_Key, _Kept] = OrderedDict()  # least recently used first
+        self._short: OrderedDict[_Key, None] = OrderedDict()
+        self._seen: set[int] = set()  # the call sites after which a workflow has been closed
+        self._checked: set[int] = set()  # those that a full replay has passed since
+        self._too_large: dict[int, int] = {}  # by the hash of a key, the number of entries at that time
+
+    def parse(self, line: bytes) -> Object:
+        """Parses a message, except for the entries that a kept workflow already has."""
+        try:
+            request = self._match(line) if self._kept else None
+        except (ValueError, TypeError, RecursionError):  # the line has another layout, or is too deep
+            request = None
+        return request or _parse_whole(line)
+
+    def step(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> Object:
+        """Answers a request from parse, as agent.step would."""
+        self._turn += 1
+        if not self._limit or request.get("replay") or _is_cheap(request["state"]):
+            return agent.step(request, heartbeat)
+
+        key, match, resumed, compared = _key(request), request["state"], None, set()
+        if isinstance(match, _Match):
+            if self._kept.get(key) is match.kept and self._resume(match, request, heartbeat):
+                kept = self._remove(key)
+                reply = self._take(kept)
+                check = _waits_long(kept, reply) and kept.needs_check_before_waiting()
+                if not (kept.needs_comparison(reply, self._turn) or check):
+                    return self._finish(key, kept, reply)
+                resumed, compared = _effects(reply), kept.compared
+                kept.close()
+            request = _parse_whole(match.line)
+
+        self._drop(key)
+        kept = _Kept(agent, request, heartbeat)
+        kept.step.repeated, kept.compared = resumed is not None, compared
+        reply = self._take(kept)
+        if resumed is not None and resumed != _effects(reply) and agent.shared.isolated:
+            agent.shared.isolated = False
+            print(f"the workflow {agent.name} is no longer cached: {_SHARING}", file=sys.stderr)
+        self._checked |= kept.sites.replayed & self._seen
+        return self._finish(key, kept, reply)
+
+    def close(self) -> None:
+        self._drop_all()
+
+    def _match(self, line: bytes) -> Object | None:
+        # A search only proposes a position. The text before it parses only if that is at the expected depth.
+        start = line.index(_STATE)
+        request: Object = _json.loads(line[:start].decode() + "}")
+        key, start = _key(request), start + len(_STATE)
+        if (kept := self._kept.get(key)) is None:
+            return None
+
+        same_head, known = line.startswith(kept.head, start), kept.step.journal.text
+        entries = start + len(kept.head) if same_head else line.index(_journal.ENTRIES, start) + len(_journal.ENTRIES)
+        if not line.startswith(known, entries):
+            return None
+
+        rest, tail = None, line[entries + len(known) :].decode()
+        if not (same_head and tail.startswith("]}")):
+            rest = _json.loads(line[start:entries].decode() + "]}")
+            rest["journal"], tail = _json.split("[0" + tail)  # 0 stands for the known entries
+            del rest["journal"][0]
+
+        request.update(_json.loads('{"state":{' + (tail[1:] if rest is None else tail)))
+        if request["state"] != {} or request.get("replay") or _key(request) != key:
+            return None
+        request["state"] = _Match(kept, line, rest)
+        return request
+
+    def _resume(self, match: _Match, request: Object, heartbeat: Callable[[], None]) -> bool:
+        """Brings a kept workflow up to the request's state. It returns false if the step needs a full replay."""
+        kept, rest = match.kept, match.rest
+        journal, shared = kept.step.journal, kept.agent.shared
+        if not shared.isolated or request.get("attempt", 1) > 1 or time.monotonic() - kept.used > _MAX_IDLE_SECONDS:
+            return False
+        if kept.is_due(len(journal.entries) + len(rest["journal"] if rest else ())) or kept.shared != shared.snapshot():
+            return False
+
+        with contextlib.suppress(Exception, StepError):  # the full replay reports it
+            return kept.context.run(kept.step.resume, request, heartbeat, kept.head, rest)
+        return False
+
+    def _take(self, kept: _Kept) -> Object:
+        try:
+            return kept.context.run(kept.agent.take, kept.step)
+        except BaseException:
+            kept.close()
+            raise
+        finally:
+            if not kept.step.replayed:  # an earlier replay may have passed these sites by chance
+                self._checked -= kept.sites.replayed
+                kept.sites.replayed.clear()
+
+    def _finish(self, key: _Key, kept: _Kept, reply: Object) -> Object:
+        """Keeps or closes a workflow after its step, and returns the reply."""
+        kept.head = reply["state"].head
+        if not (self._is_useful(kept, reply) and kept.step.can_resume() and self._fits(key, kept)):
+            kept.close()
+            if len(self._seen) > _MAX_NOTES:
+                self._seen, self._checked = set(), set()
+            self._seen |= kept.sites.live
+            return reply
+
+        kept.step.suspend()
+        kept.sites.latest.clear()
+        kept.used, kept.turn, kept.shared = time.monotonic(), self._turn, kept.agent.shared.snapshot()
+        self._kept[key] = kept
+        self._size += kept.size
+        if len(kept.step.journal.entries) < _SHORT:
+            self._short[key] = None
+
+        if len(self._short) > _MAX_SHORT:
+            self._drop(next(iter(self._short)))
+        room = max(kept.size, self._limit * _FILL)
+        while self._size > room or kept.used - next(iter(self._kept.values())).used > _MAX_IDLE_SECONDS:
+            self._drop(next(iter(self._kept)))
+        return reply
+
+    def _is_useful(self, kept: _Kept, reply: Object) -> bool:
+        entries = len(kept.step.journal.entries)
+        if kept.is_due(entries) or not kept.sites.live <= self._checked:
+            return False
+        return entries >= _SHORT or not _waits_long(kept, reply)
+
+    def _fits(self, key: _Key, kept: _Kept) -> bool:
+        entries = len(kept.step.journal.entries)
+        if self._too_large and entries // 2 < self._too_large.get(hash(key), 0) <= entries:  # measuring it is slow
+            return False
+
+        kept.measure(self._limit)
+        if kept.size > self._limit:
+            if len(self._too_large) > _MAX_NOTES:
+                self._too_large.clear()
+            self._too_large[hash(key)] = entries
+        return kept.size <= self._limit
+
+    def _remove(self, key: _Key) -> _Kept:
+        kept = self._kept.pop(key)
+        self._short.pop(key, None)
+        self._size -= kept.size
+        return kept
+
+    def _drop(self, key: _Key) -> None:
+        if key in self._kept:
+            self._remove(key).close()
+
+    def _drop_all(self) -> None:
+        for key in list(self._kept):
+            self._drop(key)
+
+
+def _parse_whole(line: bytes) -> Object:
+    """Lets the step refuse an input that Python cannot parse. A node would retry a crash, perhaps without limit."""
+    try:
+        request: Object = _json.loads(line.decode())
+    except RecursionError:
+        request = _json.loads(_nesting.cut(line.decode()))
+        if not _nesting.is_too_deep(request.get("input")):  # something else was cut
+            raise
+    return request
+
+
+def _key(request: Object) -> _Key:
+    """Returns all that a replay takes from a request, apart from the state."""
+    get = request.get
+    return get("tenant"), get("run"), get("branch"), get("agent"), bool(get("unattended")), *get("features", ())
+
+
+def _effects(reply: Object) -> bytes:
+    """Returns a reply without the entries of its journal."""
+    return _json.to_bytes({**reply, "state": None}) + bytes(reply["state"].head)
+
+
+def _is_cheap(state: Any) -> bool:
+    entries = state.get("journal") if type(state) is dict else None
+    return not isinstance(state, _Match) and (len(entries) if type(entries) is list else 0) < _MIN_ENTRIES
+
+
+def _waits_long(kept: _Kept, reply: Object) -> bool:
+    return reply["next"] == "wait" and not kept.step.abandoned and not kept.step.execution.expects_input_soon()

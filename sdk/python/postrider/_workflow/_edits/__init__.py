@@ -1,0 +1,1 @@
+"""Handles edits of a workflow's code while its runs are open."""

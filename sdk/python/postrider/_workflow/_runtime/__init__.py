@@ -1,0 +1,1 @@
+"""Makes asyncio deterministic within a workflow."""

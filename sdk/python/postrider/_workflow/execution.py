@@ -1,0 +1,595 @@
+"""The operations of a workflow, built by applying the journal's entries to its code."""
+
+from __future__ import annotations
+
+import functools
+import sys
+import weakref
+from collections import Counter, deque
+from collections.abc import Coroutine, Iterable
+from dataclasses import dataclass
+from datetime import datetime
+from operator import attrgetter, itemgetter
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
+
+from .._agents.effects import ASK_PREFIX, CANCEL_ASK, Reply
+from .._base import aliases as _aliases, errors as _errors, json as _json, stack as _stack, time as _time
+from .._base.errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
+from .._base.json import Object
+from .._base.time import Duration
+from .._values import failure as _failure
+from . import journal as _journal, messages as _messages
+from ._cache.isolation import Sites
+from ._edits import defaults as _defaults
+from ._edits.fingerprints import Fingerprints
+from .gathers import DOOMED, INTERRUPTED, Gathers
+from .journal import Journal
+from .scheduler import DEADLINE, Operation, Scheduler, Wait, settled, source_line
+
+if TYPE_CHECKING:
+    from ._runtime.loop import Loop
+
+TIMER = "workflow.timer"
+CHILDREN = "children"  # the ID of the one timer for all cancelled children, because a step's commands are limited
+
+_MAX_REFUSALS = 10_000
+_MAX_BACKOFF = 300
+_MAX_TIMED_OUT = 100
+_LONG_SLEEP_SECONDS = 60
+_CHILD_DEADLINE = "5m"  # how long an unattended workflow waits for a child that it has cancelled
+
+# How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable.
+_PERFORMED = ("the tool ran, but ", "the call was performed, but ")
+
+
+class Selected(NamedTuple):
+    """The input that ctx.select has taken."""
+
+    type: str
+    data: Any
+
+
+@dataclass
+class Open:
+    """An operation that waits for an entry."""
+
+    kind: str  # call, run, ask, sleep, receive, select, message, resume or turn
+    name: str
+    operation: Callable[[], Operation[Any] | None]  # a weak reference if the operation is a Wait
+    hint: Any = Any  # the type of the result
+    timer: bool = False
+    compensation: bool = False
+    types: tuple[str, ...] = ()  # of the inputs that it takes
+    arguments: Any = None  # of a call; of a run, a function that returns new copies
+    match: Callable[[Any], bool] | None = None  # of a receive or a message
+    with_topic: bool = False  # of a message
+    function: Callable[..., Any] | None = None  # of a run
+    child: Object | None = None  # of an ask: the agent and the run to cancel with this one
+    detach: bool = False
+    cancelling: bool = False
+    withdrawal: BaseException | None = None  # what it raises if withdraw has come in time
+    brief: bool = False  # its entry is likely to come within a minute
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}".rstrip()
+
+    @property
+    def is_deadline(self) -> bool:
+        return self.kind == "sleep" and self.name == DEADLINE
+
+    def stored(self, id: str) -> Object:
+        fields = {key: value for key in _STORED if (value := getattr(self, key))}
+        return {"id": id, "kind": self.kind, "name": self.name, **fields}
+
+
+_STORED = ("timer", "compensation", "child", "detach", "cancelling")  # what an abort needs of an Open
+
+
+class Listing:
+    """The lists of a state that describe the open operations and the undo list. A step encodes only what has changed."""
+
+    def __init__(self) -> None:
+        self.changed: dict[str, Open] = {}
+        self._waiting: dict[str, bytes] = {}
+        self._open: dict[str, bytes] = {}
+        self._undo: list[Object] = []
+        self._undo_text: list[bytes] = []
+
+    def remove(self, id: str) -> None:
+        self.changed.pop(id, None)
+        self._waiting.pop(id, None)
+        self._open.pop(id, None)
+
+    def waiting(self) -> bytes:
+        self._update()
+        return _journal.array(self._waiting.values())
+
+    def open(self, timed_out: Iterable[Object]) -> bytes:
+        self._update()
+        return _journal.array([*self._open.values(), *map(_json.to_bytes, timed_out)])
+
+    def undo(self, stack: list[Object]) -> bytes:
+        same = min(len(stack), len(self._undo))
+        while same and stack[same - 1] is not self._undo[same - 1]:
+            same -= 1
+        self._undo[same:], self._undo_text[same:] = stack[same:], map(_json.to_bytes, stack[same:])
+        return _journal.array(self._undo_text)
+
+    def _update(self) -> None:
+        for id, waiting in self.changed.items():
+            self._waiting[id] = _json.to_bytes(str(waiting))
+            if waiting.timer or waiting.kind in ("call", "ask"):
+                self._open[id] = _json.to_bytes(waiting.stored(id))
+        self.changed.clear()
+
+
+class Execution:
+    def __init__(self, request: Object, journal: Journal, reply: Reply) -> None:
+        self.journal, self.reply = journal, reply
+        self.unattended = bool(request.get("unattended"))
+        self.can_withdraw = "withdraw" in request.get("features", ())
+        self.defaults, self.fingerprints = _defaults.Defaults(journal), Fingerprints(journal)
+
+        self.scheduler = Scheduler()
+        self.open: dict[str, Open] = {}
+        self.listing = Listing()
+        self.sites: Sites | None = None  # set if the workflow may be kept
+        self.unread: list[Object] = []
+        self.work: list[tuple[str, Operation[Any]]] = []  # what the end of the workflow waits for
+        self.gathers = Gathers(self)
+        self.undo: list[Object] = []
+        self.registered: list[Object] = []  # the items that this step has added to undo
+        self.acted: list[str] = []  # the calls and asks that have succeeded, and that no undo has followed
+        self.incomplete = False  # the compensation has left an action in place
+        self.stopped: str | None = None  # why new operations raise Cancelled
+        self.compensating = False
+        self.start_entry: Object = {}
+        self.in_run = False
+        self._kinds: dict[str, int] = {}  # the number of open operations of each
+        self._entered = False
+        self._refusals = 0
+        self._actions = 0
+        self._forgotten: Stuck | None = None
+        self._timed_out: deque[Object] = deque(maxlen=_MAX_TIMED_OUT)  # the asks whose children may still be running
+
+    def __enter__(self) -> None:
+        """Must surround the workflow's code, so that asyncio finds the workflow's loop."""
+        self._entered = True
+        if self.scheduler.loop is not None:
+            self.scheduler.loop.enter()
+        elif "asyncio" in sys.modules:
+            self.provide_loop()
+
+    def __exit__(self, *_: object) -> None:
+        self._entered = False
+        if self.scheduler.loop is not None:
+            self.scheduler.loop.leave()
+
+    def provide_loop(self) -> None:
+        if self._entered and self.scheduler.loop is None:
+            self.scheduler.loop = _loop_class()(self)
+            self.scheduler.loop.enter()
+
+    @property
+    def loop(self) -> Loop | None:
+        """The event loop, if the workflow has used it."""
+        loop = self.scheduler.loop
+        return loop if loop is not None and loop.used else None
+
+    def begin(self, entry: Object, live: bool) -> None:
+        self.journal.begin(entry, live)
+        self.defaults.begin(entry)
+
+    def record(self, operation: str, where: str | None = None) -> str | None:
+        """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
+        self.refuse_in_run()
+        if self.scheduler.halted:
+            return None
+
+        if self.sites is not None:
+            self.sites.add(operation, self.journal.live)
+        id = self.journal.record(operation)
+        if id is None:
+            where = where or self.caller()
+            self.scheduler.halt(self.journal.mismatch(where, f'does "{operation}"'))
+        return id
+
+    def refuse_in_run(self) -> None:
+        if self.in_run:
+            raise RuntimeError("a function in ctx.run must not use ctx, because a replay does not execute it")
+
+    def caller(self) -> str:
+        """Returns the line of the workflow that is running or waiting. Frames outside the scheduler do not count."""
+        frames, scheduler = _stack.workflow_frames(sys._getframe(1)), self.scheduler
+        if scheduler.running is not None:  # it may just have begun to wait
+            frames += scheduler.running.frames()[::-1]
+        return source_line(frames, scheduler.running) or scheduler.waiting_at() or "the workflow"
+
+    def start(
+        self, kind: str, name: str, detail: str = "", *, compensation: bool = False, **fields: Any
+    ) -> tuple[str | None, Operation[Any]]:
+        """Opens an operation. Without an ID, it has not been opened: it raises Cancelled, or never finishes."""
+        if self.stopped is not None and not compensation:
+            self._refusals += 1
+            if self._refusals > _MAX_REFUSALS:
+                self.scheduler.halt(Stuck(f"the loop at {self.caller()} catches Cancelled; catch only Failure"))
+            return None, self.scheduler.failed(Cancelled(self.stopped))
+
+        self.refuse_forgotten_wait()
+        operation: Operation[Any] = Operation(self.scheduler)
+        waiting = Open(kind, name, lambda: operation, compensation=compensation, **fields)
+        if kind in ("sleep", "receive", "select", "message"):
+            operation = Wait(self.scheduler, functools.partial(self._note_forgotten, kind, self._actions))
+            waiting.operation = weakref.ref(operation)
+
+        id = self.record(f"{waiting} {detail}".rstrip())
+        if id is not None:
+            operation._source = id
+            self._add(id, waiting)
+        return id, operation
+
+    def _add(self, id: str, waiting: Open) -> None:
+        self.open[id] = self.listing.changed[id] = waiting
+        self._kinds[waiting.kind] = self._kinds.get(waiting.kind, 0) + 1
+
+    def call(self, call: Object, checksum: str, **fields: Any) -> Operation[Any]:
+        id, operation = self.start("call", call["tool"], checksum, arguments=call["args"], **fields)
+        if id is not None:
+            self.reply.add("calls", {"id": id, **call})
+        return operation
+
+    def sleep(self, until: Duration | datetime, compensation: bool = False, name: str = "") -> Operation[None]:
+        id, operation = self.start("sleep", name, compensation=compensation, brief=self._is_soon(until))
+        if id is not None:
+            self.set_timer(id, until)
+        return operation
+
+    def _is_soon(self, until: Duration | datetime) -> bool:
+        try:
+            duration = until - _time.parse(self.journal.entry["now"]) if isinstance(until, datetime) else until
+            return _time.seconds(duration) < _LONG_SLEEP_SECONDS
+        except (TypeError, ValueError):  # only a new timer reports that
+            return False
+
+    async def repeat(
+        self, attempt: Callable[[], Operation[Any]], retry: int, backoff: float, compensation: bool = False
+    ) -> Any:
+        delay = backoff
+        for _ in range(retry):
+            try:
+                return await attempt()
+            except Failure as failure:
+                if (
+                    type(failure) is Timeout or vars(failure).get("retry") is False
+                ):  # as recorded, not as its class says
+                    raise
+            await self.sleep(delay, compensation)
+            delay = max(backoff, min(2 * delay, _MAX_BACKOFF))
+        return await attempt()
+
+    def refuse_forgotten_wait(self) -> None:
+        """Halts the workflow if it acts right after discarding a wait, and so earlier than its author meant."""
+        self._actions += 1
+        if self._forgotten is not None:
+            self.scheduler.halt(self._forgotten)
+
+    def _note_forgotten(self, kind: str, actions: int) -> None:
+        if actions == self._actions:
+            self._forgotten = Stuck(f"{self.caller()}: ctx.{kind} has no effect without await")
+
+    def set_timer(self, id: str, when: Duration | datetime | None, topic: str = "") -> None:
+        """With a topic, the node sends the run the matching messages for as long as the timer exists."""
+        self.open[id].timer = True
+        if self.reply.enabled:
+            due = {} if when is None else _time.due(when)
+            self.reply.add(
+                "commands", {"type": TIMER, "id": id, "data": id, **due, **({"topic": topic} if topic else {})}
+            )
+
+    def track(self, name: str, operation: Operation[Any]) -> Operation[Any]:
+        while self.work and self.work[-1][1]._done and self.work[-1][1]._error is None:
+            self.work.pop()
+        self.work.append((name, operation))
+        return operation
+
+    def spawn(self, name: str, coroutine: Coroutine[Any, Any, Any]) -> Operation[Any]:
+        return self.track(name, self.scheduler.spawn(coroutine))
+
+    async def drain(self) -> None:
+        """Waits for all calls and branches, and reports the failures that the workflow has never awaited."""
+        if self.loop is not None:
+            await self.loop.idle()
+        while self.work:
+            work, self.work = self.work, []
+            for _, operation in work:
+                await settled(operation)
+            if self.loop is not None:  # a result may pass through several tasks before one registers its undo
+                await self.loop.idle()
+            for name, operation in work:
+                if not operation._observed and isinstance(operation._error, (Failure, Uncertain)):
+                    self.warn("workflow.unawaited_failure", {"operation": name, "error": str(operation._error)})
+        if self.loop is not None:
+            self.loop.report_unawaited()
+
+    def unawaited(self) -> list[Operation[Any]]:
+        operations = [*(operation for _, operation in self.work), *(w.operation() for w in self.open.values())]
+        return [o for o in operations if o is not None and not (o._observed or o._done)]
+
+    def is_busy(self) -> bool:
+        return not all(waiting.is_deadline for waiting in self.open.values())
+
+    def withdraw(self, id: str, error: BaseException) -> None:
+        """Ends an operation with an error. A call or a child of an earlier step may be acting, so its result decides."""
+        waiting = self.open[id]
+        if waiting.withdrawal is not None or self.scheduler.halted:
+            return
+
+        waiting.withdrawal = error
+        if waiting.kind in ("call", "ask"):
+            self.record(f"withdraw {id}")
+        if self.is_new(id) or not (waiting.kind == "call" or waiting.child):
+            if calls := [call for call in self.reply.fields.pop("calls", ()) if call["id"] != id]:
+                self.reply.fields["calls"] = calls
+            self.close(id, error=error)
+        elif self.stopped is None and waiting.kind == "call":
+            self.reply.add("cancel_calls", id)
+        elif self.stopped is None and self._cancels(id):
+            self._cancel_child(id)
+
+    def warn(self, type: str, data: Object) -> None:
+        if self.reply.enabled:
+            print(f"{type}: {', '.join(f'{k} {v}' for k, v in data.items() if k != 'error')}", file=sys.stderr)
+            self.reply.emit(type, data)
+
+    def stop(self, reason: str, children: bool = True) -> None:
+        """Makes every wait and every new operation raise Cancelled. Calls and children stay open: they may be acting."""
+        if self.stopped in (None, INTERRUPTED):
+            self.stopped = reason
+        while children and self._timed_out:
+            self.track("ask", self.reopen(self._timed_out.popleft()))
+
+        for id, waiting in list(self.open.items()):
+            if waiting.kind == "call" or waiting.cancelling or (waiting.is_deadline and reason == INTERRUPTED):
+                continue
+            if children and waiting.child and self._cancels(id):
+                self._cancel_child(id)
+            else:
+                self.close(id, error=Cancelled(self.stopped))
+
+    def fail(self, reason: str) -> None:
+        """Is like stop, and also withdraws the unstarted calls of earlier steps."""
+        if self.stopped not in (None, INTERRUPTED):
+            return
+        self.stop(reason)
+
+        calls = [id for id, w in self.open.items() if w.kind == "call" and not w.compensation and not self.is_new(id)]
+        if calls and self.reply.enabled:
+            self.reply.fields.update({"withdraw": "unstarted"} if self.can_withdraw else {"cancel_calls": calls})
+
+    def leftover(self) -> dict[str, bytes]:
+        """Returns what must be finished if the code is given up, as members of the state."""
+        return {"undo": self.listing.undo(self.undo), "open": self.listing.open(self._timed_out)}
+
+    def expects_input_soon(self) -> bool:
+        return any(map(attrgetter("brief"), self.open.values()))
+
+    def holdings(self) -> list[Any]:
+        """Returns the objects whose size depends on the code, and not only on the journal."""
+        held = [part for w in self.open.values() for part in (w.arguments, w.function, w.match) if part is not None]
+        results = [operation for _, operation in self.work if operation._done]
+        return [
+            *(part for branch in self.scheduler.branches for part in (branch.coroutine, branch.context)),
+            *held,
+            *results,
+            *self.undo,
+            *self.defaults.checksums.prefixes.values(),
+        ]
+
+    def discard(self) -> None:
+        """Closes the coroutines. It frees the bulk of the memory at once, because the rest waits for the collector."""
+        self.reply.enabled = self.in_run = False
+        if self.scheduler.branches:
+            with self:
+                self.scheduler.close()
+        self.scheduler.halted, self.scheduler.loop = True, None
+        self.open, self.work, self.undo, self.unread, self.listing = {}, [], [], [], Listing()
+        self.journal.replace([])
+        del self.gathers, self.defaults
+
+    def reopen(self, stored: Object) -> Operation[Any]:
+        """Opens an operation that leftover has described."""
+        operation: Operation[Any] = Operation(self.scheduler)
+        operation._observed = True
+        fields = {key: stored[key] for key in _STORED if key in stored}
+        self._add(stored["id"], Open(stored["kind"], stored["name"], lambda: operation, **fields))
+        return operation
+
+    def is_new(self, id: str) -> bool:
+        return id.startswith(self.journal.entry["tag"])
+
+    def _cancels(self, ask: str) -> bool:
+        return self.journal.decide(f"cancel {ask}", self.can_withdraw and not self.is_new(ask))
+
+    def _cancel_child(self, id: str) -> None:
+        ask = self.open[id]
+        self.record(f"cancel {id}")
+        if ask.timer:
+            self.reply.cancel(id)
+        self.reply.cancel(ASK_PREFIX + id)
+        reason = f"its parent has stopped ({self.stopped})" if self.stopped else "its parent no longer waits for it"
+        data = {"id": ASK_PREFIX + id, "reason": reason[:200]}
+        self.reply.add("commands", {**(ask.child or {}), "type": CANCEL_ASK, "id": f"cancel:{id}", "data": data})
+
+        if self.unattended and not self.cancelling():
+            self.reply.add("commands", {"type": TIMER, "id": CHILDREN, "data": CHILDREN, **_time.due(_CHILD_DEADLINE)})
+        ask.cancelling, ask.timer = True, False
+        self.listing.changed[id] = ask
+        if (operation := ask.operation()) is not None:
+            self.track(str(ask), operation)
+
+    def _end_child(self, id: str, confirmed: bool, failure: Object | None = None) -> None:
+        ask = self.open[id]
+        if not confirmed:
+            self.warn("workflow.cancel_unconfirmed", ask.child or {})
+
+        if self.stopped is not None:
+            self.close(id, error=Cancelled(self.stopped))
+        elif confirmed and not isinstance(_failure.rebuild("", failure), Uncertain):
+            self.close(id, error=ask.withdrawal)
+        else:
+            self.close(id, error=Uncertain(f"the outcome of {ask} is unknown"))
+
+    def cancelling(self) -> bool:
+        return any(waiting.cancelling for waiting in self.open.values())
+
+    def find(self, kind: str) -> str | None:
+        """Returns the ID of the oldest open operation of a kind."""
+        if not self._kinds.get(kind):
+            return None
+        return next((id for id, waiting in self.open.items() if waiting.kind == kind), None)
+
+    def count_unread(self) -> dict[str, int]:
+        return dict(Counter(map(itemgetter("type"), self.unread))) if self.unread else {}
+
+    def apply(self, entry: Object) -> None:
+        """Finishes the operations that an entry concerns. The coroutines that wait for them become ready."""
+        kind = entry["kind"]
+        self.incomplete |= "not_undone" in entry
+        if kind == "input":
+            self._deliver(entry)
+        elif kind == "message":
+            _messages.deliver(self, entry)
+        elif kind == "cancel":
+            self._cancel(entry["reason"])
+        elif kind == DOOMED:
+            self.gathers.mark_doomed()
+        elif entry["op"] == CHILDREN:
+            for id in [id for id, waiting in self.open.items() if waiting.cancelling]:
+                self._end_child(id, confirmed=False)
+        elif entry["op"] not in self.open:
+            raise self.journal.mismatch(self.caller(), "does not wait for this result")
+        elif (waiting := self.open[entry["op"]]).cancelling and entry.get("status") != "ok":
+            self._end_child(entry["op"], entry.get("status") != "unconfirmed", entry.get("failure"))
+        elif kind == "timer":
+            waiting.timer = False
+            if waiting.child:
+                self._timed_out.append(waiting.stored(entry["op"]))
+            self.close(entry["op"], error=None if waiting.kind == "sleep" else Timeout(f"{waiting} timed out"))
+        else:
+            self._finish(entry)
+
+    def take_unread(self, id: str) -> None:
+        """Gives a new receive the oldest input that suits it. It is too late to make an invalid one a dead letter."""
+        for entry in list(self.unread):
+            try:
+                if self._offer(id, entry):
+                    return
+            except _errors.Invalid as error:
+                self.unread.remove(entry)
+                self.record(f"skip {entry['step']}")
+                self.warn("workflow.input_rejected", {"type": entry["type"], "error": f"invalid input: {error}"})
+
+    def _deliver(self, entry: Object) -> None:
+        self.unread.append(entry)
+        errors = []
+        receivers = [id for id, w in self.open.items() if entry["type"] in w.types]
+        for id in receivers:
+            try:
+                if self._offer(id, entry):
+                    return
+            except _errors.Invalid as error:
+                errors.append(error)
+
+        if errors and len(errors) == len(receivers):
+            self._reject(errors[0])
+
+    def _offer(self, id: str, entry: Object) -> bool:
+        waiting = self.open[id]
+        if entry["type"] not in waiting.types:
+            return False
+        value = self.defaults.decode(waiting.hint, entry, "data")
+        if waiting.match is not None and not waiting.match(value):
+            return False
+
+        self.unread.remove(entry)
+        value = self.defaults.pin(waiting.hint, entry, value)
+        self.record(f"take {entry['step']}")  # or changed code could silently take another input
+        self.close(id, Selected(entry["type"], value) if waiting.kind == "select" else value)
+        return True
+
+    def _reject(self, error: _errors.Invalid) -> None:
+        if self.journal.live:
+            raise Refused(f"invalid input: {error}")
+        raise self.journal.mismatch(self.caller(), f"refuses the input ({error})")
+
+    def _cancel(self, reason: str) -> None:
+        if self.compensating:
+            return
+        self.stop(cancellation_text(reason))
+        for id, waiting in self.open.items():
+            if waiting.kind == "call":
+                self.reply.add("cancel_calls", id)
+
+    def _finish(self, entry: Object) -> None:
+        id, waiting, status = entry["op"], self.open[entry["op"]], entry["status"]
+        if status != "ok":
+            self.close(id, error=self._failure(waiting, entry))
+            return
+
+        try:
+            value = self.defaults.decode(waiting.hint, entry, "result")
+        except _errors.Invalid as error:
+            if waiting.kind == "ask" and not (self.unattended or waiting.name.endswith(" start")):
+                self._reject(error)
+            declaration = "answer=" if waiting.kind == "ask" else "the return annotation"
+            raise Stuck(
+                f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}; "
+                f"change {declaration} so that it accepts this result, then resume the run"
+            ) from None
+
+        value = self.defaults.pin(waiting.hint, entry, value)
+        if waiting.kind in ("call", "ask"):
+            self.acted.append(id)
+        self.close(id, value)
+
+    def _failure(self, waiting: Open, entry: Object) -> BaseException:
+        status, text = entry["status"], entry["error"]
+        if status == "error":
+            return _failure.rebuild(text, {"retry": False} if text.startswith(_PERFORMED) else entry.get("failure"))
+        if status == "uncertain":
+            return Uncertain(f"the outcome of {waiting} is unknown")
+        if status == "expired":
+            return Timeout(f"{waiting} timed out")
+        if status == "cancelled" and self.stopped is None and waiting.withdrawal is not None:
+            return waiting.withdrawal
+        if status == "cancelled":
+            return Cancelled(self.stopped or f"{waiting} was cancelled")
+        return Failure(f"{waiting} was {status}" + (f": {text}" if text else ""), retry=False)
+
+    def close(self, id: str, value: Any = None, error: BaseException | None = None) -> None:
+        waiting = self.open.pop(id)
+        self._kinds[waiting.kind] -= 1
+        self.listing.remove(id)
+        if waiting.timer:
+            self.reply.cancel(id)
+        if waiting.cancelling:
+            if self.unattended and not self.cancelling():
+                self.reply.cancel(CHILDREN)
+        elif waiting.kind == "ask" and error is not None and not (waiting.detach and isinstance(error, Cancelled)):
+            self.reply.cancel(ASK_PREFIX + id)
+        if (operation := waiting.operation()) is not None:
+            self.scheduler.finish(operation, value, error)
+
+
+@functools.cache
+def _loop_class() -> type[Loop]:
+    from ._runtime.loop import Loop  # which imports asyncio
+
+    return Loop
+
+
+def cancellation_text(reason: str) -> str:
+    return f"cancelled: {reason}" if reason else "cancelled"
+
+
+_aliases.add(__name__, "_execution")

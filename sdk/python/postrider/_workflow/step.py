@@ -1,0 +1,532 @@
+"""One step of a workflow: replay the journal, apply the input, and return only the new effects."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any, Callable, Protocol
+
+from .._agents import effects as _effects, tool as _tool
+from .._agents.effects import Reply
+from .._agents.subscription import Triggers
+from .._agents.tool import Tools
+from .._base import (
+    errors as _errors,
+    guard as _guard,
+    json as _json,
+    nesting as _nesting,
+    output as _output,
+    stack as _stack,
+)
+from .._base.errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
+from .._base.json import Object
+from .._values import failure as _failure, hints as _hints, notes as _notes, transfer as _transfer, values as _values
+from . import journal as _journal, messages as _messages, trial as _trial, undo as _undo
+from ._cache import isolation as _isolation
+from .context import Workflow
+from .execution import CHILDREN, TIMER, Execution, cancellation_text
+from .gathers import DOOMED
+from .journal import Journal
+from .scheduler import Restart
+
+WARN_ENTRIES = 500
+MAX_ENTRIES = 5000
+MAX_UNREAD = 1000
+
+_DEADLOCK = "nothing can end this wait; only the workflow's own tasks can, and none of them waits for an operation"
+_CAUSES = {Cancelled: "cancelled", Timeout: "timeout", Uncertain: "uncertain", Failure: "failure"}
+_INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data", "types", "form")
+
+
+class RunFailed(Exception):
+    """A function in ctx.run has raised its cause. Unlike the workflow's own code, it may succeed in a retry."""
+
+
+class Definition(Protocol):
+    function: Callable[..., Any]
+    name: str
+    tools: Tools
+    triggers: Triggers
+    warned: set[str]
+    shared: _isolation.Shared
+
+    @property
+    def data(self) -> _hints.Field | None: ...
+
+
+class Step:
+    """Takes one step. If the cache keeps it, it takes later steps of the run too."""
+
+    def __init__(self, agent: Definition, request: Object, heartbeat: Callable[[], None]) -> None:
+        self.agent, self.request, self.heartbeat = agent, request, heartbeat
+        self.journal = Journal(request["state"], request.get("original_name"))
+        self.reply = Reply()
+        self.execution = Execution(request, self.journal, self.reply)
+        self.context = Workflow(request, self.execution, agent.tools, agent.triggers.listen)
+
+        self.started = False
+        self.asker = self.journal.asker
+        self.error: BaseException | None = None  # what the function has raised
+        self.outcome: Object | None = None  # how the run has ended
+        self.restart: Restart | None = None
+        self.replayed = False  # the code has matched the journal
+        self.repeated = False  # the step has been taken before, and has printed its output then
+        self.ran_function = False  # it has executed a function of ctx.run, so it must not be repeated
+        self.abandoned = False  # an abort has taken its place
+        self._applied = self.journal.first  # the number of entries
+        self._resumed_from: tuple[bytes, Object | None, int] | None = None
+        self._stderr = sys.stderr  # which a replay does not mute
+        self._side_effects: set[str] = set()
+
+    def __enter__(self) -> Step:
+        self.agent.shared.starts += 1
+        _guard.install()
+        self._token = _guard.active.set(self)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        try:
+            with _output.muted():
+                self.execution.discard()
+        finally:
+            _guard.active.reset(self._token)
+
+    def can_resume(self) -> bool:
+        """Reports whether the suspended workflow is what a replay would build, and can wait without affecting others."""
+        journal, scheduler = self.journal, self.execution.scheduler
+        if not self.started or self.outcome or self.restart or self.abandoned or journal.aborted or scheduler.halted:
+            return False
+        if self._side_effects or not journal.faithful or not self.agent.shared.allows_keeping():
+            return False
+        return not any(_isolation.in_with_block(branch.coroutine, scheduler.loop) for branch in scheduler.moved)
+
+    def suspend(self) -> None:
+        """Forgets what belongs to the finished step."""
+        self.request, self._resumed_from, self.reply.fields, self.execution.registered = {}, None, {}, []
+        self.reply.enabled = self.journal.live = self.repeated = self.ran_function = False
+        self.journal.asker, self.journal.leftover = self.asker, None
+        self.execution.scheduler.moved.clear()
+
+    def resume(self, request: Object, heartbeat: Callable[[], None], head: bytes, rest: Object | None) -> bool:
+        """Prepares a later step; see Journal.resume. head belongs to the last state that this workflow has returned."""
+        self.request, self.heartbeat = self.agent.tools.with_plain_result(request), heartbeat
+        if not self.journal.resume(rest):
+            return False
+        self._resumed_from = head, rest, len(self.journal.entries)
+        self.replay()
+        return True
+
+    def stored_state(self) -> Any:
+        """Returns the state with which the step has begun."""
+        if self._resumed_from is None:
+            return self.request["state"]
+        head, rest, length = self._resumed_from
+        return {**(rest or _journal.Encoded(head).parse()), "journal": self.journal.entries[:length]}
+
+    def misused(self, error: BaseException) -> BaseException:
+        scheduler = self.execution.scheduler
+        if scheduler.halted:
+            return Stuck(str(error))  # which ends a loop with except Exception
+        if self.journal.live:
+            scheduler.halt(error)
+        return error
+
+    def side_effect(self, line: str, action: str) -> None:
+        if line in self._side_effects:
+            return
+        self._side_effects.add(line)
+        self.reply.emit("workflow.side_effect", {"line": line, "action": action, "remedy": _guard.REMEDY})
+
+        # An ordinary replay is silent, or each process of the pool would log the line.
+        if line not in self.agent.warned and (self.journal.live or self.request.get("replay")):
+            self.agent.warned.add(line)
+            print(f"workflow.side_effect: {line} {action} in a workflow; {_guard.REMEDY}", file=self._stderr)
+
+    def starts(self) -> bool:
+        """Reports whether the step's input begins the workflow."""
+        return not self.journal.started and (self.request["input"] or {}).get("type") == "start"
+
+    def cancellation(self) -> str | None:
+        """Returns the error of a run that has been cancelled."""
+        if not self.journal.stops and not self.request.get("cancelled"):
+            return None
+
+        reasons = [entry["reason"] for entry in self.journal.stops if entry["kind"] == "cancel"]
+        if self.request.get("cancelled"):
+            reasons.append(self.request["input"]["data"]["reason"])
+        aborts = (entry["error"] for entry in self.journal.stops if entry.get("cause") == "cancelled")
+        return cancellation_text(reasons[0]) if reasons else next(aborts, None)
+
+    def replay(self) -> None:
+        """Applies the entries that the code has not seen."""
+        self.reply.enabled = False
+        if entries := self.journal.entries[self._applied :]:
+            self.execution.fingerprints.expect(entries)
+            with _output.muted(), _errors.quiet(), self.execution:
+                for entry in entries:
+                    self._apply(entry, live=False)
+                    if self.journal.expected is not None:
+                        raise self.journal.mismatch(self.execution.scheduler.waiting_at() or self.agent.name, "waits")
+            self.execution.fingerprints.check()
+        self.replayed = True
+
+    def take(self, refused: bool = False) -> Object:
+        """Applies the input after a replay. refused says that the node has refused the undo whose turn it is."""
+        if not self.repeated:
+            return self._take(refused)
+        with _output.muted():
+            return self._take(refused)
+
+    def _take(self, refused: bool) -> Object:
+        if self.outcome is not None or self.journal.ended:
+            raise Refused("the workflow has ended; rewind the run, or start another")
+
+        self.reply.enabled = True
+        if (entry := self._read_input(refused)) is not None:
+            self._check_limits(self._append(self._without_data(entry) if self.journal.aborted else entry))
+
+        gathers = self.execution.gathers
+        if entry is not None and self._is_doomed():
+            self.journal.next, self.reply.fields["withdraw"] = {"kind": DOOMED}, gathers.withdrawal()
+
+        # A step with an input could become a dead letter if the function fails, and effects should not wait for it.
+        if self.request["input"] is None and not self.reply.fields:
+            self._execute_run()
+
+        if gathers.doomed and self.execution.stopped is None:  # the branches continue, but nobody may approve them
+            self.reply.fields["withdraw"] = "unapproved"
+        return self._conclude()
+
+    def abort(self, entry: Object, result_handled: bool) -> Object:
+        """Takes the step without the code. result_handled says that the code has registered an undo for the input."""
+        self.journal.aborted, self.journal.next = True, None
+        self._append(entry, salt="/abort")
+        if self.request["input"] is not None and (following := self._read_input()) is not None:
+            self._append(self._without_data(following, result_handled))
+        return self._conclude()
+
+    def _without_data(self, entry: Object, handled: bool = False) -> Object:
+        """Prepares an entry that no code will see, and so cannot answer with an undo."""
+        waiting = self.execution.open.get(entry.get("op", ""))
+        if waiting and entry.get("status") in ("ok", "uncertain") and not (waiting.compensation or handled):
+            self.execution.warn("workflow.not_undone", {"operation": str(waiting)})
+            entry = {**entry, "not_undone": True}
+        return {**entry, "data": None} if "data" in entry else entry
+
+    def _read_input(self, refused: bool = False) -> Object | None:
+        """Returns the entry for the step's input, or None if the workflow does not need the input."""
+        input, open = self.request["input"], self.execution.open
+        if input is None:
+            entry, self.journal.next = self.journal.next, None
+            resumed = self.execution.find("resume") or self.execution.find("turn")
+            return entry if resumed is None else _result(resumed, "error" if refused else "ok", None)
+
+        if _nesting.is_too_deep(input):
+            if (result := _read_result(input)) is None or result["op"] not in open:
+                raise Refused(_nesting.TOO_DEEP)
+            if not self.journal.aborted:  # after a dead letter, the workflow would wait for this result forever
+                raise Stuck(_nesting.TOO_DEEP)
+
+        type, data = input["type"], input["data"]
+        if self.request.get("cancelled"):
+            self.journal.next = None
+            return {"kind": "cancel", "reason": data["reason"]}
+        if type == TIMER:  # one that the workflow no longer waits for has lost a race with its cancellation
+            awaited = isinstance(data, str) and data in open and open[data].timer
+            return {"kind": "timer", "op": data} if awaited or data == CHILDREN else None
+        if type == _messages.MESSAGE:
+            return _messages.offer(self.execution, input)
+
+        if (entry := _read_result(input)) is not None:
+            if entry["op"] not in open and type != _effects.CANCEL_ANSWER:
+                self.execution.warn("workflow.late_result", {"type": type, "id": entry["op"]})
+            return entry if entry["op"] in open else None
+        if type != "start":
+            return {"kind": "input", "type": type, **_content(input)}
+        if self.started:
+            raise Refused("the workflow has already started in this run; use another run name")
+        return _start({**_content(input), **_messages.trigger(self.request)}, _effects.asker(input))
+
+    def _append(self, entry: Object, salt: str = "") -> Object:
+        # A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
+        tag = _json.sha256(_json.utf8(self.request["id"] + salt))[:10]
+        entry = {"step": self.request["step"], "tag": tag, "now": self.request["now"], **entry}
+        with self.execution:
+            self._apply(entry, live=True)
+        return entry
+
+    @_stack.runs_scheduler
+    def _apply(self, entry: Object, live: bool) -> None:
+        self._applied += 1
+        self.execution.begin(entry, live)
+        loop = self.execution.scheduler.loop
+        finished = self.execution.open.get(entry.get("op", "")) if loop is not None and loop.used else None
+        if entry["kind"] == "start":
+            self._start(entry)
+        elif entry["kind"] == "abort":
+            self.started, self.asker = True, entry.get("asker")
+            self.execution.scheduler.spawn(self._finish_leftover(entry))
+        elif entry["kind"] == "cancel" and not self.started:
+            self.execution.apply(entry)
+            self._fail(Cancelled(self.execution.stopped))
+        else:
+            self.execution.apply(entry)
+        self.execution.scheduler.run()
+        self.execution.gathers.advance()
+
+        if (loop := self.execution.scheduler.loop) is not None and loop.used:
+            if finished is not None and finished.kind == "run":
+                loop.expire()
+            if not (self.execution.open or self.outcome or self.restart):
+                raise Stuck(f"{self.execution.caller()}: {_DEADLOCK}")
+
+    def _start(self, entry: Object) -> None:
+        parameter, arguments = self.agent.data, []
+        try:
+            if parameter is not None and "encoding" in entry:
+                arguments = _messages.start_arguments(self.execution, parameter, entry)
+            elif parameter is not None and (entry["data"] is not None or parameter.required):
+                arguments.append(self.execution.defaults.decode(parameter.hint, entry, "data"))
+        except _errors.Invalid as error:
+            if self.journal.live and self.request["input"] is not None:
+                raise Refused(f"invalid input: {error}") from None
+            code = self.agent.function.__code__
+            where = f"{code.co_filename.rpartition('/')[2]}:{code.co_firstlineno}"
+            raise self.journal.mismatch(where, f"refuses its start data ({error})") from None
+
+        self.execution.start_entry = entry
+        if parameter is not None and "encoding" not in entry:
+            pin = self.execution.defaults.pin
+            arguments = [pin(parameter.hint, entry, argument) for argument in arguments] or parameter.default()
+        self.started, self.asker = True, entry.get("asker")
+        self.execution.scheduler.spawn(self._main(arguments))
+
+    @_stack.awaits_workflow
+    async def _main(self, arguments: list[Any]) -> None:
+        execution = self.execution
+        coroutine: Any = self.agent.function(self.context, *arguments)
+        frame = coroutine.cr_frame
+        try:
+            try:
+                value = await coroutine
+            except BaseException as error:
+                if execution.loop is None or (outcome := execution.loop.outcome(error)) is error:
+                    raise
+                raise outcome from error
+            finally:
+                if execution.scheduler.loop is not None:
+                    execution.scheduler.loop.protect()
+
+            result = _encode_result(value, _stack.location(frame))
+            snapshot = _values.clone(value) if self.asker else None  # other branches may still change it
+            if execution.scheduler.cancelled is not None:
+                raise execution.scheduler.cancelled
+            if execution.gathers.interrupted_by is not None:  # the branches have not done their work
+                raise execution.gathers.interrupted_by
+            execution.record("return", _stack.location(frame))
+            await self._cancel_tasks()
+            await self._finish_branches()
+        except Restart as restart:
+            execution.record("restart", _stack.location(frame))
+            await self._cancel_tasks()
+            await execution.drain()
+            if execution.stopped is not None:
+                await self._compensate(Cancelled(execution.stopped))
+            elif execution.gathers.interrupted_by is not None:
+                await self._compensate(execution.gathers.interrupted_by)
+            else:
+                await self._finish_branches()
+                self.restart = restart
+        except (Failure, Uncertain, Cancelled) as error:
+            self.error = error
+            execution.record("fail", _stack.location(frame))
+            await self._compensate(error)
+        else:
+            if self.asker is not None:
+                self.reply.answer(
+                    self.asker, _effects.ANSWER, **self.context._pack(self.asker["agent"], "answer", snapshot)
+                )
+            self._end("workflow.done", result, {"result": result})
+
+    async def _cancel_tasks(self) -> None:
+        if self.execution.loop is not None:
+            await self.execution.loop.cancel_tasks()
+
+    async def _finish_branches(self) -> None:
+        await self.execution.drain()
+        self.execution.stop("the workflow has ended", children=False)
+        await self.execution.drain()
+
+    async def _finish_leftover(self, abort: Object) -> None:
+        execution, started = self.execution, None
+        execution.undo = list(abort.get("undo", ()))
+        for stored in abort.get("open", ()):
+            operation = execution.reopen(stored)
+            if stored["kind"] == "call" and stored.get("compensation"):
+                started = operation
+            else:
+                execution.track(stored["name"], operation)
+
+        await self._compensate(Failure(abort["error"]), abort["cause"], started=started, singly="singly" in abort)
+
+    async def _compensate(self, error: BaseException, cause: str | None = None, **options: Any) -> None:
+        execution = self.execution
+        execution.fail(str(error) if cause == "cancelled" else "the workflow has failed")
+        if execution.loop is not None:
+            execution.loop.withdraw_new_calls()
+        await execution.drain()
+
+        await _undo.perform(execution, **options)
+        self._fail(error, cause)
+
+    def _fail(self, error: BaseException, cause: str | None = None) -> None:
+        cause = cause or next(name for kind, name in _CAUSES.items() if isinstance(error, kind))
+        answer = _failure.answer(error)
+
+        # A Failure would tell the parent that nothing is left of the child's work, so that it may start another.
+        unknown = _failure.answer(Uncertain(answer["error"])) if self.execution.incomplete else None
+        self.reply.answer(self.asker, _effects.FAILED_ANSWER, unknown or answer)
+
+        event = {"cause": cause, "error": answer["error"]}
+        if getattr(error, "code", None) is not None:
+            event["code"] = answer.get("failure", {}).get("code")
+        self._end("workflow.failed", event, event)
+
+    def _end(self, event: str, data: Any, outcome: Object) -> None:
+        if self.execution.unread:
+            self.execution.warn("workflow.unread", self.execution.count_unread())
+        self.reply.emit(event, data)
+        self.outcome = outcome
+
+    def _check_limits(self, entry: Object) -> None:
+        execution, length = self.execution, len(self.journal.entries)
+        if execution.stopped is not None:
+            return
+
+        if execution.unread and execution.unread[-1] is entry:
+            if len(execution.unread) > MAX_UNREAD:
+                raise Refused(
+                    f"the workflow has {MAX_UNREAD} unread inputs, and waits for {', '.join(self._waiting())}"
+                )
+            if not self.started:
+                print(
+                    f'the input "{entry["type"]}" is kept until the input "start" begins the workflow', file=sys.stderr
+                )
+
+        if length > MAX_ENTRIES:
+            where = execution.scheduler.waiting_at()
+            raise Stuck(f"the journal has {MAX_ENTRIES} entries; the loop around {where} needs ctx.restart, or an end")
+        if length == WARN_ENTRIES:
+            execution.warn("workflow.long_journal", {"entries": length, "limit": MAX_ENTRIES})
+
+    def _execute_run(self) -> None:
+        """Executes the oldest open ctx.run. The workflow sees the result in the next step, after it is committed."""
+        id = self.execution.find("run")
+        function = None if id is None else self.execution.open[id].function
+        if id is None or function is None:
+            return
+
+        waiting, shared = self.execution.open[id], self.agent.shared
+        args, kwargs = waiting.arguments()
+        variables = self.execution.sites and shared.snapshot_captured(function)
+
+        self.ran_function = True
+        self.execution.in_run, self.reply.enabled = True, False
+        token = _guard.active.set(None)
+        try:
+            with _output.heartbeats(self.heartbeat):
+                value = _isolation.new_context().run(lambda: _tool.finish(function(*args, **kwargs)))
+        except Failure as failure:
+            self.journal.next = _result(id, "error", None, **_failure.answer(failure))
+        except Exception as error:
+            raise RunFailed from error
+        else:
+            data, note = _transfer.result(waiting.hint, value, f"{self.agent.name}: ctx.{waiting}")
+            self.journal.next = {**_result(id, "ok", data), **_notes.field(note)}
+        finally:
+            self.execution.in_run = False
+            _guard.active.reset(token)
+
+        if variables and variables != shared.snapshot_captured(function):  # a replay would not repeat the change
+            self.journal.faithful = False
+
+    def _is_doomed(self) -> bool:
+        """Reports whether a gather has begun to wait only to raise an error that the workflow will not handle."""
+        execution = self.execution
+        if execution.stopped is not None or execution.gathers.doomed or not execution.can_withdraw:
+            return False
+
+        def new_step() -> Step:
+            return Step(self.agent, {**self.request, "state": self.journal.state().parse()}, self.heartbeat)
+
+        return bool(execution.gathers.failing()) and _trial.is_doomed(new_step)
+
+    def _waiting(self) -> list[str]:
+        return [str(waiting) for waiting in self.execution.open.values()] if self.started else ["start"]
+
+    def _conclude(self) -> Object:
+        return {**self.reply.fields, **self._next(), "cancellable": True}
+
+    def _next(self) -> Object:
+        """Returns the reply's state and next."""
+        journal, execution = self.journal, self.execution
+        unread = _journal.member(execution.count_unread())
+        if self.outcome is not None:
+            state = journal.state(outcome=_journal.member(self.outcome), unread=unread)
+            return {"state": state, "next": "done" if "result" in self.outcome else "fail"}
+
+        if self.restart is not None:
+            journal.replace([{key: e[key] for key in _INPUT_FIELDS if key in e} for e in execution.unread])
+            journal.changes, journal.next = [], _start(self.restart.data, self.asker)
+            if topic := execution.start_entry.get("topic"):
+                journal.next["topic"] = topic
+            return {"state": journal.state(waiting=b'["restart"]', unread=unread), "next": "continue"}
+
+        leftover = {} if journal.aborted else execution.leftover()  # an abort entry needs no code to replay
+        waiting = execution.listing.waiting() if self.started else b'["start"]'
+        fields = {"state": journal.state(waiting=waiting, unread=unread, **leftover), "next": "wait"}
+        if (failed := execution.find("resume")) is not None:
+            fields["pause"] = f"the compensation {execution.open[failed].name} has failed; resume the run to retry it"
+        if failed or journal.next or execution.find("run") or execution.find("turn"):
+            fields["next"] = "continue"
+        return fields
+
+
+def _encode_result(value: Any, where: str | None) -> Any:
+    try:
+        return _json.encode(value)
+    except (TypeError, ValueError) as error:
+        raise Stuck(f"{where}: the workflow's result is invalid: {error}") from None
+
+
+def _content(input: Object) -> Object:
+    """Returns an input's data, with what is needed to read it."""
+    return {key: input[key] for key in ("data", "types", "form") if key in input}
+
+
+def _start(content: Object, asker: Object | None) -> Object:
+    return {"kind": "start", **content, **({"asker": asker} if asker else {})}
+
+
+def _result(id: str, status: str, data: Any, error: str = "", failure: Any = None) -> Object:
+    outcome = {"data": data} if status == "ok" else {"error": error, **({"failure": failure} if failure else {})}
+    return {"kind": "result", "op": id, "status": status, **outcome}
+
+
+def _read_result(input: Object) -> Object | None:
+    """Returns the entry for an input that is the result of a call or the answer to a question."""
+    type, data = input["type"], input["data"]
+    if type == "postrider.call.result":
+        value = data.get("structured", data["result"])
+        failure = value.get(_failure.KEY) if isinstance(value, dict) else None
+        note = _notes.part(_notes.of(input), "result")
+        return {**_result(data["id"], data["status"], value, data["error"], failure), **_notes.field(note)}
+    if not input.get("reply_to"):
+        return None
+
+    id = input["reply_to"].removeprefix(_effects.ASK_PREFIX)
+    fields = data if isinstance(data, dict) else {"error": data}
+    if type == _effects.CANCEL_ANSWER:
+        return _result(id, "cancelled" if fields.get("confirmed") else "unconfirmed", None)
+    status = "error" if type == _effects.FAILED_ANSWER else "ok"
+    entry = _result(id, status, data, str(fields.get("error", "")), fields.get("failure"))
+    return {**entry, **_content(input)} if status == "ok" else entry

@@ -1,0 +1,34 @@
+"""A tool with the options of its calls, in a form whose arguments a type checker can follow."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
+
+from .._agents.tool import P
+from .._base import guard as _guard
+from .._base.json import Object
+from .scheduler import Operation
+
+T = TypeVar("T")
+
+_Method = Callable[[tuple[Any, ...], Object], T]
+
+
+class TypedTool(Generic[P, T]):
+    """The result of ctx.tool in a workflow. All arguments of its methods go to the tool."""
+
+    def __init__(self, call: _Method[Operation[T]], undo: _Method[None]) -> None:
+        self._call, self._undo = call, undo
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Operation[T]:
+        """Performs the tool, as ctx.call does."""
+        return self._call(args, kwargs)
+
+    def undo(self, /, *args: P.args, **kwargs: P.kwargs) -> None:
+        """Registers a call of the tool, as ctx.undo does."""
+        return self._undo(args, kwargs)
+
+    if not TYPE_CHECKING:
+
+        def __await__(self):
+            raise _guard.misuse(TypeError("ctx.tool makes no call by itself; write await ctx.tool(tool)(arguments)"))
