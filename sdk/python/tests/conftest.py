@@ -6,7 +6,7 @@ import pytest
 from processes import Pool
 
 from postrider import App, Failure, Sim
-from postrider._base import errors as _errors
+from postrider._base import warnings as _warnings
 from postrider._sim import node as _node
 from postrider._workflow._cache import cache as _cache
 
@@ -21,7 +21,7 @@ def app():
 @pytest.fixture
 def warnings(capsys):
     """Returns a function that lists the SDK's warnings since its last call."""
-    _errors._warned.clear()
+    _warnings._warned.clear()
     return lambda: [line[9:] for line in capsys.readouterr().err.splitlines() if line.startswith("warning: ")]
 
 

@@ -18,7 +18,7 @@ from hops import exactly
 
 from postrider import on
 from postrider._agents import state as _state
-from postrider._base import errors as _errors, json as _json
+from postrider._base import json as _json, warnings as _warnings
 from postrider._values import columns as _columns, transfer as _transfer, types as _types
 
 
@@ -111,7 +111,7 @@ def test_both_paths_agree(untyped):
 
 def compare(hint, value, untyped, rng, seed):
     reader, written = _state._UNTYPED if untyped else _state._STORED, _columns.write(hint, value, untyped)
-    _errors._warned.clear()
+    _warnings._warned.clear()
     try:
         data = _json.encode(value, state=True)
         note = _transfer.note_for(reader if untyped else _state._CHANGED, hint, value, data, "self.a", "Agent")
@@ -119,7 +119,7 @@ def compare(hint, value, untyped, rng, seed):
         assert written is None, seed
         return False
     if written:
-        assert (_json.dumps(written), _errors._warned) == (_json.dumps([data, note]), set()), seed
+        assert (_json.dumps(written), _warnings._warned) == (_json.dumps([data, note]), set()), seed
 
     edited = _json.dumps(data).replace(
         *rng.choice([(":1", ":1.0"), (":0", ":false"), ('"n"', '"m"'), ('"9"', '"010"')])

@@ -14,7 +14,7 @@ import pydantic
 from hops import exactly, travel
 from hypothesis import HealthCheck, given, seed, settings, strategies as st
 
-from postrider._base import errors as _errors
+from postrider._base import errors as _errors, warnings as _warnings
 from postrider._values import hints as _hints, payload as _payload
 
 SEED, CASES = int(os.getenv("POSTRIDER_TEST_SEED", "1")), int(os.getenv("POSTRIDER_TEST_CASES", "150"))
@@ -114,11 +114,11 @@ def types(depth):
 def test_a_value_arrives_everywhere_as_it_was_sent(case):
     hint, value = case
     sent = exactly(value)
-    _errors._warned.clear()
+    _warnings._warned.clear()
 
     for place, got in travel(hint, value):
         assert exactly(got) == sent, place
-    assert _errors._warned == set()
+    assert _warnings._warned == set()
 
 
 @seed(SEED)

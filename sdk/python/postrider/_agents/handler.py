@@ -17,6 +17,7 @@ from .._base import (
     stack as _stack,
     time as _time,
     topics as _topics,
+    warnings as _warnings,
 )
 from .._base.errors import Broken, Failure, Refused, Stuck
 from .._base.json import Object
@@ -320,11 +321,11 @@ class HandlerAgent:
         if asker is not None:
             reply.answer(asker, _effects.ANSWER, **context._pack(asker["agent"], "answer", answer))
         elif hasattr(answer, "__await__") or (isinstance(answer, self.cls) and answer != state.agent):
-            _errors.warn(
+            _warnings.warn(
                 handler.method.__qualname__, f"returns a {type(answer).__name__}, which is ignored; change self"
             )
         for name in vars(context).keys() - members:
-            _errors.warn(f"{handler.method.__qualname__}: ctx.{name}", "is lost after the step; use a field of self")
+            _warnings.warn(f"{handler.method.__qualname__}: ctx.{name}", "is lost after the step; use a field of self")
 
         return {"state": self._save_unattended(state, handler) if unattended else state.save(), **reply.fields}
 

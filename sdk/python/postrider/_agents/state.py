@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Hashable
 from typing import Any
 
-from .._base import errors as _errors, json as _json, stack as _stack
+from .._base import json as _json, stack as _stack, warnings as _warnings
 from .._base.errors import Invalid, Stuck
 from .._base.json import Object
 from .._values import (
@@ -186,14 +186,14 @@ class State:
         # These may be caches, which are right without being stored.
         for name, value in self._undeclared().items():
             if _differs(value, self._temporary.get(name, getattr(self._cls, name, None))):
-                _errors.warn(
+                _warnings.warn(
                     f"{self._name}: self.{name}", f"is not stored, so it is lost after the step; to keep it, {advice}"
                 )
 
         changed = [name for name, summary in self._declared.shared_values().items() if summary != self._shared[name]]
         for name in (*changed, *self._reassigned()):
             problem = "has changed, but is shared by all runs and lost at a restart"
-            _errors.warn(name, f"{problem}; unless it is a cache, use a field of self, with a type")
+            _warnings.warn(name, f"{problem}; unless it is a cache, use a field of self, with a type")
 
     def _save_untyped(self, name: str, state: Object, notes: dict[str, Note]) -> None:
         value, path = vars(self.agent)[name], f"self.{name}"
@@ -212,7 +212,7 @@ class State:
             problem = (
                 "cannot be stored as JSON, so its change is lost; to share it among runs, declare it as a ClassVar"
             )
-            _errors.warn(f"{self._name}: {path}", problem)
+            _warnings.warn(f"{self._name}: {path}", problem)
         else:
             state[name], notes[name] = data, {**note, "untyped": True}
 

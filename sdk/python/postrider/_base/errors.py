@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import contextvars
 import re
-import sys
 import traceback
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
@@ -38,11 +36,6 @@ _BROKEN_RESPONSE = {
     "zlib.error",
 }
 _GATEWAY_STATUSES = (408, 499, 502, 504, 520, 522, 524)
-
-_MAX_WARNINGS = 1000
-
-_warned: set[str] = set()
-_quiet = contextvars.ContextVar("postrider.quiet", default=False)
 
 
 class Failure(Exception):
@@ -124,24 +117,6 @@ def validation(path: str) -> Iterator[None]:
         first = error.errors()[0]
         inner = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in first["loc"])
         raise Invalid(path + inner, first["msg"]) from None
-
-
-def warn(place: str, problem: str) -> None:
-    """Logs a warning once in each process."""
-    key = re.sub(r"\[\w*]", "[]", place) + problem
-    if key not in _warned and len(_warned) < _MAX_WARNINGS and not _quiet.get():
-        _warned.add(key)
-        print(f"warning: {place} {problem}", file=sys.stderr)
-
-
-@contextlib.contextmanager
-def quiet() -> Iterator[None]:
-    """Drops the warnings of a trial or a replay."""
-    token = _quiet.set(True)
-    try:
-        yield
-    finally:
-        _quiet.reset(token)
 
 
 def is_transient(error: BaseException) -> bool:

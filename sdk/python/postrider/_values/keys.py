@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from .._base import aliases as _aliases, errors as _errors, json as _json
+from .._base import aliases as _aliases, json as _json, warnings as _warnings
 
 
 def _by_either_key(method: Any) -> Any:
@@ -28,7 +28,7 @@ class TypedKeys(dict[Any, Any]):
         typed = vars(self).get("_by_text", {}).get(key, key) if type(key) is str else key
         if typed == key or not dict.__contains__(self, typed):
             return key
-        _errors.warn(self.path, f"has keys of the type {type(typed).__name__}, but is read with text; use one type")
+        _warnings.warn(self.path, f"has keys of the type {type(typed).__name__}, but is read with text; use one type")
         return typed
 
     __contains__, __getitem__, get = map(_by_either_key, (dict.__contains__, dict.__getitem__, dict.get))

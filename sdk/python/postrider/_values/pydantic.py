@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterable
 from typing import Annotated, Any
 
-from .._base import errors as _errors, json as _json
+from .._base import json as _json, warnings as _warnings
 from .._base.json import Object
 
 ROOT = "root"  # the only field of a RootModel
@@ -33,7 +33,7 @@ def _applies(hint: Any, rule: Any) -> bool:
         if not name.endswith("Serializer") and adapter(hint, rule):
             return True
 
-    _errors.warn(f"{name} in Annotated", "has no effect outside a Pydantic model; make the value a field of one")
+    _warnings.warn(f"{name} in Annotated", "has no effect outside a Pydantic model; make the value a field of one")
     return False
 
 

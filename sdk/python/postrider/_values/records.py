@@ -10,7 +10,7 @@ import functools
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from .._base import errors as _errors, json as _json
+from .._base import json as _json, warnings as _warnings
 from .._base.errors import Invalid, validation
 from .._base.json import Object
 from . import hints as _hints, notes as _notes, pydantic as _pydantic, validators as _validators, values as _values
@@ -25,7 +25,7 @@ _FACTORIES = (bool, int, float, str, list, dict, set, decimal.Decimal, collectio
 
 def read(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note) -> Any:
     if "__pydantic_config__" in vars(kind) and not reader.in_model and not hasattr(kind, "__pydantic_fields__"):
-        _errors.warn(f"the Pydantic configuration of {kind.__name__}", "has no effect; make the class a model")
+        _warnings.warn(f"the Pydantic configuration of {kind.__name__}", "has no effect; make the class a model")
 
     if _values.members_of(kind) is None:
         fields = _hints.record_fields(kind, hint, reader.legacy)
@@ -93,7 +93,9 @@ def _noted_class(reader: Reader, declared: Any, value: Any, path: str, note: Not
     renamed = own_module and _notes.lookup(note["type"]) is None
     loses = type(value) is dict and value.keys() - (_values.members_of(declared) or {}).values()
     if loses or ("converted" in note and not renamed):
-        _errors.warn(path, f"was sent as {note['type']}, but is read as a new {declared.__name__}; declare that class")
+        _warnings.warn(
+            path, f"was sent as {note['type']}, but is read as a new {declared.__name__}; declare that class"
+        )
     return declared, note if renamed else {key: note[key] for key in note.keys() & {"type", "at", "unset"}}
 
 

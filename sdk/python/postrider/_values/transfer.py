@@ -8,7 +8,7 @@ import itertools
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from .._base import errors as _errors, json as _json
+from .._base import json as _json, warnings as _warnings
 from .._base.errors import Invalid
 from . import hints as _hints, notes as _notes, pydantic as _pydantic, records as _records, values as _values
 from .keys import TypedKeys
@@ -33,13 +33,13 @@ def note_for(reader: Reader, hint: Any, value: Any, data: Any, path: str, owner:
         return {}
 
     plain = []
-    with contextlib.suppress(Exception), _errors.quiet():
+    with contextlib.suppress(Exception), _warnings.quiet():
         plain.append(reader.read(hint, data, path, {}))
         if _values.difference(value, plain[0]) is None and (not reader.state or value == plain[0]):
             return {}
 
     note = describe(value, data)
-    with _errors.quiet():
+    with _warnings.quiet():
         noted = reader.read(hint, data, path, note)
         if reader.state and value != noted and not _values.difference(value, noted):  # it has a dict for an instance
             literal = {**note, "literal": True}
@@ -84,11 +84,11 @@ def argument(hint: Any, value: Any, data: Any, path: str, tool: str, validated: 
     note = note_for(RESULT if validated else Reader(), hint, value, data, path, tool)
     if not validated:
         return note
-    with contextlib.suppress(Exception), _errors.quiet():
+    with contextlib.suppress(Exception), _warnings.quiet():
         if not _values.difference(*(r.read(hint, data, path, note) for r in (RESULT, Reader()))):
             return note
 
-    _errors.warn(
+    _warnings.warn(
         f"{tool}: {path}", "is not converted again, because the app's inputs or results have the same validator"
     )
     return {**note, "validated": True}
@@ -114,7 +114,7 @@ def report(sent: Any, got: Any, place: str, remedy: str | None = None) -> bool:
         return False
 
     path, _, problem = change.partition(" ")
-    _errors.warn(place + path, f"{problem} on its way; {remedy or _REMEDIES.get(problem, 'declare its exact type')}")
+    _warnings.warn(place + path, f"{problem} on its way; {remedy or _REMEDIES.get(problem, 'declare its exact type')}")
 
     parts = [(f".{name}", getattr(sent, name, None), getattr(got, name, None)) for name in _values.members(sent) or ()]
     others = [report(a, b, place + name, remedy) for name, a, b in parts if type(got) is type(sent)]
@@ -124,7 +124,7 @@ def report(sent: Any, got: Any, place: str, remedy: str | None = None) -> bool:
 def warn_unsent(note: Note, place: str) -> None:
     """Warns if a value depends on its note, which cannot reach the receiver."""
     if '"converted":true' in _json.dumps(note):
-        _errors.warn(place, "changes if the receiver validates it with the same class; send plain values")
+        _warnings.warn(place, "changes if the receiver validates it with the same class; send plain values")
 
 
 def describe(value: Any, data: Any, place: str | None = None, in_model: bool = False) -> Note:
@@ -189,7 +189,7 @@ def _describe_record(record: Any, data: Any, place: str | None, in_model: bool) 
         if is_simple(kind, record):
             return note
 
-    with _errors.quiet():
+    with _warnings.quiet():
         back = _settle(record, note, lambda: Reader(in_model=in_model, untyped=True).read(kind, data, "", note))
         if place and back is not None and "at" in note and not getattr(kind, "__parameters__", ()):
             with contextlib.suppress(Exception):

@@ -14,7 +14,7 @@ import types
 import typing
 from typing import Annotated, Any, NamedTuple, Union
 
-from .._base import errors as _errors, json as _json
+from .._base import json as _json, warnings as _warnings
 from .._base.errors import Invalid, validation
 from .._base.json import Object
 from . import (
@@ -79,7 +79,7 @@ class Reader(NamedTuple):
         if self.exact and "type" in note and _notes.subclass(kind, note["type"]) is not kind:
             raise Invalid(path, f"was sent as {note['type']}")
         if self.input and kind in (list, dict) and _is_own_container(note):
-            _errors.warn(path, f"was sent as {note['type']}, but arrives as a {kind.__name__}; use a dataclass")
+            _warnings.warn(path, f"was sent as {note['type']}, but arrives as a {kind.__name__}; use a dataclass")
         if "zone" in note and kind in (datetime.datetime, datetime.time) and _values.zone(result) is None:
             return _scalars.in_zone(result, note["zone"], path)
         return result
@@ -155,7 +155,7 @@ class Reader(NamedTuple):
                 return self._convert(kind, value, path, note)
 
         if self.input and "type" in note and not self.exact:
-            _errors.warn(path, f"was sent as {note['type']}, but arrives as plain JSON; declare its type")
+            _warnings.warn(path, f"was sent as {note['type']}, but arrives as plain JSON; declare its type")
         parts = {key: item for key, item in note.items() if key != "type"}
         return self._convert(type(value), value, path, parts)
 

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any, Callable
 
-from .._base import errors as _errors
+from .._base import warnings as _warnings
 from .._base.json import Object
 from . import pydantic as _pydantic
 from .values import clone, difference
@@ -56,7 +56,7 @@ def rebuild(build: Build, values: Object, path: str, resets: bool = False) -> An
             or _normalizes(build, output, name, record)
             or _derives(build, {**output, name: values[name]}, name, record)
         ):
-            _errors.warn(
+            _warnings.warn(
                 f"{path}.{name}".lstrip("."), "is changed by a validator or __post_init__ when it is read back"
             )
         else:  # it takes its own output for an unknown input, as in value == "ON"

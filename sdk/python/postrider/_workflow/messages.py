@@ -6,7 +6,7 @@ import inspect
 from typing import TYPE_CHECKING, Any
 
 from .._agents import effects as _effects
-from .._base import errors as _errors, json as _json, topics as _topics
+from .._base import errors as _errors, json as _json, topics as _topics, warnings as _warnings
 from .._base.errors import Invalid, Stuck
 from .._base.json import Object
 from .._values import hints as _hints, jsonschema as _jsonschema, payload as _payload
@@ -71,7 +71,7 @@ def offer(execution: Execution, input: Object) -> Object | None:
         return {"kind": "message", "waits": waits, **content}
 
     if errors:
-        _errors.warn("ctx.message", f"ignores a message: {errors[0]}")
+        _warnings.warn("ctx.message", f"ignores a message: {errors[0]}")
         execution.reply.emit("workflow.message_rejected", {"topic": content["topic"], "error": errors[0]})
     return None
 

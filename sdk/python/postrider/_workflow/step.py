@@ -16,6 +16,7 @@ from .._base import (
     nesting as _nesting,
     output as _output,
     stack as _stack,
+    warnings as _warnings,
 )
 from .._base.errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from .._base.json import Object
@@ -161,7 +162,7 @@ class Step:
         self.reply.enabled = False
         if entries := self.journal.entries[self._applied :]:
             self.execution.fingerprints.expect(entries)
-            with _output.muted(), _errors.quiet(), self.execution:
+            with _output.muted(), _warnings.quiet(), self.execution:
                 for entry in entries:
                     self._apply(entry, live=False)
                     if self.journal.expected is not None:

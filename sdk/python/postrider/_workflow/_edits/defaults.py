@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any, Callable, NamedTuple
 
-from ..._base import errors as _errors, json as _json
+from ..._base import json as _json, warnings as _warnings
 from ..._base.json import Object
 from ..._values import (
     notes as _notes,
@@ -98,7 +98,7 @@ class Defaults:
 
     def _pin_value(self, hint: Any, entry: Object, value: Any) -> bool:
         """Records a value that its data would not give again, such as a validator's ID. It reports if a replay gets it."""
-        with contextlib.suppress(Exception), _errors.quiet():  # JSON cannot hold a secret
+        with contextlib.suppress(Exception), _warnings.quiet():  # JSON cannot hold a secret
             trial = {**entry, "data": _json.copy(entry["data"])}
             pinned = _pin_factories(trial["data"], value)
             if not _values.difference(value, again := self.decode(hint, trial, "")):
