@@ -1,4 +1,4 @@
-// How a Failure crosses a call, an ask or the journal. The Python SDK's _journal.py has the shared format.
+// How a Failure crosses a call, an ask or the journal. The Python SDK's journal.py has the shared format.
 
 import { Failure, Timeout, Uncertain, failureText, log, restored, unknownOption } from "../base/errors.js";
 import * as json from "../base/json.js";

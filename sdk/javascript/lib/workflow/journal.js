@@ -1,4 +1,4 @@
-// A workflow's stored state. The Python SDK's _journal.py describes its format, which both SDKs share.
+// A workflow's stored state. The Python SDK's journal.py describes its format, which both SDKs share.
 
 import { Stuck } from "../base/errors.js";
 import { withoutEmpty } from "../base/json.js";

@@ -1,4 +1,4 @@
-"""Reads and writes a regular field of a state in bulk, with the same results as _types and _transfer.
+"""Reads and writes a regular field of a state in bulk, with the same results as types.py and transfer.py.
 
 A column has all values at one place of a type, such as the prices in a list of orders. It is checked and converted by
 loops that run in C. For anything else, including each error and warning, the caller takes the general path.

@@ -1,7 +1,7 @@
 """Waits for the branches of ctx.gather, and interrupts them once a failure is certain to end the workflow.
 
 A gather raises its error only when all branches have ended, so the workflow cannot fail earlier by itself. A step therefore
-tries out what that error would do; see _trial. If the workflow would fail, the next entry has the kind DOOMED.
+tries out what that error would do; see trial.py. If the workflow would fail, the next entry has the kind DOOMED.
 
 An interruption is a stop that ends when nothing is open any more. The gather then raises its error in a running workflow,
 whose except and finally blocks can still make calls.
