@@ -74,10 +74,7 @@ func TestDropFencesTheStepInFlight(t *testing.T) {
 	if _, err := admin.Drop(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
 		t.Fatal(err)
 	}
-	err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := commitStep(ctx, tx, c, plan, false, 10)
-		return err
-	})
+	err := n.store.Write(t.Context(), n.committing(c, plan, false))
 	if !errors.Is(err, history.ErrFenced) {
 		t.Errorf("late commit: got %v, want ErrFenced", err)
 	}

@@ -20,7 +20,7 @@ import (
 // claimStep, and the steps that follow each other directly need not look for a cancellation.
 
 // takeCancellation makes a run's cancellation the input of its claim.
-func takeCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, row int64) error {
+func (e *Executor) takeCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, row int64) error {
 	var in claimedInput
 	err := tx.Get(ctx, "SELECT "+inputColumns+" FROM inbox i WHERE id = ? AND "+inbox.PendingSQL, []any{row}, in.dest()...)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -30,7 +30,7 @@ func takeCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, row int64) e
 		return fmt.Errorf("read the cancellation of run %s: %w", c.name, err)
 	}
 
-	c.setInput(&in)
+	e.setInput(c, &in)
 	c.cancelled = true
 	return nil
 }
@@ -38,8 +38,8 @@ func takeCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, row int64) e
 // abortsWithoutAgent reports whether a run takes steps although its agent is not hosted. The SDKs perform a cancelled
 // workflow's stored undo list without its code, so any other workflow can stand in for one that was renamed or removed.
 // With an empty list, the run waits for its code, which may have the cleanup.
-func abortsWithoutAgent(ctx context.Context, tx *sqlite.Tx, c *claim, cancelling bool) (bool, error) {
-	if !c.cancellable || c.standIn == nil || c.standIn() == nil {
+func (e *Executor) abortsWithoutAgent(ctx context.Context, tx *sqlite.Tx, c *claim, cancelling bool) (bool, error) {
+	if !c.cancellable || e.standIn() == nil {
 		return false, nil
 	}
 

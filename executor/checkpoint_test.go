@@ -25,6 +25,7 @@ func (n *node) commitStates(steps int, next func(step int64, old []byte) []byte)
 	n.t.Helper()
 	n.send("a", "r", "", "1")
 	c := n.claimNext(n.t)
+	n.o.MaxContinue = 1e9
 	for steps > 0 {
 		n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			for first := c.step; steps > 0 && c.step>>history.BlockBits == first>>history.BlockBits; steps-- { // the next block needs committed bases
@@ -33,7 +34,7 @@ func (n *node) commitStates(steps int, next func(step int64, old []byte) []byte)
 					plan.next = agent.Wait
 				}
 				if plan.encoded, err = n.encode(ctx, c, plan.state); err == nil {
-					c, err = commitStep(ctx, tx, c, plan, false, 1e9)
+					c, err = n.commitStep(ctx, tx, attemptWith(c, plan), false)
 				}
 				if err != nil {
 					return err

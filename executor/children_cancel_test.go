@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -9,7 +8,6 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/restored"
-	"postrider/internal/sqlite"
 )
 
 const (
@@ -88,10 +86,7 @@ func TestCancellationFencesAChildsFirstStep(t *testing.T) {
 	plan := n.plan(c)
 
 	n.parentDoes(`{"commands":[` + cancellationFor("b") + `]}`)
-	err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := commitStep(ctx, tx, c, plan, false, 10)
-		return err
-	})
+	err := n.store.Write(t.Context(), n.committing(c, plan, false))
 	if !errors.Is(err, history.ErrFenced) {
 		t.Errorf("the child's step ends with %v", err)
 	}

@@ -19,41 +19,41 @@ import (
 	"postrider/outbox"
 )
 
-// claim is a step in flight: the data for the agent, and the values that fence the commit.
+// claim is a step in flight as the database has it: the data for the agent, and the values that fence the commit. The
+// invocation and its result are an attempt.
 type claim struct {
-	run           int64
-	tenant, name  string
-	originalName  string
-	agent         string
-	token         int64 // run.claim
-	claimInfo           // as of this claim; during the commit, as of the next claim
+	run          int64
+	tenant, name string
+	originalName string
+	agent        string
+	token        int64 // run.claim
+
 	branch        string
 	step, attempt int64
 	state         []byte         // nil: see Executor.loadState
 	bases         []history.Base // the checkpoints that state is built from
+	cached        bool           // state comes from the stateCache, so it is known to be intact
 	headID        int64          // the checkpoint before this step; on the same branch if ownHead
 	ownHead       bool
 	head          outbox.Head
-	isolated      bool          // an isolated retry after a crash
-	grouped       bool          // later steps may be computed before this one is committed
-	input         *claimedInput // nil: a step after next: continue
-	cause         cause         // from the step's input, or else from the run's last input
-	continues     int64
-	hasCalls      bool   // the run may have unfinished calls
-	runMark       int64  // the run's stored restore mark; see restored.AfterStep
-	hold          string // run.hold; only a cancellation is claimed while it is set
-	cancellable   bool   // run.cancellable
-	cancelled     bool   // input is the run's cancellation
-	lastInput     int64  // the input of the previous claim on this step; 0: none
-	lastError     string
-	startedUS     int64
-	nowUS         int64         // agent.Step.Now; set when the agent is invoked
-	late          time.Duration // agent.Step.Late; likewise
-	readyUS       int64         // steady time at which the step became ready; its position in the queue
 
-	cached      bool         // state comes from the stateCache, so it is known to be intact
-	speculative bool         // the step may start before the claim is committed
-	early       *sqlite.Hold // not nil if it has; see early_step.go
+	isolated bool // an isolated retry after a crash
+	grouped  bool // later steps may be computed before this one is committed
+	alone    bool // run.claim_alone: a crash during the claim can only be the fault of its step
+
+	input       *claimedInput // nil: a step after next: continue
+	cause       cause         // from the step's input, or else from the run's last input
+	continues   int64
+	hasCalls    bool   // the run may have unfinished calls
+	runMark     int64  // the run's stored restore mark; see restored.AfterStep
+	hold        string // run.hold; only a cancellation is claimed while it is set
+	cancellable bool   // run.cancellable
+	cancelled   bool   // input is the run's cancellation
+	lastInput   int64  // the input of the previous claim on this step; 0: none
+	lastError   string
+
+	startedUS int64
+	readyUS   int64 // steady time at which the step became ready; its position in the queue
 }
 
 // inputRow is the inbox row of the step's input, or 0.
@@ -69,17 +69,17 @@ func (c *claim) fence() runstate.Token {
 }
 
 func (c *claim) claimedStep() runstate.Step {
-	return runstate.Step{Number: c.step, Input: c.inputRow(), Alone: c.blameable()}
+	return runstate.Step{Number: c.step, Input: c.inputRow(), Alone: c.alone}
 }
 
 // setInput makes in the step's input and its cause.
-func (c *claim) setInput(in *claimedInput) {
+func (e *Executor) setInput(c *claim, in *claimedInput) {
 	c.input = in
 	c.cause = cause{
 		correlation: cmp.Or(in.correlation, in.ID),
 		causation:   in.ID,
 		trace:       in.traceID,
-		restoreMark: c.restore.InputMark(in.row, in.dueUS, in.restoreMark),
+		restoreMark: e.restore.InputMark(in.row, in.dueUS, in.restoreMark),
 	}
 }
 
@@ -188,13 +188,33 @@ const claimQuery = `SELECT
 	WHERE r.id = ?
 		AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`
 
-// claimStep claims the next step of a run: its cancellation, a continue, or the first due input. It returns nil if
-// there is nothing to do; the run then waits for its next timer, is idle or is paused. hosted reports whether an agent
-// runs on this node. A run that awaits an isolated retry can always be claimed, so the caller must choose the time.
-func claimStep(
-	ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, info claimInfo,
-) (*claim, error) {
-	c := claim{run: run, claimInfo: info}
+// claimStep claims the next step of w's run, or returns nil as findStep does. If it sets w.early, the caller must start
+// that step at once.
+func (e *Executor) claimStep(ctx context.Context, tx *sqlite.Tx, run int64, w *worker) (*claim, error) {
+	c, err := e.findStep(ctx, tx, run)
+	if c == nil || err != nil {
+		return nil, err
+	}
+
+	e.states.load(c)
+	early := e.mayStartEarly(w, c)
+	c.alone = c.alone && !early
+	if err := runstate.Claim(ctx, tx, c.fence(), c.claimedStep(), e.boot); err != nil {
+		return nil, err
+	}
+
+	e.noteClaim(w, c)
+	if early {
+		return c, e.holdFor(ctx, tx, w)
+	}
+	return c, nil
+}
+
+// findStep builds the claim on the next step of a run: its cancellation, a continue, or the first due input. It returns
+// nil if there is nothing to do; the run then waits for its next timer, is idle or is paused. A run that awaits an
+// isolated retry can always be claimed, so the caller must choose the time.
+func (e *Executor) findStep(ctx context.Context, tx *sqlite.Tx, run int64) (*claim, error) {
+	c := claim{run: run}
 	var next string
 	var checkpointBranch, cancelInput int64
 	err := tx.Get(ctx, claimQuery, []any{run, tx.SteadyUS},
@@ -212,8 +232,8 @@ func claimStep(
 	if c.hold != "" && cancelInput == 0 { // whatever has made the run ready, only a resume ends an operator's pause
 		return nil, runstate.PauseIfHeld(ctx, tx, run)
 	}
-	if !hosted(c.agent) {
-		if aborts, err := abortsWithoutAgent(ctx, tx, &c, cancelInput != 0); err != nil {
+	if !e.hosted(c.agent) {
+		if aborts, err := e.abortsWithoutAgent(ctx, tx, &c, cancelInput != 0); err != nil {
 			return nil, err
 		} else if !aborts {
 			return nil, setUnhosted(ctx, tx, &c)
@@ -225,7 +245,7 @@ func claimStep(
 		c.bases = []history.Base{{ID: c.headID, Step: c.step - 1, Size: int64(len(c.state))}}
 	}
 	if cancelInput != 0 {
-		if err := takeCancellation(ctx, tx, &c, cancelInput); err != nil {
+		if err := e.takeCancellation(ctx, tx, &c, cancelInput); err != nil {
 			return nil, err
 		}
 	} else if agent.Next(next) == agent.Continue {
@@ -235,7 +255,14 @@ func claimStep(
 		c.cause.restoreMark = c.runMark
 	}
 
-	return recordClaim(ctx, tx, &c, agent.Next(next))
+	status, wakeUS, err := e.nextWork(ctx, tx, &c, agent.Next(next))
+	if err != nil {
+		return nil, err
+	}
+	if status != runstate.Running {
+		return nil, runstate.Sleep(ctx, tx, run, status, wakeUS)
+	}
+	return &c, nil
 }
 
 // setUnhosted handles a run whose agent is not hosted here. Its inputs follow the agent's route if they can. Otherwise
@@ -249,35 +276,22 @@ func setUnhosted(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	return runstate.Unhost(ctx, tx, c.run)
 }
 
-// recordClaim stores the claim on the run's next step. If there is no step to take, it marks the run as waiting or idle
-// and returns nil.
-func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (*claim, error) {
-	status, wakeUS, err := nextWork(ctx, tx, c, next)
-	if err != nil {
-		return nil, err
-	}
-
-	if status != runstate.Running {
-		return nil, runstate.Sleep(ctx, tx, c.run, status, wakeUS)
-	}
-
-	c.speculative = c.prepare != nil && c.prepare(c)
-	return c, runstate.Claim(ctx, tx, c.fence(), c.claimedStep(), c.boot)
-}
-
 // nextWork returns the status and wake time of a run after its head step. If a step is due, the status is running, and
 // c gets its input and start time.
-func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (status string, wakeUS int64, err error) {
+func (e *Executor) nextWork(
+	ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next,
+) (status string, wakeUS int64, err error) {
 	c.startedUS = tx.NowUS
-	c.grouped = c.attempt == 1 && !c.isolated && !c.cancelled && c.mayGroup != nil && c.mayGroup(c.run, c.agent)
+	c.grouped = c.attempt == 1 && !c.isolated && !c.cancelled && e.isPure(c.agent) && !e.suspects.has(c.run)
+	c.alone = !c.grouped && e.hasOneWorker()
 	if c.cancelled || next == agent.Continue {
 		return runstate.Running, 0, nil // c.input and c.cause stay the same
 	}
 
-	in, due, err := nextFreshInput(ctx, tx, c)
+	in, due, err := e.nextFreshInput(ctx, tx, c)
 	var delay time.Duration
-	if err == nil && in != nil && c.delay != nil {
-		delay, err = c.delay(ctx, tx, c, in)
+	if err == nil && in != nil {
+		delay, err = e.inputDelay(ctx, tx, c, in)
 	}
 
 	switch {
@@ -286,7 +300,7 @@ func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (st
 	case delay > 0:
 		return runstate.Waiting, tx.SteadyUS + delay.Microseconds(), nil
 	case in != nil:
-		c.setInput(in)
+		e.setInput(c, in)
 		return runstate.Running, 0, nil
 	case due != 0:
 		return runstate.Waiting, due, nil

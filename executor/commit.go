@@ -21,9 +21,9 @@ import (
 // cancels and stores calls, appends the records, moves the branch head and, unless yield is set, claims the next step.
 // Each guard is in a write's WHERE clause. If the claim, branch, head or input is stale, it returns history.ErrFenced,
 // which rolls everything back.
-func commitStep(
-	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yield bool, maxContinue int64,
-) (next *claim, err error) {
+func (e *Executor) commitStep(ctx context.Context, tx *sqlite.Tx, a *attempt, yield bool) (next *claim, err error) {
+	c, plan := a.claim, a.plan
+
 	cancelled, err := cancelCalls(ctx, tx, c, plan)
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func commitStep(
 		return nil, err
 	}
 
-	records, err := applyEffects(ctx, tx, c, plan, cancelled)
+	records, err := e.applyEffects(ctx, tx, c, plan, cancelled)
 	if err != nil {
 		return nil, err
 	}
@@ -44,13 +44,13 @@ func commitStep(
 		return nil, err
 	}
 
-	head, checkpoint, err := appendStep(ctx, tx, c, plan, records)
+	head, checkpoint, err := appendStep(ctx, tx, a, records)
 	if err != nil {
 		return nil, err
 	}
 
 	after := c.successor(plan, head, checkpoint, runMark, tx.SteadyUS)
-	return claimNext(ctx, tx, c, after, plan, yield, maxContinue)
+	return e.claimNext(ctx, tx, a, after, yield)
 }
 
 // consumeInput marks the step's input, if it has one, as consumed.
@@ -74,7 +74,7 @@ func consumeInput(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 
 // applyEffects cancels and delivers commands, checks that the step may end the run if it does, and stores the calls. It
 // returns all records of the step. cancelled is the result of cancelCalls.
-func applyEffects(
+func (e *Executor) applyEffects(
 	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, cancelled int64,
 ) ([]record.Record, error) {
 	local, err := cancelCommands(ctx, tx, c, plan)
@@ -82,7 +82,7 @@ func applyEffects(
 		return nil, err
 	}
 
-	records, err := deliverCommands(ctx, tx, c, plan, local)
+	records, err := e.deliverCommands(ctx, tx, c, plan, local)
 	if err != nil {
 		return nil, err
 	}
@@ -133,12 +133,12 @@ func cancelCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan
 
 // deliverCommands stores the local commands as inputs. It returns the plan's records, followed by those of the routed
 // commands that can leave at once.
-func deliverCommands(
+func (e *Executor) deliverCommands(
 	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, local []inbox.Arrival,
 ) ([]record.Record, error) {
 	records := slices.Clip(plan.records) // the unit may run again
 	for _, a := range local {
-		a.Queued = c.forwardsQueued()
+		a.Queued = e.forwardsQueued(c)
 
 		var err error
 		switch {
@@ -159,15 +159,14 @@ func deliverCommands(
 }
 
 // appendStep adds the step's records and checkpoint to its branch. It returns the new head and the checkpoint's ID.
-func appendStep(
-	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, records []record.Record,
-) (outbox.Head, int64, error) {
+func appendStep(ctx context.Context, tx *sqlite.Tx, a *attempt, records []record.Record) (outbox.Head, int64, error) {
+	c := a.claim
 	head, err := outbox.Append(ctx, tx, c.head, c.step, records)
 	if err != nil {
 		return outbox.Head{}, 0, err
 	}
 
-	checkpoint, err := storeCheckpoint(ctx, tx, c, plan, head)
+	checkpoint, err := storeCheckpoint(ctx, tx, a, head)
 	if err != nil {
 		return outbox.Head{}, 0, err
 	}
@@ -177,7 +176,9 @@ func appendStep(
 }
 
 // storeCheckpoint stores the state after the step, and returns the checkpoint's ID.
-func storeCheckpoint(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, head outbox.Head) (int64, error) {
+func storeCheckpoint(ctx context.Context, tx *sqlite.Tx, a *attempt, head outbox.Head) (int64, error) {
+	c, plan := a.claim, a.plan
+
 	var prev, state, cancelled, attempt any
 	if c.ownHead {
 		prev = c.headID
@@ -199,8 +200,8 @@ func storeCheckpoint(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPla
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		c.head.Branch, c.step, prev, string(plan.next), sqlite.NullIfZero(c.inputRow()), head.LSN, head.EventLSN,
 		head.Bytes, c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state,
-		c.nowUS-c.startedUS, cancelled, attempt, sqlite.NullIfZero(c.lastError),
-		sqlite.NullIfZero(strings.Join(plan.sent, "\n")), sqlite.NullIfZero(c.late.Microseconds()))
+		a.begin.UnixMicro()-c.startedUS, cancelled, attempt, sqlite.NullIfZero(c.lastError),
+		sqlite.NullIfZero(strings.Join(plan.sent, "\n")), sqlite.NullIfZero(a.late.Microseconds()))
 	if err != nil {
 		return 0, fmt.Errorf("store checkpoint: %w", err)
 	}
@@ -241,7 +242,6 @@ func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint, runMark,
 		originalName: c.originalName,
 		agent:        c.agent,
 		token:        c.token + 1,
-		claimInfo:    c.claimInfo,
 		branch:       c.branch,
 		step:         c.step + 1,
 		attempt:      1,
@@ -268,17 +268,18 @@ func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint, runMark,
 	return after
 }
 
-// claimNext ends the claim c. If the run takes another step at once, it stores and returns the claim after. Otherwise
+// claimNext ends the claim of a. If the run takes another step at once, it stores and returns the claim after. Otherwise
 // it stores the run's new status and returns nil.
-func claimNext(
-	ctx context.Context, tx *sqlite.Tx, c, after *claim, plan *stepPlan, yield bool, maxContinue int64,
+func (e *Executor) claimNext(
+	ctx context.Context, tx *sqlite.Tx, a *attempt, after *claim, yield bool,
 ) (next *claim, err error) {
+	c, plan := a.claim, a.plan
 	o := runstate.Outcome{
 		Continues:   after.continues,
 		Cancellable: plan.cancellable && !c.cancellable,
 		Cancelled:   c.cancelled,
 	}
-	pause := c.pauseReason(after, plan, maxContinue)
+	pause := c.pauseReason(after, plan, e.o.MaxContinue)
 	switch {
 	case plan.next == agent.Done:
 		o.Status = runstate.Done
@@ -287,7 +288,7 @@ func claimNext(
 	case yield || pause != "":
 		o.Status, o.WakeUS = runstate.Ready, tx.SteadyUS
 	default:
-		if o.Status, o.WakeUS, err = nextWork(ctx, tx, after, plan.next); err != nil {
+		if o.Status, o.WakeUS, err = e.nextWork(ctx, tx, after, plan.next); err != nil {
 			return nil, err
 		}
 		o.Next = after.claimedStep()
@@ -299,11 +300,10 @@ func claimNext(
 	if o.Status == runstate.Running {
 		return after, nil
 	}
-	if c.rests != nil {
-		c.rests(after, o.Status)
-	}
+
+	e.restAfterCommit(tx, a, after, o.Status)
 	if plan.endsRun() {
-		return nil, inbox.RunEnded(ctx, tx, c.run, c.isUnattended(c.agent))
+		return nil, inbox.RunEnded(ctx, tx, c.run, a.traits.unattended)
 	}
 	if pause == "" {
 		return nil, nil

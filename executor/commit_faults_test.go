@@ -129,10 +129,7 @@ func transactionChild(path, role string) {
 	unit := n.rewindToOne
 	if role == "step" {
 		c, plan := n.claimAndPlan(n.t)
-		unit = n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
-			_, err := commitStep(ctx, tx, c, plan, false, 10)
-			return err
-		})
+		unit = n.transaction(n.committing(c, plan, false))
 	}
 	armed, i = true, 0
 	if role == "retention" {

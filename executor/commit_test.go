@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"postrider/agent"
 	"postrider/executor/admin"
@@ -33,18 +34,7 @@ func prepare(n *node) {
 // claimNext claims the next step of run r.
 func (n *node) claimNext(t tester) *claim {
 	t.Helper()
-	var c *claim
-	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		var id int64
-		if err := tx.Get(ctx, "SELECT id FROM run WHERE name = 'r'", nil, &id); err != nil {
-			return err
-		}
-		c, err = claimStep(ctx, tx, id, n.hosted, n.claimInfo())
-		return err
-	})
-	if c == nil {
-		t.Fatalf("run r has no step to claim")
-	}
+	c := n.claimWith("r", n.claimInfo())
 	if err := n.loadState(context.Background(), c); err != nil {
 		t.Fatalf("%v", err)
 	}
@@ -62,7 +52,8 @@ func (n *node) plan(c *claim) *stepPlan {
 	if err != nil {
 		n.t.Fatalf("%v", err)
 	}
-	plan, err := planner{node: "n1", routes: n.o.Routes, maxRecord: n.o.MaxRecord, hosted: n.hosted}.plan(c, answer, 1, 1)
+	pl := planner{node: "n1", routes: n.o.Routes, maxRecord: n.o.MaxRecord, hosted: n.hosted, unattended: n.isUnattended}
+	plan, err := pl.plan(c, answer, 1, 1)
 	if err == nil {
 		plan.encoded, err = n.encode(context.Background(), c, plan.state)
 	}
@@ -70,6 +61,17 @@ func (n *node) plan(c *claim) *stepPlan {
 		n.t.Fatalf("%v", err)
 	}
 	return plan
+}
+
+func attemptWith(c *claim, plan *stepPlan) *attempt {
+	return &attempt{claim: c, worker: &worker{pool: newPool(nil, 1, 1)}, begin: time.UnixMicro(c.startedUS), plan: plan}
+}
+
+// committing returns the unit that commits a step.
+func (n *node) committing(c *claim, plan *stepPlan, yield bool) sqlite.Unit {
+	return func(ctx context.Context, tx *sqlite.Tx) error {
+		return errorOf(n.commitStep(ctx, tx, attemptWith(c, plan), yield))
+	}
 }
 
 // claimAndPlan claims the next step of run r and plans its effects.
@@ -97,18 +99,12 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	for name, unit := range map[string]func(n *node) func() error{
 		"step": func(n *node) func() error {
 			c, plan := n.claimAndPlan(n.t)
-			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
-				_, err := commitStep(ctx, tx, c, plan, false, 10)
-				return err
-			})
+			return n.transaction(n.committing(c, plan, false))
 		},
 		"step that pauses": func(n *node) func() error {
 			c, plan := n.claimAndPlan(n.t)
-			plan.next = agent.Continue
-			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
-				_, err := commitStep(ctx, tx, c, plan, false, 1)
-				return err
-			})
+			plan.next, n.o.MaxContinue = agent.Continue, 1
+			return n.transaction(n.committing(c, plan, false))
 		},
 		"failure, paused": func(n *node) func() error {
 			c, _ := n.claimAndPlan(n.t)

@@ -33,9 +33,7 @@ func (e *Executor) startCatchUp(ctx context.Context, wg *sync.WaitGroup) {
 		return
 	}
 
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.catchUp = catchUp
+	e.catchUp.Store(catchUp)
 	wg.Go(func() { warn(catchUp.Run(ctx, e.WriteAndClaim)) })
 }
 
@@ -53,10 +51,10 @@ func (e *Executor) inputDelay(ctx context.Context, tx *sqlite.Tx, c *claim, in *
 		e.wakeMaintenance.Signal()
 		return tickWait, err
 	}
-	return c.catchUp.Hold(ctx, tx, c.run, in.row)
+	return e.catchUp.Load().Hold(ctx, tx, c.run, in.row)
 }
 
 // forwardsQueued reports whether the commands of a step may be the result of a message that a broker had queued.
-func (c *claim) forwardsQueued() bool {
-	return c.catchUp.Forwards(c.agent) && c.input != nil && c.input.Source != "timer" && c.input.Source != "schedule"
+func (e *Executor) forwardsQueued(c *claim) bool {
+	return e.catchUp.Load().Forwards(c.agent) && c.input != nil && c.input.Source != "timer" && c.input.Source != "schedule"
 }

@@ -79,7 +79,13 @@ func DryStep(
 		return out, context.Cause(ctx)
 	}
 
-	pl := planner{node: "doctor", topics: topics, maxRecord: maxBytes, hosted: func(string) bool { return true }}
+	pl := planner{
+		node:       "doctor",
+		topics:     topics,
+		maxRecord:  maxBytes,
+		hosted:     func(string) bool { return true },
+		unattended: func(string) bool { return false },
+	}
 	_, err = pl.plan(c, effects, now.UnixMicro(), now.UnixMicro())
 	return out, err
 }

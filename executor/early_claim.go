@@ -92,7 +92,7 @@ func (e *Executor) claimDue(ctx context.Context, tx *sqlite.Tx, s *earlyClaims) 
 	}
 
 	for _, w := range s.workers {
-		c, err := e.claimFor(ctx, tx, w.run, w)
+		c, err := e.claimStep(ctx, tx, w.run, w)
 		if err != nil {
 			return err
 		}

@@ -162,7 +162,7 @@ func TestInputWaitsForTheIsolatedRetries(t *testing.T) {
 		n := newNode(t, agents, Options{})
 		n.send("a", "interrupted", "", "{}")
 		n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-			_, err := claimStep(ctx, tx, 1, n.hosted, claimInfo{boot: n.boot})
+			_, err := n.claimAs(ctx, tx, 1, claimInfo{boot: n.boot})
 			return err
 		})
 		n.restart(t, agents, Options{})

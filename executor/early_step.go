@@ -40,36 +40,21 @@ func (e *Executor) mayStartEarly(w *worker, c *claim) bool {
 
 // noteClaim follows the write of w's claim, which may be nil.
 func (e *Executor) noteClaim(w *worker, c *claim) {
-	if c != nil && c.blameable() {
+	if c != nil && c.alone {
 		e.alone.Store(w)
 	}
 }
 
-// claimFor claims the next step of w's run. If it sets w.early, the caller must start that step at once.
-func (e *Executor) claimFor(ctx context.Context, tx *sqlite.Tx, run int64, w *worker) (*claim, error) {
-	info := e.claimInfo()
-	info.prepare = func(c *claim) bool {
-		e.states.load(c)
-		return e.mayStartEarly(w, c)
-	}
-
-	c, err := claimStep(ctx, tx, run, e.hosted, info)
-	if c == nil || err != nil {
-		return nil, err
-	}
-	if e.noteClaim(w, c); !c.speculative {
-		return c, nil
-	}
-
+// holdFor keeps the transaction of w's claim open for its step if it can, and then sets w.early.
+func (e *Executor) holdFor(ctx context.Context, tx *sqlite.Tx, w *worker) error {
 	// A crash of this step would leave no trace, and would count against a step that the database shows alone.
 	if other := e.alone.Load(); other != nil {
 		tx.AfterCommit(func() { e.alone.CompareAndSwap(other, nil) })
-		return c, runstate.Excuse(ctx, tx)
+		return runstate.Excuse(ctx, tx)
 	}
 
-	c.early = tx.Hold()
-	w.early = c.early
-	return c, nil
+	w.early = tx.Hold()
+	return nil
 }
 
 // discardIfLost follows the write that has started w early. If that has lost a new run, another one may get its ID, and

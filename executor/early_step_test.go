@@ -118,7 +118,7 @@ func (n *chainNode) rollBack() {
 // reuseClaim gives the token of the second run's lost claim to another one.
 func (n *chainNode) reuseClaim() {
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := claimStep(ctx, tx, 2, n.hosted, claimInfo{boot: n.boot})
+		_, err := n.claimAs(ctx, tx, 2, claimInfo{boot: n.boot})
 		return err
 	})
 }

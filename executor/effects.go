@@ -108,13 +108,14 @@ func (e *Executor) warnOfEffects(c *claim, p *stepPlan) {
 
 // planner holds the limits and routes that effects are validated against.
 type planner struct {
-	node      string
-	routes    map[string]Route
-	topics    record.Topics
-	maxRecord int
-	hosted    func(agent string) bool
-	runner    CallRunner // may be nil
-	olderCopy bool       // the epoch file says that the database is an older copy
+	node       string
+	routes     map[string]Route
+	topics     record.Topics
+	maxRecord  int
+	hosted     func(agent string) bool
+	unattended func(agent string) bool
+	runner     CallRunner // may be nil
+	olderCopy  bool       // the epoch file says that the database is an older copy
 }
 
 // plan validates a step's effects before its transaction. An error names the invalid field. occurred is the time at

@@ -133,8 +133,9 @@ type Executor struct {
 	states    stateCache
 	m         *metrics
 
-	recoveredAt time.Time              // from a crash, or zero; set before the first step
-	alone       atomic.Pointer[worker] // whose claim the database may show as blameable; nil: none
+	recoveredAt time.Time                     // from a crash, or zero; set before the first step
+	alone       atomic.Pointer[worker]        // whose claim the database may show as alone; nil: none
+	catchUp     atomic.Pointer[inbox.CatchUp] // may be nil
 
 	wakeScheduler   retry.Wake
 	wakeMaintenance retry.Wake
@@ -164,9 +165,8 @@ type Executor struct {
 	mu       sync.Mutex
 	active   map[int64]*worker // by run
 
-	refused    bool           // guarded by mu; the scheduler had no worker for a run, and waits for one to end
-	earlyGroup *workerGroup   // guarded by mu; nil until the isolated retries are over, and at shutdown
-	catchUp    *inbox.CatchUp // guarded by mu; may be nil
+	refused    bool         // guarded by mu; the scheduler had no worker for a run, and waits for one to end
+	earlyGroup *workerGroup // guarded by mu; nil until the isolated retries are over, and at shutdown
 }
 
 // New returns an executor for node's store that hosts agents by name.

@@ -180,10 +180,7 @@ func TestNextProcessRetriesStepsInFlight(t *testing.T) {
 	}
 	// A late commit from the previous process changes nothing.
 	before := dump(t, n.store, false)
-	err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := commitStep(ctx, tx, c, plan, false, 10)
-		return err
-	})
+	err := n.store.Write(t.Context(), n.committing(c, plan, false))
 	if !errors.Is(err, history.ErrFenced) {
 		t.Errorf("late step: %v, want ErrFenced", err)
 	}

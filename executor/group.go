@@ -42,7 +42,7 @@ func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *loo
 			return c, nil
 		}
 		if first.plan == nil || limit == 0 {
-			return e.finishStep(ctx, w, c.adopt(l.pop()))
+			return e.finishStep(ctx, c.adopt(l.pop()))
 		}
 
 		var g group
@@ -101,7 +101,6 @@ func (e *Executor) commitGroup(
 	ctx context.Context, tx *sqlite.Tx, c *claim, l *lookahead, limit int, cancelled bool,
 ) group {
 	g := group{next: c, asAssumed: true}
-	info := e.commitInfo(tx, l.w)
 	shares := int(e.groupShares())
 	deadlineUS := e.store.SteadyUS() + maxGroupTime.Microseconds()/int64(shares)
 
@@ -115,9 +114,8 @@ func (e *Executor) commitGroup(
 		}
 
 		a = g.next.adopt(a)
-		a.claim.claimInfo = info
 		yield := cancelled || a.next == nil && e.mustYield(l.w, a.claim)
-		if g.next, g.err = commitStep(ctx, tx, a.claim, a.plan, yield, e.o.MaxContinue); g.err != nil {
+		if g.next, g.err = e.commitStep(ctx, tx, a, yield); g.err != nil {
 			break
 		}
 		g.steps, g.asAssumed = append(g.steps, a), sameStep(g.next, a.next)
@@ -142,7 +140,7 @@ func (c *claim) adopt(a *attempt) *attempt {
 		return a
 	}
 
-	c.startedUS, c.nowUS, c.late = a.claim.startedUS, a.claim.nowUS, a.claim.late
+	c.startedUS = a.claim.startedUS
 	if a.plan != nil {
 		a.plan.encoded.Rebase(c.bases)
 	}

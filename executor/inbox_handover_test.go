@@ -434,10 +434,7 @@ func TestCommandsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	n.send("b", "r", "first", "{}")
 	n.exec("UPDATE inbox SET due_us = 1 WHERE input_id = 'first'") // due before the command
 	c := n.claimRun(t, "s")
-	if err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := commitStep(ctx, tx, c, n.plan(c), false, 10)
-		return err
-	}); err != nil {
+	if err := n.store.Write(t.Context(), n.committing(c, n.plan(c), false)); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
@@ -453,7 +450,7 @@ func (n *node) claimRun(t *testing.T, run string) (c *claim) {
 		if err != nil {
 			return err
 		}
-		c, err = claimStep(ctx, tx, id, n.hosted, n.claimInfo())
+		c, err = n.claimAs(ctx, tx, id, n.claimInfo())
 		return err
 	})
 	if c == nil {

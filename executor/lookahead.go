@@ -77,8 +77,8 @@ func (l *lookahead) run(ctx context.Context, c *claim) {
 	// A reload can replace a pure agent with one that is not.
 	for c != nil && l.awaitRoom(ctx) && l.e.isPure(c.agent) {
 		c.startedUS = l.e.store.NowUS()
-		a := &attempt{claim: c}
-		l.e.compute(ctx, a, l.w, func() { l.add(a) })
+		a := &attempt{claim: c, worker: l.w}
+		l.e.compute(ctx, a, func() { l.add(a) })
 
 		a.next = l.assumeNext(ctx, a)
 		c = a.next
@@ -105,7 +105,7 @@ func (l *lookahead) assumeNext(ctx context.Context, a *attempt) *claim {
 		if in == nil || err != nil { // a commit reads the same rows, and reports the error
 			return nil
 		}
-		after.setInput(in)
+		l.e.setInput(after, in)
 	}
 	return after
 }

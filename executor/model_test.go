@@ -408,7 +408,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 						t.Fatal(err)
 					}
 					n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-						_, err := claimStep(ctx, tx, id, n.hosted, h)
+						_, err := n.claimAs(ctx, tx, id, h)
 						return err
 					})
 					if list := m.pending(r); len(list) > 0 && !list[0].timer {

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"postrider/agent"
-	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
@@ -35,53 +33,12 @@ import (
 // A clean shutdown never counts. An external kill (kill -9, the OOM killer) counts if a step was alone in flight; the
 // step's success then resets its attempts.
 
-// claimInfo is the data that a claim needs from the executor, mostly for recovery from a crash or a restore.
-type claimInfo struct {
-	alone bool   // no other step was in flight in this process
-	boot  string // boot ID of the machine
-
-	restore  restored.Restore
-	skip     *inbox.SkipRules
-	mayGroup func(run int64, agent string) bool // nil: never
-	catchUp  *inbox.CatchUp
-	delay    func(context.Context, *sqlite.Tx, *claim, *claimedInput) (time.Duration, error) // nil: none
-
-	prepare func(*claim) (speculative bool)   // called before a run's first claim is stored; may be nil
-	rests   func(after *claim, status string) // called in a commit that claims no next step; may be nil
-
-	unattended func(agent string) bool // nil: none is
-	standIn    func() agent.Agent      // nil: none; see abortsWithoutAgent
-}
-
-func (c *claimInfo) isUnattended(agent string) bool {
-	return c.unattended != nil && c.unattended(agent)
-}
-
-// blameable reports whether a crash during the claim can only be the fault of its own step.
-func (c *claim) blameable() bool { return c.alone && !c.grouped && !c.speculative }
-
-// claimInfo returns the boot ID and whether the caller's step is the only one in flight. An active worker calls it
-// inside the claiming transaction.
-func (e *Executor) claimInfo() claimInfo {
+// hasOneWorker reports whether the caller's step is the only one in flight. It is false at shutdown, which never counts.
+// An active worker calls it inside the claiming transaction.
+func (e *Executor) hasOneWorker() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-
-	return claimInfo{
-		alone:    len(e.active) <= 1 && !e.stopping.Load(),
-		boot:     e.boot,
-		restore:  e.restore,
-		skip:     e.skip,
-		mayGroup: e.mayGroup,
-		catchUp:  e.catchUp,
-		delay:    e.inputDelay,
-
-		unattended: e.isUnattended,
-		standIn:    e.standIn,
-	}
-}
-
-func (e *Executor) mayGroup(run int64, agent string) bool {
-	return e.isPure(agent) && !e.suspects.has(run)
+	return len(e.active) <= 1 && !e.stopping.Load()
 }
 
 // suspectRuns holds the runs that were in flight at the last crash, until they have taken as many steps as a lookahead

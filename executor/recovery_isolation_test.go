@@ -290,10 +290,7 @@ func TestClaimAwaitingIsolatedRetryIsFenced(t *testing.T) {
 	n.takeOver(t)
 	before := dump(t, n.store, false)
 	for name, unit := range map[string]sqlite.Unit{
-		"commit": func(ctx context.Context, tx *sqlite.Tx) error {
-			_, err := commitStep(ctx, tx, c, plan, false, 10)
-			return err
-		},
+		"commit": n.committing(c, plan, false),
 		"failure": func(ctx context.Context, tx *sqlite.Tx) error {
 			return failStep(ctx, tx, c, failure{status: "waiting"})
 		},

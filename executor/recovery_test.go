@@ -15,9 +15,29 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/agent"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
+
+// claimInfo is what a claim stores for the recovery from a crash.
+type claimInfo struct {
+	alone bool
+	boot  string
+}
+
+func (n *node) claimInfo() claimInfo { return claimInfo{n.hasOneWorker(), n.boot} }
+
+// claimAs is claimStep without a worker, in a process that h describes.
+func (n *node) claimAs(ctx context.Context, tx *sqlite.Tx, run int64, h claimInfo) (*claim, error) {
+	c, err := n.findStep(ctx, tx, run)
+	if c == nil {
+		return nil, err
+	}
+
+	c.alone = c.alone && h.alone
+	return c, runstate.Claim(ctx, tx, c.fence(), c.claimedStep(), h.boot)
+}
 
 // claimWith claims the next step of a run with the claim info h, and leaves it in flight.
 func (n *node) claimWith(run string, h claimInfo) *claim {
@@ -28,7 +48,7 @@ func (n *node) claimWith(run string, h claimInfo) *claim {
 	}
 	var c *claim
 	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		c, err = claimStep(ctx, tx, id, n.hosted, h)
+		c, err = n.claimAs(ctx, tx, id, h)
 		return err
 	})
 	if c == nil {
@@ -90,8 +110,7 @@ func TestCrashCountsOnlyAgainstTheSoleStepInFlight(t *testing.T) {
 		"the next step of a run": {func(n *node) {
 			n.send("a", "a", "2", "{}")
 			c := n.claimWith("a", boot(n, beside))
-			c.claimInfo = boot(n, alone) // the other step has finished by now
-			n.commit(c, false)
+			n.commit(c, false) // the other step has finished by now
 		}, "running, waits, 1", "ready, 0"},
 	} {
 		t.Run(name, func(t *testing.T) {

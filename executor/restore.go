@@ -71,9 +71,10 @@ func distrustHistory(ctx context.Context, tx *sqlite.Tx) error {
 	return calls.Restored(ctx, tx)
 }
 
-// applyRestore gives c's step the mark that package restored decides on, and returns the rules for its calls.
-func (e *Executor) applyRestore(ctx context.Context, c *claim, effects *agent.Effects) (restored.CallRules, error) {
-	if !c.restore.Affects(c.cause.restoreMark) {
+// applyRestore gives a's step the mark that package restored decides on, and returns the rules for its calls.
+func (e *Executor) applyRestore(ctx context.Context, a *attempt, effects *agent.Effects) (restored.CallRules, error) {
+	c := a.claim
+	if !e.restore.Affects(c.cause.restoreMark) {
 		return restored.CallRules{}, nil
 	}
 
@@ -86,15 +87,15 @@ func (e *Executor) applyRestore(ctx context.Context, c *claim, effects *agent.Ef
 		Effects:    *effects,
 		Cancelled:  c.cancelled,
 		Grouped:    c.grouped,
-		Unattended: e.isUnattended(c.agent),
-		Workflow:   e.IsWorkflow(c.agent),
-		Hold:       c.early,
+		Unattended: a.traits.unattended,
+		Workflow:   a.traits.workflow,
+		Hold:       a.worker.early,
 	}
 	if c.input != nil {
 		s.InputRow, s.InputDueUS, s.InputSource = c.input.row, c.input.dueUS, c.input.Source
 	}
 
-	mark, rules, err := c.restore.Decide(ctx, e.store, &s)
+	mark, rules, err := e.restore.Decide(ctx, e.store, &s)
 	c.cause.restoreMark = mark
 	return rules, err
 }

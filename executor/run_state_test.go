@@ -30,7 +30,7 @@ func (n *node) endRetryDelays() { n.exec("UPDATE run SET wake_us = 1 WHERE statu
 func (n *node) claimRetry() (c *claim) {
 	n.endRetryDelays()
 	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		c, err = claimStep(ctx, tx, 1, n.hosted, n.claimInfo())
+		c, err = n.claimAs(ctx, tx, 1, n.claimInfo())
 		return err
 	})
 	return c

@@ -10,14 +10,14 @@ import (
 
 // nextFreshInput is nextInput, but skips stale inputs. After a full batch of skips it returns no input and the current
 // time as the next due time, so that the run continues in another transaction.
-func nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) (in *claimedInput, due int64, err error) {
+func (e *Executor) nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) (in *claimedInput, due int64, err error) {
 	var verdict inbox.Verdict
 	skipped := 0
 	for {
 		if in, due, err = nextInput(ctx, tx, c.run); err != nil || in == nil {
 			break
 		}
-		if verdict, err = c.skip.Apply(ctx, tx, c.run, in.row); err != nil || verdict.Skipped == 0 {
+		if verdict, err = e.skip.Apply(ctx, tx, c.run, in.row); err != nil || verdict.Skipped == 0 {
 			break
 		}
 		if skipped += verdict.Skipped; inbox.BatchFull(skipped) {

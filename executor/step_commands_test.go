@@ -103,7 +103,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 		},
 		"in flight": func(n *node) {
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-				c, err := claimStep(ctx, tx, 2, n.hosted, n.claimInfo())
+				c, err := n.claimAs(ctx, tx, 2, n.claimInfo())
 				if err == nil && c == nil {
 					err = fmt.Errorf("no step")
 				}

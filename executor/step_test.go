@@ -234,10 +234,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 func (n *node) commit(c *claim, yield bool) {
 	n.t.Helper()
 	plan := n.plan(c)
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := commitStep(ctx, tx, c, plan, yield, n.o.MaxContinue)
-		return err
-	})
+	n.write(n.committing(c, plan, yield))
 }
 
 // A step's failed attempts do not carry over to the next step, even if the process crashes during that step.
@@ -329,10 +326,7 @@ func TestLateReplyChangesNothing(t *testing.T) {
 			for _, next := range []agent.Next{agent.Wait, agent.Continue, agent.Done} {
 				for _, yield := range []bool{false, true} {
 					plan.next = next
-					err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-						_, err := commitStep(ctx, tx, late, plan, yield, 10)
-						return err
-					})
+					err := n.store.Write(t.Context(), n.committing(late, plan, yield))
 					if !errors.Is(err, history.ErrFenced) {
 						t.Errorf("late reply, next %s, yield %v: %v, want ErrFenced", next, yield, err)
 					}

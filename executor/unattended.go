@@ -99,10 +99,11 @@ func causeOf(c *claim, stepErr error) retry.Cause {
 var errLoop = errors.New("too many steps in a row without input (--max-continue)")
 
 // planUnattended adjusts the valid plan of an unattended agent's step.
-func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
+func (e *Executor) planUnattended(a *attempt, plan *stepPlan) error {
+	c := a.claim
 	if plan.next == agent.Continue && c.continues+1 >= e.o.MaxContinue { // which pauses any other run
 		switch j, _ := journal.Parse(plan.state); {
-		case !e.IsWorkflow(c.agent):
+		case !a.traits.workflow:
 			return &agent.Error{Code: agent.Terminal, Message: errLoop.Error()}
 		case !j.Stopped():
 			return invalidEffects(c, errLoop)
@@ -110,7 +111,7 @@ func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
 		c.continues = -1 // its compensation may need such steps too, and is finite
 	}
 
-	if e.IsWorkflow(c.agent) {
+	if a.traits.workflow {
 		e.planSetbacks(c, plan)
 	}
 	return nil

@@ -98,6 +98,30 @@ func TestUnattendedRunContinuesAfterEveryFailure(t *testing.T) {
 	}
 }
 
+type reloadingAgent struct {
+	agent.Func
+	unattended *bool
+}
+
+func (a reloadingAgent) Unattended() bool { return *a.unattended }
+
+// An app reloads within Step, so the code that has failed may be newer than the claim and the request.
+func TestFailureFollowsAReloadWithinItsStep(t *testing.T) {
+	t.Parallel()
+	var unattended bool
+	step := func(context.Context, agent.Step) (agent.Effects, error) {
+		unattended = !unattended
+		return failingWith(agent.Pause)()
+	}
+	n := newNode(t, map[string]agent.Agent{"a": reloadingAgent{step, &unattended}}, noBackoff)
+
+	for _, status := range []string{"idle", "paused"} {
+		n.send("a", "r", "", "{}")
+		n.settle()
+		n.mustBe("r", status, "")
+	}
+}
+
 func TestUnattendedTimerKeepsItsRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts int

@@ -54,7 +54,7 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 			if w.early != nil { // the unit is being repeated, and w is busy with the lost claim
 				return nil
 			}
-			if c, err = e.claimFor(ctx, tx, run, w); w.early != nil {
+			if c, err = e.claimStep(ctx, tx, run, w); w.early != nil {
 				close(claimed)
 			}
 			return err
@@ -158,7 +158,10 @@ func (e *Executor) releaseRun(ctx context.Context, run int64, w *worker) {
 // attempt is one invocation of an agent, and its validated result.
 type attempt struct {
 	claim  *claim
-	begin  time.Time // zero if the agent was not invoked
+	worker *worker
+	begin  time.Time     // agent.Step.Now; zero if the agent was not invoked
+	late   time.Duration // agent.Step.Late
+
 	traits traits    // as of the agent's return
 	plan   *stepPlan // nil unless the agent returned valid effects
 	err    error
@@ -168,11 +171,11 @@ type attempt struct {
 // step invokes the agent and commits its effects or its failure. For a pure agent, it may commit further steps too. It
 // returns the claim on the run's next step, if any.
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
-	a := &attempt{claim: c}
+	a := &attempt{claim: c, worker: w}
 
 	w.claim.Store(c.token)
-	e.compute(ctx, a, w, func() {
-		_, _ = e.finishStep(ctx, w, a) // if this write fails, the worker releases the run
+	e.compute(ctx, a, func() {
+		_, _ = e.finishStep(ctx, a) // if this write fails, the worker releases the run
 	})
 	w.claim.Store(0)
 
@@ -183,13 +186,13 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 			return e.commitGroups(ctx, c, w, l)
 		}
 	}
-	return e.finishStep(ctx, w, a)
+	return e.finishStep(ctx, a)
 }
 
 // compute invokes the agent for a's claim as soon as it has a free slot, and stores the result in a. If the agent ends
 // the goroutine, compute does not return, but calls onGoexit.
-func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit func()) {
-	c := a.claim
+func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
+	c, w := a.claim, a.worker
 	if c.input != nil {
 		w.pool.inputSize.Store(int64(len(c.input.Data)))
 	}
@@ -209,7 +212,7 @@ func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit 
 			return
 		}
 		a.begin, inAgent = time.Now(), true
-		effects, a.err = e.invoke(ctx, c, a.begin)
+		effects, a.err = e.invoke(ctx, a)
 		inAgent = false
 		a.traits = e.traitsOf(c.agent)
 	})
@@ -218,18 +221,19 @@ func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit 
 	}
 
 	if !a.begin.IsZero() && a.err == nil {
-		a.plan, a.err = e.planStep(ctx, c, effects)
+		a.plan, a.err = e.planStep(ctx, a, effects)
 	}
 }
 
 // planStep validates the effects of a step, and encodes its state.
-func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects) (*stepPlan, error) {
+func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effects) (*stepPlan, error) {
+	c := a.claim
 	if slices.ContainsFunc(effects.Commands, func(cmd agent.Command) bool { return cmd.Topic != "" }) {
-		if err := c.catchUp.AwaitTopics(ctx); err != nil {
+		if err := e.catchUp.Load().AwaitTopics(ctx); err != nil {
 			return nil, err
 		}
 	}
-	restoreRules, err := e.applyRestore(ctx, c, &effects)
+	restoreRules, err := e.applyRestore(ctx, a, &effects)
 	if err != nil {
 		return nil, err
 	}
@@ -242,6 +246,12 @@ func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects
 		hosted:    func(name string) bool { return name == c.agent || e.hosted(name) }, // see abortsWithoutAgent
 		runner:    e.o.Calls,
 		olderCopy: e.olderCopy,
+		unattended: func(name string) bool {
+			if name == c.agent {
+				return a.traits.unattended
+			}
+			return e.isUnattended(name)
+		},
 	}
 
 	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
@@ -249,8 +259,8 @@ func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects
 		return nil, invalidEffects(c, err)
 	}
 	plan.restoreRules = restoreRules
-	if e.isUnattended(c.agent) {
-		if err := e.planUnattended(c, plan); err != nil {
+	if a.traits.unattended {
+		if err := e.planUnattended(a, plan); err != nil {
 			return nil, err
 		}
 	}
@@ -276,8 +286,8 @@ func (e *Executor) mustYield(w *worker, c *claim) bool {
 }
 
 // finishStep commits the result of an attempt.
-func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*claim, error) {
-	c, stepErr := a.claim, a.err
+func (e *Executor) finishStep(ctx context.Context, a *attempt) (*claim, error) {
+	c, w, stepErr := a.claim, a.worker, a.err
 	if a.plan == nil { // the failure of a lost step must not be logged, be counted or begin an outage
 		if err := w.early.Settle(); err != nil {
 			return nil, err
@@ -294,7 +304,7 @@ func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*clai
 	var next *claim
 	var err error
 	if stepErr == nil {
-		next, stepErr, err = e.commitPlan(ctx, c, w, a.plan)
+		next, stepErr, err = e.commitPlan(ctx, a)
 	}
 	if errors.Is(err, sqlite.ErrLost) {
 		return nil, err
@@ -340,13 +350,12 @@ func (e *Executor) countAttempt(a *attempt, outcome string) {
 
 // commitPlan commits a single step. If its effects turn out to be invalid, nothing has changed and the attempt fails. err
 // is an error of the store.
-func (e *Executor) commitPlan(
-	ctx context.Context, c *claim, w *worker, plan *stepPlan,
-) (next *claim, invalid, err error) {
+func (e *Executor) commitPlan(ctx context.Context, a *attempt) (next *claim, invalid, err error) {
+	c, w, plan := a.claim, a.worker, a.plan
+
 	var callsStarted bool
 	err = e.writeResult(ctx, w, func(tctx context.Context, tx *sqlite.Tx) (err error) {
-		c.claimInfo = e.commitInfo(tx, w)
-		next, err = commitStep(tctx, tx, c, plan, e.mustYield(w, c) || ctx.Err() != nil, e.o.MaxContinue)
+		next, err = e.commitStep(tctx, tx, a, e.mustYield(w, c) || ctx.Err() != nil)
 		e.noteClaim(w, next)
 		callsStarted = err == nil && e.startCalls(tx, plan.calls)
 		return err
@@ -367,19 +376,15 @@ func (e *Executor) commitPlan(
 	return next, nil, nil
 }
 
-// commitInfo is claimInfo for the commit of a step. If the run then rests, its state is cached, and w frees
-// the run at the commit, so that the next transaction can claim it however soon that comes.
-func (e *Executor) commitInfo(tx *sqlite.Tx, w *worker) claimInfo {
-	info := e.claimInfo()
-	info.rests = func(after *claim, status string) {
-		if status != runstate.Done && status != runstate.Failed && (e.isPure(after.agent) || e.IsWorkflow(after.agent)) {
-			tx.AfterCommit(func() { e.states.store(after) })
-		}
-		if !w.looksAhead { // otherwise the agent may still have a step of the run
-			tx.AfterCommit(func() { e.deactivate(w, status == runstate.Idle) })
-		}
+// restAfterCommit follows a step that claims no next one. At the commit, it caches the run's state and frees the run, so
+// that the next transaction can claim it however soon that comes.
+func (e *Executor) restAfterCommit(tx *sqlite.Tx, a *attempt, after *claim, status string) {
+	if !runstate.Ended(status) && (a.traits.pure || a.traits.workflow) {
+		tx.AfterCommit(func() { e.states.store(after) })
 	}
-	return info
+	if w := a.worker; !w.looksAhead { // otherwise the agent may still have a step of the run
+		tx.AfterCommit(func() { e.deactivate(w, status == runstate.Idle) })
+	}
 }
 
 // announceCommit wakes the relay, the scheduler and the call runner if a committed step has work for them.
@@ -408,14 +413,14 @@ func (e *Executor) stepLog(c *claim) *slog.Logger {
 }
 
 // invoke calls the agent. A panic is a failed attempt.
-func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent.Effects, err error) {
-	// The checkpoint stores microseconds, and a replay must give a Go agent the same time again.
-	c.nowUS = now.UnixMicro()
+func (e *Executor) invoke(ctx context.Context, a *attempt) (_ agent.Effects, err error) {
+	c := a.claim
+	unattended := e.isUnattended(c.agent)
 	if in := c.input; in != nil {
-		c.late = time.Duration(max(0, e.store.SteadyUS()-max(in.dueUS, in.receivedUS))/1000) * time.Millisecond
+		a.late = time.Duration(max(0, e.store.SteadyUS()-max(in.dueUS, in.receivedUS))/1000) * time.Millisecond
 	}
 
-	deadline := now.Add(e.o.StepDeadline)
+	deadline := a.begin.Add(e.o.StepDeadline)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 
@@ -423,7 +428,7 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		if p := recover(); p != nil {
 			stack := string(debug.Stack())
 			err = &panicError{fmt.Sprintf("agent %s, step %d of %s/%s: panic: %v", c.agent, c.step, c.tenant, c.name, p), stack}
-			if !e.isUnattended(c.agent) { // otherwise the dead letter has the stack
+			if !unattended { // otherwise the dead letter has the stack
 				e.log.Error("agent panicked", "agent", c.agent, "tenant", c.tenant, "run", c.name, "stack", stack)
 			}
 		}
@@ -436,13 +441,13 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		Agent:      c.agent,
 		Number:     c.step,
 		Attempt:    c.attempt,
-		Now:        time.UnixMicro(c.nowUS).UTC(),
+		Now:        time.UnixMicro(a.begin.UnixMicro()).UTC(), // as the checkpoint stores it for a replay
 		Deadline:   deadline.UTC().Truncate(time.Microsecond),
-		Late:       c.late,
+		Late:       a.late,
 		State:      bytes.Clone(c.state),
 		LastError:  c.lastError,
 		Cancelled:  c.cancelled,
-		Unattended: e.isUnattended(c.agent),
+		Unattended: unattended,
 
 		OriginalName: c.originalName,
 	}
