@@ -11,7 +11,8 @@
 //	schedule.go  finds ready runs and starts a worker for each
 //	claim.go     claims the run's next step and picks its input
 //	skip.go      passes over stale inputs
-//	worker.go    invokes the agent
+//	worker.go    takes the run's steps, and writes their results
+//	attempt.go   invokes the agent
 //	effects.go   validates what the agent returned
 //	commit.go    commits the step; or failure.go records a failed attempt, as classify.go decides
 //	group.go     commits several steps of a pure run at once, which lookahead.go computes

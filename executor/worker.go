@@ -1,19 +1,15 @@
 package executor
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
@@ -155,19 +151,6 @@ func (e *Executor) releaseRun(ctx context.Context, run int64, w *worker) {
 	}
 }
 
-// attempt is one invocation of an agent, and its validated result.
-type attempt struct {
-	claim  *claim
-	worker *worker
-	begin  time.Time     // agent.Step.Now; zero if the agent was not invoked
-	late   time.Duration // agent.Step.Late
-
-	traits traits    // as of the agent's return
-	plan   *stepPlan // nil unless the agent returned valid effects
-	err    error
-	next   *claim // in a lookahead: what the commit is assumed to claim; nil if the lookahead ends here
-}
-
 // step invokes the agent and commits its effects or its failure. For a pure agent, it may commit further steps too. It
 // returns the claim on the run's next step, if any.
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
@@ -187,92 +170,6 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 		}
 	}
 	return e.finishStep(ctx, a)
-}
-
-// compute invokes the agent for a's claim as soon as it has a free slot, and stores the result in a. If the agent ends
-// the goroutine, compute does not return, but calls onGoexit.
-func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
-	c, w := a.claim, a.worker
-	if c.input != nil {
-		w.pool.inputSize.Store(int64(len(c.input.Data)))
-	}
-
-	inAgent := false
-	defer func() {
-		if inAgent {
-			a.traits, a.err = e.traitsOf(c.agent), errors.New("the agent called runtime.Goexit")
-			onGoexit()
-		}
-	}()
-
-	var effects agent.Effects
-	queued := time.Now()
-	w.pool.withSlot(ctx, func(waited bool) {
-		if waited && e.holdsSteps(w.pool) {
-			return
-		}
-		a.begin, inAgent = time.Now(), true
-		effects, a.err = e.invoke(ctx, a)
-		inAgent = false
-		a.traits = e.traitsOf(c.agent)
-	})
-	if c.input != nil {
-		w.pool.quick.Store(time.Since(queued) < sqlite.MaxHold)
-	}
-
-	if !a.begin.IsZero() && a.err == nil {
-		a.plan, a.err = e.planStep(ctx, a, effects)
-	}
-}
-
-// planStep validates the effects of a step, and encodes its state.
-func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effects) (*stepPlan, error) {
-	c := a.claim
-	if slices.ContainsFunc(effects.Commands, func(cmd agent.Command) bool { return cmd.Topic != "" }) {
-		if err := e.catchUp.Load().AwaitTopics(ctx); err != nil {
-			return nil, err
-		}
-	}
-	restoreRules, err := e.applyRestore(ctx, a, &effects)
-	if err != nil {
-		return nil, err
-	}
-
-	pl := planner{
-		node:      e.node,
-		routes:    e.o.Routes,
-		topics:    e.o.Topics,
-		maxRecord: e.o.MaxRecord,
-		hosted:    func(name string) bool { return name == c.agent || e.hosted(name) }, // see abortsWithoutAgent
-		runner:    e.o.Calls,
-		olderCopy: e.olderCopy,
-		unattended: func(name string) bool {
-			if name == c.agent {
-				return a.traits.unattended
-			}
-			return e.isUnattended(name)
-		},
-	}
-
-	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
-	if err != nil {
-		return nil, invalidEffects(c, err)
-	}
-	plan.restoreRules = restoreRules
-	if a.traits.unattended {
-		if err := e.planUnattended(a, plan); err != nil {
-			return nil, err
-		}
-	}
-
-	if plan.encoded, err = e.encode(context.WithoutCancel(ctx), c, plan.state); err != nil {
-		e.stepLog(c).Warn("cannot read the base state; storing the full state", "err", err)
-	}
-	return plan, nil
-}
-
-func invalidEffects(c *claim, cause error) error {
-	return fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, cause)
 }
 
 // holdsSteps reports whether a shutdown, a full disk or an outage keeps the pool's workers from taking another step.
@@ -412,67 +309,6 @@ func (e *Executor) stepLog(c *claim) *slog.Logger {
 	return e.log.With("tenant", c.tenant, "run", c.name, "agent", c.agent, "step", c.step, "attempt", c.attempt)
 }
 
-// invoke calls the agent. A panic is a failed attempt.
-func (e *Executor) invoke(ctx context.Context, a *attempt) (_ agent.Effects, err error) {
-	c := a.claim
-	unattended := e.isUnattended(c.agent)
-	if in := c.input; in != nil {
-		a.late = time.Duration(max(0, e.store.SteadyUS()-max(in.dueUS, in.receivedUS))/1000) * time.Millisecond
-	}
-
-	deadline := a.begin.Add(e.o.StepDeadline)
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-
-	defer func() {
-		if p := recover(); p != nil {
-			stack := string(debug.Stack())
-			err = &panicError{fmt.Sprintf("agent %s, step %d of %s/%s: panic: %v", c.agent, c.step, c.tenant, c.name, p), stack}
-			if !unattended { // otherwise the dead letter has the stack
-				e.log.Error("agent panicked", "agent", c.agent, "tenant", c.tenant, "run", c.name, "stack", stack)
-			}
-		}
-	}()
-
-	s := agent.Step{
-		Tenant:     c.tenant,
-		Run:        c.name,
-		Branch:     c.branch,
-		Agent:      c.agent,
-		Number:     c.step,
-		Attempt:    c.attempt,
-		Now:        time.UnixMicro(a.begin.UnixMicro()).UTC(), // as the checkpoint stores it for a replay
-		Deadline:   deadline.UTC().Truncate(time.Microsecond),
-		Late:       a.late,
-		State:      bytes.Clone(c.state),
-		LastError:  c.lastError,
-		Cancelled:  c.cancelled,
-		Unattended: unattended,
-
-		OriginalName: c.originalName,
-	}
-	if c.input != nil {
-		if s.Input, err = c.input.forAgent(); err != nil {
-			return agent.Effects{}, err
-		}
-		if c.grouped { // sameStep may be comparing it
-			s.Input.Data = bytes.Clone(s.Input.Data)
-		}
-	}
-
-	effects, err := e.agentFor(c.agent).Step(ctx, s)
-	if err == nil && ctx.Err() != nil {
-		err = context.Cause(ctx) // the agent returned too late
-	}
-	if agentErr, ok := errors.AsType[*agent.Error](err); ok && agentErr == nil {
-		err = errors.New("the agent returned a nil *agent.Error; return a plain nil for success")
-	} else if err != nil {
-		_ = err.Error() // Error is agent code too: call it here, where a panic is recovered
-	}
-
-	return effects, err
-}
-
 // loadState reads the state of a claim that came without it, so that large states do not occupy the writer. Checkpoints
 // do not change, but a rewind followed by retention may have deleted this one. The claim is then fenced.
 func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
@@ -488,9 +324,4 @@ func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
 		return history.ErrFenced
 	}
 	return fmt.Errorf("read state of run %s: %w", c.name, err)
-}
-
-// encode chooses how to store the state that c's step returned. See history.EncodeState.
-func (e *Executor) encode(ctx context.Context, c *claim, state []byte) (history.Encoded, error) {
-	return history.EncodeState(ctx, e.store, c.step, state, c.state, c.bases)
 }
