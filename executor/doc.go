@@ -6,6 +6,20 @@
 // Most programs use package node instead, which wires an executor to a relay. Package query reads runs and inputs, and
 // package admin has the operator actions. Every change of a run's status goes through package internal/runstate.
 //
+// A step starts in one of six ways. Each must respect fences, crashes and shutdown, so do not add a seventh:
+//
+//	1 scheduled       schedule ──────────▶ claimStep ──▶ COMMIT ──┐
+//	2 isolated retry  scheduleIsolated ──▶ claimStep ──▶ COMMIT ──┤
+//	3 early claim     WriteAndClaim ─────▶ claimStep ──▶ COMMIT ──┤
+//	4 early step      as 1 or 3 ─────────▶ claimStep ──▶ Hold ────┼──▶ compute ──▶ commitStep
+//	5 next step       commitStep ────────▶ claimNext ──▶ COMMIT ──┤
+//	6 lookahead       compute ───────────▶ assumeNext ────────────┘
+//
+// The scheduler finds every ready run (1), and after a crash it first retries the interrupted steps one at a time (2).
+// The other ways only save commits. A claim can share the transaction of its input (3) or of the previous step (5). A
+// step without side effects can start before its claim is committed (4). A pure run can compute a step before its claim
+// is made (6), and the result counts only if claimNext then makes the same claim.
+//
 // A step passes through these files in order:
 //
 //	schedule.go  finds ready runs and starts a worker for each
