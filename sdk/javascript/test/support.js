@@ -58,7 +58,20 @@ export async function start(workflow, { data, fakes, validator } = {}) {
   return sim;
 }
 
-/** Runs the workflow flow. The tools act and held log their argument, which may tell them to refuse or lose the call. */
+/** Returns an app whose tools act and held log their argument, which may tell them to refuse or lose the call. */
+export function shopWith(log) {
+  const app = new App();
+  for (const name of ["act", "held"]) {
+    app.tool(name, { approve: name === "held" }, (what) => {
+      log(what);
+      if (what.startsWith("refuse")) throw new Failure(what);
+      if (what.startsWith("lose")) throw new Error("read timed out");
+    });
+  }
+  return app;
+}
+
+/** Runs the workflow flow with the tools act and held. */
 export class Shop {
   log = [];
 
@@ -70,14 +83,7 @@ export class Shop {
   }
 
   build(flow) {
-    const app = new App();
-    for (const name of ["act", "held"]) {
-      app.tool(name, { approve: name === "held" }, (what) => {
-        this.log.push(what);
-        if (what.startsWith("refuse")) throw new Failure(what);
-        if (what.startsWith("lose")) throw new Error("read timed out");
-      });
-    }
+    const app = shopWith((what) => this.log.push(what));
     app.workflow("flow", { unattended: this.unattended }, flow);
     for (const [name, fn] of Object.entries(this.others)) app.workflow(name, fn);
     return app;

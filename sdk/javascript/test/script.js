@@ -1,0 +1,145 @@
+// Builds an app from the statements of a scripted scenario. testdata/sdk/README.md describes them.
+
+import { Cancelled, Failure, Timeout, Uncertain } from "../index.js";
+import { lineOf, shopWith, z } from "./support.js";
+
+const TOOLS = { charge: { idempotent: true }, ship: { approve: true }, label: { concurrency: 1 } };
+const ERRORS = { Cancelled, Failure, Timeout, Uncertain };
+const CONDITIONS = {
+  "is true": Boolean,
+  "is false": (value) => !value,
+  "is a list": Array.isArray,
+  "has ok": (value) => value.ok,
+  "is at least 50": (value) => value >= 50,
+};
+const METHODS = ["ask", "cancel", "emit", "message", "publish", "receive", "restart", "send", "sleep", "timer"];
+const STATEMENTS = {
+  ...Object.fromEntries(METHODS.map((name) => [name, (s, ...args) => s.ctx[name](...args)])),
+  call: (s, ...args) => s.useTool("call", ...args),
+  act: (s, ...args) => s.useTool("call", "act", ...args),
+  held: (s, ...args) => s.useTool("call", "held", ...args),
+  undo: (s, ...args) => s.useTool("undo", ...args),
+  "undo publish": (s, ...args) => s.ctx.undo(s.ctx.publish, ...args),
+  "ask for an integer": (s, ...args) => s.ctx.ask(...args.slice(0, 4), { ...args[4], answer: z.int() }),
+  select: async (s, ...args) => (await s.ctx.select(...args)).type,
+  gather: (s, ...branches) => s.ctx.gather(...branches.map(s.evaluate)),
+  run: (s, body) => s.ctx.run(() => s.evaluate(body)),
+  "act on": (s, source) => s.evaluate(source).then((what) => s.ctx.call("act", { what })),
+  value: (s, value) => value,
+  let: (s, name, body) => void s.variables.set(name, s.evaluate(body)),
+  get: (s, name) => s.variables.get(name),
+  start: (s, ...statements) => statements.forEach(s.evaluate),
+  repeat: (s, count, body) => s.repeat(count, body),
+  try: (s, body, { finally: cleanup, ...handlers }) => s.attempt(body, s.catcher(handlers), cleanup),
+  fail: (s, text) => raise(new Failure(text)),
+  wrap: (s, text) => raise(new Failure(text, { cause: s.error })),
+  quote: (s, text) => raise(new Failure(`${text}: ${s.error.message}`)),
+  rethrow: (s) => raise(s.error),
+  "rethrow unless": async (s, source, name) => find(CONDITIONS, name)(await s.evaluate(source)) || raise(s.error),
+  bug: () => null.secret, // bug
+  "publish at random": (s, topic) => s.ctx.publish(topic, Math.random()),
+  "use without await": (s, body) => `${s.evaluate(body)}`,
+  "reject unhandled": () => void Promise.resolve().then(STATEMENTS.bug),
+  "never settle": () => new Promise(() => {}),
+  "Promise.all": (s, ...branches) => Promise.all(branches.map(s.evaluate)),
+  "Promise.race": (s, ...branches) => Promise.race(branches.map(s.evaluate)),
+};
+export const BUG_LOCATION = `^TypeError at ${lineOf(import.meta, "bug")}$`;
+
+/** For the runner, because an error in a workflow could pass for a planned bug. */
+export const unknown = [];
+
+function find(table, name) {
+  if (!Object.hasOwn(table, name)) unknown.push(name);
+  return table[name];
+}
+
+function raise(error) {
+  throw error;
+}
+
+/** Executes statements with await and try. */
+export class Awaiting {
+  constructor(ctx, variables = new Map(), error = undefined) {
+    Object.assign(this, { ctx, variables, error });
+  }
+
+  /** Returns a value, the SDK's own operation, or another promise. */
+  evaluate = (statement) => {
+    const [name, ...args] = statement;
+    return typeof name === "string" ? find(STATEMENTS, name)(this, ...args) : this.block(statement);
+  };
+
+  useTool(method, tool, ...args) {
+    const ctx = typeof args.at(-1) === "object" ? this.ctx.with(args.pop()) : this.ctx;
+    return ctx[method](tool, ...args.map((what) => ({ what })));
+  }
+
+  catcher(handlers) {
+    const caught = Object.entries(handlers).map(([name, handler]) => [find(ERRORS, name), handler]);
+    if (caught.length === 0) return undefined;
+
+    return (error) => {
+      const [, handler] = caught.find(([kind]) => error instanceof kind) ?? raise(error);
+      return new this.constructor(this.ctx, this.variables, error).evaluate(handler);
+    };
+  }
+
+  async repeat(count, body) {
+    const values = [];
+    while (values.length < count) values.push(await this.evaluate(body));
+    return values;
+  }
+
+  async block(statements) {
+    let value;
+    for (const statement of statements) {
+      value = this.evaluate(statement);
+      if (value?.then) value = await value;
+    }
+    return value;
+  }
+
+  async attempt(body, catcher, cleanup) {
+    try {
+      return await this.evaluate(body);
+    } catch (error) {
+      if (!catcher) throw error;
+      return await catcher(error);
+    } finally {
+      if (cleanup) await this.evaluate(cleanup);
+    }
+  }
+}
+
+/** Executes statements with then, catch and finally, which the SDK must follow too. */
+export class Chaining extends Awaiting {
+  async block([first, ...rest]) {
+    const value = first && this.evaluate(first);
+    if (rest.length === 0) return value;
+    return value?.then ? value.then(() => this.block(rest)) : this.block(rest);
+  }
+
+  attempt(body, catcher, cleanup) {
+    const promise = catcher ? this.evaluate(body).catch(catcher) : this.evaluate(body);
+    return cleanup ? promise.finally(() => this.evaluate(cleanup)) : promise;
+  }
+}
+
+export function build(parts, log, Scope) {
+  const [app, data] = [shopWith(log), z.number().nullish()];
+  for (const name of [...Object.keys(TOOLS), "check", "refund", "release"]) app.tool(name, TOOLS[name] ?? {}, () => null);
+
+  for (const [name, options] of Object.entries({ flow: parts.options, child: data, parent: {} })) {
+    const body = parts[name];
+    if (body) app.workflow(name, options, (ctx) => new Scope(ctx).evaluate(body));
+  }
+
+  for (const [name, handlers] of Object.entries(parts.handlers)) {
+    const agent = app.agent(name);
+    for (const [trigger, body] of Object.entries(handlers)) {
+      agent.on(trigger, data, (state, ctx) => new Scope(ctx).evaluate(body));
+    }
+  }
+  return app;
+}
