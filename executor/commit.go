@@ -10,6 +10,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
@@ -59,17 +60,11 @@ func consumeInput(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 		return nil
 	}
 
-	n, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?, consumed_step = ?, next_us = NULL
-		WHERE id = ? AND run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
-		c.head.Branch, c.step, c.input.row, c.run)
-	if err != nil {
-		return fmt.Errorf("consume input: %w", err)
-	}
-	if n != 1 {
+	consumed, err := inputstate.Consume(ctx, tx, c.input.row, c.run, c.head.Branch, c.step)
+	if err == nil && !consumed {
 		return history.ErrFenced
 	}
-
-	return nil
+	return err
 }
 
 // applyEffects cancels and delivers commands, checks that the step may end the run if it does, and stores the calls. It

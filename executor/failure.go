@@ -138,7 +138,8 @@ func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
 
 // failStep records a failed attempt. The run then waits for a retry, is paused, or continues without the input.
 func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
-	err := runstate.Retry(ctx, tx, c.fence(), runstate.Failure{Reason: f.reason, Detail: f.detail}, f.attempts, f.wakeUS)
+	stored := runstate.Failure{Reason: f.reason, Detail: f.detail}
+	err := runstate.Retry(ctx, tx, c.fence(), stored, f.attempts, f.wakeUS)
 	switch {
 	case err != nil || f.status == thenRetry:
 		return err
@@ -148,10 +149,10 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 		return runstate.SkipStep(ctx, tx, c.run)
 	}
 
-	if err := inbox.Refuse(ctx, tx, c.input.row, f.reason, f.public, f.unattended); err != nil {
+	if err := inbox.Refuse(ctx, tx, c.input.row, stored, f.public, f.unattended); err != nil {
 		return err
 	}
-	return runstate.GiveUp(ctx, tx, c.run, c.input.row)
+	return runstate.Withdraw(ctx, tx, c.run, c.input.row)
 }
 
 // pauseRun pauses a run because of c's step. The reason is published.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"postrider/agent"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
@@ -98,18 +99,7 @@ func wakeUnhosted(ctx context.Context, tx *sqlite.Tx) error {
 	if err := runstate.Rehost(ctx, tx); err != nil {
 		return err
 	}
-
-	_, _, err := tx.Exec(ctx, `UPDATE inbox SET next_us = NULL
-		WHERE run IS NULL
-			AND next_us IS NOT NULL
-			AND consumed_branch IS NULL
-			AND cancelled_branch IS NULL
-			AND ended_us IS NULL`)
-	if err != nil {
-		return fmt.Errorf("reschedule inputs that waited for an agent: %w", err)
-	}
-
-	return nil
+	return inputstate.WakeUnassigned(ctx, tx)
 }
 
 // kindOf returns how an agent is hosted: the result of its Kind method, or "go" if it has none.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
@@ -234,16 +235,21 @@ func (d *queueDrop) nextRows(ctx context.Context, tx *sqlite.Tx) (list []int64, 
 }
 
 func (d *queueDrop) dropIfOld(ctx context.Context, tx *sqlite.Tx, row int64) (dropped bool, err error) {
-	n, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET ended_us = ?6, outcome = 'dropped', reason = ?3, next_us = NULL
-		WHERE i.id = ?4 AND `+inbox.ReceivedSQL+` <= ?5 AND `+inbox.PendingSQL+` AND `+inbox.DroppableSQL+`
-			AND NOT `+awaitedSQL+` AND (i.due_us, i.id) < (?7, ?8)`,
-		tx.SteadyUS, d.awaited, cmp.Or(d.reason, byOperator), row, d.cutoffUS, tx.NowUS, d.keepDueUS, d.keepRow)
+	var old bool
+	err = tx.Get(ctx, `SELECT count(*)
+		FROM inbox i
+		WHERE i.id = ?3 AND `+inbox.ReceivedSQL+` <= ?4 AND `+inbox.PendingSQL+` AND `+inbox.DroppableSQL+`
+			AND NOT `+awaitedSQL+` AND (i.due_us, i.id) < (?5, ?6)`,
+		[]any{tx.SteadyUS, d.awaited, row, d.cutoffUS, d.keepDueUS, d.keepRow}, &old)
 	if err != nil {
 		return false, fmt.Errorf("drop input %d: %w", row, err)
 	}
+	if !old {
+		return false, nil
+	}
 
-	d.dropped += n
-	return n == 1, nil
+	d.dropped++
+	return true, inputstate.Drop(ctx, tx, row, cmp.Or(d.reason, byOperator))
 }
 
 // dropClaimed drops the input that the run retries or is paused at. Unlike Drop, it does not resume a paused run.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/executor/query"
@@ -285,12 +286,10 @@ func (stored *storedInput) readdress(ctx context.Context, tx *sqlite.Tx) error {
 			stored.Agent, stored.Run, stored.runAgent)
 	}
 
+	// The hash includes the agent, and a repeat now has the new one.
 	stored.Agent = stored.runAgent
-	_, _, err := tx.Exec(ctx, "UPDATE inbox SET agent = ? WHERE id = ?", stored.Agent, stored.row)
-	if err == nil { // the hash includes the agent, and a repeat now has the new one
-		_, _, err = tx.Exec(ctx, "UPDATE seen SET hash = ? WHERE tenant = ? AND run_name = ? AND input_id = ?",
-			stored.Hash(), stored.Tenant, stored.Run, stored.ID)
-	}
+	_, _, err := tx.Exec(ctx, "UPDATE seen SET hash = ? WHERE tenant = ? AND run_name = ? AND input_id = ?",
+		stored.Hash(), stored.Tenant, stored.Run, stored.ID)
 	if err != nil {
 		return fmt.Errorf("give input %d to agent %s: %w", stored.row, stored.Agent, err)
 	}
@@ -325,27 +324,18 @@ func (stored *storedInput) assign(ctx context.Context, tx *sqlite.Tx) error {
 	return nil
 }
 
-// makePending clears the input's outcome and attempts, and wakes its run.
+// makePending stores the destination that checkRun has chosen, requeues the input, and wakes its run.
 func (stored *storedInput) makePending(ctx context.Context, tx *sqlite.Tx) error {
 	// Assume that the operator has fixed the routing loop, and allow one more hop. The count must not restart from 0: a
 	// node that handed the input over treats it as a duplicate unless it returns with more hops.
 	stored.Hops = min(stored.Hops, inbox.MaxHops-1)
 
-	_, _, err := tx.Exec(ctx, `UPDATE inbox SET run = ?2,
-			ended_us = NULL,
-			outcome = NULL,
-			reason = NULL,
-			attempts = 0,
-			next_us = NULL,
-			last_error = NULL,
-			error_detail = NULL,
-			expires_us = iif(expires_us <= ?3, NULL, expires_us),
-			hops = ?4,
-			topic = ''
-		WHERE id = ?1`,
-		stored.row, sqlite.NullIfZero(stored.runID), tx.SteadyUS, stored.Hops)
+	if err := inputstate.Readdress(ctx, tx, stored.row, stored.runID, stored.Agent, stored.Hops); err != nil {
+		return err
+	}
+	dueUS, err := inputstate.Requeue(ctx, tx, stored.row, true)
 	if err != nil {
-		return fmt.Errorf("requeue input %d: %w", stored.row, err)
+		return err
 	}
 
 	if err := inbox.RememberID(ctx, tx, stored.Arrival, stored.row, ""); err != nil {
@@ -355,7 +345,7 @@ func (stored *storedInput) makePending(ctx context.Context, tx *sqlite.Tx) error
 	if stored.runID == 0 {
 		return nil
 	}
-	return runstate.WakeForRequeued(ctx, tx, stored.runID, stored.dueUS, stored.row)
+	return runstate.WakeForRequeued(ctx, tx, stored.runID, dueUS, stored.row)
 }
 
 func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
@@ -368,7 +358,7 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 	switch stored.state {
 	case query.InputDropped:
 		return h, nil
-	case query.InputConsumed, query.InputCancelled, query.InputHanded:
+	case query.InputConsumed, query.InputCancelled, query.InputHanded, "withdrawn":
 		return h, stored.refuse("", "is %s", stored.state)
 	}
 	if stored.isCallResult() && !runstate.Ended(stored.runStatus) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/retention"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -155,10 +156,7 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 	}
 
 	if formerAgent != "" { // the dead letters for its successor can start the next run
-		kept, _, err := tx.Exec(ctx, `UPDATE inbox
-			SET run = NULL, original_name = (SELECT original_name FROM run WHERE id = ?1)
-			WHERE run = ?1 AND outcome = 'dead' AND agent <> ?2`,
-			run, formerAgent)
+		kept, err := inputstate.UnassignDead(ctx, tx, run, formerAgent)
 		if err != nil {
 			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 		}

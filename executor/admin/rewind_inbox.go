@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
@@ -351,36 +352,16 @@ func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) erro
 	return nil
 }
 
-// redeliver makes an input pending again. It recomputes the due time of a wall-clock timer, because the clock may have
-// been set meanwhile. An expired input that the operator requested loses its expiry, and no input is skipped as stale.
+// redeliver makes a consumed or cancelled input pending again, and wakes its run.
 func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
-	if err := tx.ReviseInput(ctx, in.Row); err != nil {
-		return err
-	}
-
-	_, _, err := tx.Exec(ctx, `
-		UPDATE inbox SET
-			consumed_branch = NULL,
-			consumed_step = NULL,
-			cancelled_branch = NULL,
-			cancelled_step = NULL,
-			attempts = 0,
-			next_us = NULL,
-			last_error = NULL,
-			topic = '',
-			due_us = iif(at_us IS NULL, due_us, `+inbox.WallTimerDueSQL+`),
-			expires_us = iif(?2 AND expires_us <= ?3, NULL, expires_us)
-		WHERE id = ?1`,
-		in.Row, in.Becomes == GivenAgain, tx.SteadyUS, tx.WallUS)
+	due, err := inputstate.Requeue(ctx, tx, in.Row, in.Becomes == GivenAgain)
 	if err != nil {
 		return fmt.Errorf("redeliver input %s: %w", in.ID, err)
 	}
 
 	a := inbox.Arrival{ExplicitID: true}
-	var due int64
-	err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data, hops, due_us FROM inbox WHERE id = ?",
-		[]any{in.Row},
-		&a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data, &a.Hops, &due)
+	err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data, hops FROM inbox WHERE id = ?",
+		[]any{in.Row}, &a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data, &a.Hops)
 	if err != nil {
 		return fmt.Errorf("redeliver input %s: %w", in.ID, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/rawjson"
@@ -116,11 +117,17 @@ func insertDropped(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, rea
 // RestoreAnswers makes the answers pending that a run did not need, because it may wait for them after a rewind or a
 // reopening. The caller makes the run ready.
 func RestoreAnswers(ctx context.Context, tx *sqlite.Tx, run int64) (restored int64, err error) {
-	restored, _, err = tx.Exec(ctx, `UPDATE inbox INDEXED BY inbox_ended SET ended_us = NULL, outcome = NULL, reason = NULL
-		WHERE run = ? AND outcome = 'dropped' AND reason = ?`,
+	rows, err := sqlite.RowIDs(ctx, tx, "list unneeded answers",
+		"SELECT id FROM inbox INDEXED BY inbox_ended WHERE run = ? AND outcome = 'dropped' AND reason = ?",
 		run, unneededAnswer)
 	if err != nil {
-		return 0, fmt.Errorf("restore the answers for run %d: %w", run, err)
+		return 0, err
 	}
-	return restored, nil
+
+	for _, row := range rows {
+		if _, err := inputstate.Requeue(ctx, tx, row, false); err != nil {
+			return 0, err
+		}
+	}
+	return int64(len(rows)), nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -120,15 +121,18 @@ func FreeFiredTimers(ctx context.Context, tx *sqlite.Tx, tenant, run string, inp
 	return nil
 }
 
+const createdByRun = "created_branch IN (SELECT id FROM branch WHERE run = ?3)"
+
+var (
+	commandOfRun = inputstate.Select("", createdByRun+" AND command_id = ?4")
+	timersOfRun  = inputstate.Select("inbox_pending", "source = 'timer' AND "+createdByRun)
+)
+
 // CancelCommands withdraws a run's own commands by the IDs it gave them, if they are still pending on this node. The
 // IDs become free again, so a timer can be set anew in the same step. branch and step identify the cancelling step.
 func CancelCommands(ctx context.Context, tx *sqlite.Tx, run, branch, step int64, ids []string) error {
 	for _, id := range ids {
-		_, err := cancelInputs(ctx, tx, "cancel command "+id,
-			`UPDATE inbox AS i SET cancelled_branch = ?, cancelled_step = ?
-			WHERE command_id = ? AND created_branch IN (SELECT id FROM branch WHERE run = ?) AND `+PendingSQL,
-			branch, step, id, run)
-		if err != nil {
+		if _, err := cancelInputs(ctx, tx, "command "+id, commandOfRun, branch, step, run, id); err != nil {
 			return err
 		}
 	}
@@ -138,26 +142,23 @@ func CancelCommands(ctx context.Context, tx *sqlite.Tx, run, branch, step int64,
 // CancelTimers is CancelCommands for every timer that the run has set, for itself or for another run. It returns their
 // number. It reads the pending inputs, because those are far fewer than the inputs that an old run has created.
 func CancelTimers(ctx context.Context, tx *sqlite.Tx, run, branch, step int64) (int64, error) {
-	return cancelInputs(ctx, tx, "cancel timers",
-		`UPDATE inbox AS i INDEXED BY inbox_pending SET cancelled_branch = ?, cancelled_step = ?
-		WHERE source = 'timer' AND created_branch IN (SELECT id FROM branch WHERE run = ?) AND `+PendingSQL,
-		branch, step, run)
+	return cancelInputs(ctx, tx, "timers", timersOfRun, branch, step, run)
 }
 
-// cancelInputs executes an update that cancels inputs, releases their runs and frees their IDs. It returns their number.
-func cancelInputs(ctx context.Context, tx *sqlite.Tx, what, update string, args ...any) (int64, error) {
-	type input struct{ row, run int64 }
-	cancelled, err := sqlite.All(ctx, tx, what, update+" RETURNING id, COALESCE(run, 0)", args,
-		func(in *input) []any { return []any{&in.row, &in.run} })
+// cancelInputs cancels inputs, releases their runs and frees their IDs. It returns their number.
+func cancelInputs(
+	ctx context.Context, tx *sqlite.Tx, what string, which inputstate.Selection, branch, step int64, args ...any,
+) (int64, error) {
+	cancelled, err := inputstate.Cancel(ctx, tx, which, branch, step, args...)
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("cancel %s: %w", what, err)
 	}
 
 	for _, in := range cancelled {
-		if err := runstate.Withdraw(ctx, tx, in.run, in.row); err != nil {
+		if err := runstate.Withdraw(ctx, tx, in.Run, in.Row); err != nil {
 			return 0, err
 		}
-		if err := ForgetID(ctx, tx, in.row); err != nil {
+		if err := ForgetID(ctx, tx, in.Row); err != nil {
 			return 0, err
 		}
 	}

@@ -3,7 +3,7 @@
 // Inputs come from Submit (CLI, HTTP, Go), Receive (MQTT), and DeliverLocal or DeliverRouted (a step's commands). Each
 // builds an Arrival, and enqueue stores it together with its ID, so an ID counts as seen only if its input is stored.
 // An input for another node stays unassigned, without a run, until the Router moves it to the outbox or the Forwarder
-// sends it.
+// sends it. Package inputstate changes the state of a stored input.
 //
 //	submit.go, receive.go, commands.go     the sources of inputs; results.go adds the results of calls
 //	admission.go                           the limits at which inputs are refused

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
@@ -181,25 +182,18 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason stri
 
 // MarkDead makes a dead letter of a pending input.
 func MarkDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
-	return Refuse(ctx, tx, row, reason, reason, false)
+	return Refuse(ctx, tx, row, runstate.Failure{Reason: reason}, reason, false)
 }
 
 // Refuse is MarkDead for an input that its agent has failed to handle. If it is a question, its asker sees public in place
 // of the reason. unattended describes the agent.
-func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, reason, public string, unattended bool) error {
-	var a Arrival
-	err := tx.Get(ctx, `UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ?
-		WHERE id = ?
-		RETURNING tenant, run_name, agent, source`,
-		[]any{tx.NowUS, reason, row}, &a.Tenant, &a.Run, &a.Agent, &a.Source)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("dead-letter input %d: %w", row, err)
+func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, f runstate.Failure, public string, unattended bool) error {
+	d, err := inputstate.Refuse(ctx, tx, row, f.Reason, f.Detail)
+	if err != nil || d == nil {
+		return err
 	}
 
-	reportDeadLetter(tx, row, a, reason)
+	reportDeadLetter(tx, row, Arrival{Tenant: d.Tenant, Run: d.Run, Agent: d.Agent, Source: d.Source}, f.Reason)
 	return answerDead(ctx, tx, row, public, unattended)
 }
 

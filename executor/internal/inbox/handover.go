@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -144,13 +145,7 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row in
 	if err := tr.Send(ctx, r); err != nil {
 		// Delay the retry so that other runs go first, in case the broker rejects only this input.
 		werr := store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, `UPDATE inbox SET
-					attempts = attempts + 1,
-					next_us = ? + ? * min(60, attempts + 1),
-					last_error = ?
-				WHERE id = ? AND run IS NULL AND ended_us IS NULL`,
-				tx.SteadyUS, time.Second.Microseconds(), record.Truncate(err.Error(), 1024), row)
-			return err
+			return inputstate.RetrySend(ctx, tx, row, record.Truncate(err.Error(), 1024))
 		})
 		return errors.Join(err, werr)
 	}
@@ -178,15 +173,12 @@ func prepareHandOver(
 	to, err := Resolve(ctx, tx, in.Arrival)
 	switch {
 	case errors.Is(err, validate.ErrNotFound):
-		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ?, last_error = ? WHERE id = ?",
-			tx.SteadyUS+unroutableDelay.Microseconds(), "agent "+in.Agent+" is not hosted here and has no route",
-			row)
-		return nil, nil, err
+		reason := "agent " + in.Agent + " is not hosted here and has no route"
+		return nil, nil, inputstate.Postpone(ctx, tx, row, unroutableDelay, reason)
 	case err != nil:
 		return nil, nil, err
 	case tx.Downtime().InputWaitUS(row, in.Expires) != 0:
-		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ? WHERE id = ?", tx.SteadyUS+time.Second.Microseconds(), row)
-		return nil, nil, err
+		return nil, nil, inputstate.Postpone(ctx, tx, row, time.Second, "")
 	case in.Expires != 0 && in.Expires <= tx.SteadyUS:
 		return nil, nil, MarkDead(ctx, tx, row, "expired before it was handed over")
 	case to.Local():
@@ -212,16 +204,8 @@ func prepareHandOver(
 // markHandedOver ends the inbox row of an input that left for another node, and records that outcome under the input's
 // original ID and row.
 func markHandedOver(ctx context.Context, tx *sqlite.Tx, in *unassigned, node string) error {
-	_, _, err := tx.Exec(ctx, `UPDATE inbox SET
-			ended_us = ?,
-			outcome = 'handed-over',
-			reason = ?,
-			next_us = NULL,
-			last_error = NULL
-		WHERE id = ?`,
-		tx.NowUS, HandOverPrefix+node, in.row)
-	if err != nil {
-		return fmt.Errorf("mark input %s as handed over: %w", in.ID, err)
+	if err := inputstate.HandOver(ctx, tx, in.row, HandOverPrefix+node); err != nil {
+		return err
 	}
 	return RememberID(ctx, tx, in.Arrival, in.row, HandedOver)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
@@ -109,8 +110,8 @@ func answerDead(ctx context.Context, tx *sqlite.Tx, row int64, why string, unatt
 		return err
 	}
 
-	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET reason = reason || ? WHERE id = ?", answeredNote, row); err != nil {
-		return fmt.Errorf("mark input %d as answered: %w", row, err)
+	if err := inputstate.Annotate(ctx, tx, row, answeredNote); err != nil {
+		return err
 	}
 	return q.fail(ctx, tx, why)
 }
@@ -128,10 +129,8 @@ func Drop(ctx context.Context, tx *sqlite.Tx, run, row int64, reason string) err
 }
 
 func discard(ctx context.Context, tx *sqlite.Tx, run, row int64, reason string) error {
-	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dropped', reason = ?, next_us = NULL WHERE id = ?",
-		tx.NowUS, reason, row)
-	if err != nil {
-		return fmt.Errorf("drop input %d: %w", row, err)
+	if err := inputstate.Drop(ctx, tx, row, reason); err != nil {
+		return err
 	}
 	return runstate.Withdraw(ctx, tx, run, row)
 }

@@ -2,10 +2,9 @@ package inbox
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
@@ -14,6 +13,14 @@ import (
 // A watchdog cancels a timer and sets it again in every step. Deleting and inserting its ID would change about four
 // pages of table seen and its index by age. So the new timer takes over the row of the old one, which changes one page.
 
+// timerToRearm leaves out a requeued dead letter. That has a second row in seen, which only ForgetID deletes.
+var timerToRearm = inputstate.Select("", `id = (
+		SELECT iif(count(*) = 1 AND input_id = ?5 AND outcome IS NULL, input, NULL)
+		FROM seen
+		WHERE tenant = ?3 AND run_name = ?4 AND input_id >= ?5 AND input_id < ?5 || char(1)
+	)
+	AND run = ?6 AND created_branch = ?1 AND command_id = ?7`)
+
 // CancelToRearm cancels the pending timer that a replaces, but keeps its ID for a. The step that sends a to its own run
 // must also cancel a's ID, and must then pass a to DeliverLocal. Without such a timer, nothing changes.
 func CancelToRearm(ctx context.Context, tx *sqlite.Tx, run int64, a *Arrival) error {
@@ -21,26 +28,17 @@ func CancelToRearm(ctx context.Context, tx *sqlite.Tx, run int64, a *Arrival) er
 		return nil
 	}
 
-	// A requeued dead letter has a second row in seen, which only ForgetID deletes.
-	var row int64
-	err := tx.Get(ctx, `UPDATE inbox AS i SET cancelled_branch = ?1, cancelled_step = ?2
-		WHERE id = (
-				SELECT iif(count(*) = 1 AND input_id = ?5 AND outcome IS NULL, input, NULL)
-				FROM seen
-				WHERE tenant = ?3 AND run_name = ?4 AND input_id >= ?5 AND input_id < ?5 || char(1)
-			)
-			AND run = ?6 AND created_branch = ?1 AND command_id = ?7 AND `+PendingSQL+`
-		RETURNING id`,
-		[]any{a.CreatedBranch, a.CreatedStep, a.Tenant, a.Run, a.ID, run, a.CommandID}, &row)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil
-	}
+	cancelled, err := inputstate.Cancel(ctx, tx, timerToRearm, a.CreatedBranch, a.CreatedStep,
+		a.Tenant, a.Run, a.ID, run, a.CommandID)
 	if err != nil {
 		return fmt.Errorf("cancel timer %s: %w", a.CommandID, err)
 	}
+	if len(cancelled) == 0 {
+		return nil
+	}
 
 	a.rearmed = true
-	return runstate.Withdraw(ctx, tx, run, row)
+	return runstate.Withdraw(ctx, tx, run, cancelled[0].Row)
 }
 
 // takeOverID is RememberID after CancelToRearm. The ID's window may begin at any time from now until the timer is due.

@@ -3,9 +3,9 @@ package inbox
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
@@ -95,9 +95,8 @@ func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx, "UPDATE inbox SET run = ?, next_us = NULL, last_error = NULL WHERE id = ?", run, in.row)
-	if err != nil {
-		return fmt.Errorf("assign input %s to run %s: %w", in.ID, in.Run, err)
+	if err := inputstate.Assign(ctx, tx, in.row, run); err != nil {
+		return err
 	}
 	return runstate.Wake(ctx, tx, run, tx.SteadyUS)
 }
@@ -113,12 +112,8 @@ func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (b
 		return false, err
 	}
 
-	_, _, err = tx.Exec(ctx, `UPDATE inbox SET run = NULL, original_name = (SELECT original_name FROM run WHERE id = ?1)
-		WHERE run = ?1 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
-		run)
-	if err != nil {
-		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)
+	if err := inputstate.Unassign(ctx, tx, run); err != nil {
+		return false, err
 	}
-
 	return true, runstate.HandOver(ctx, tx, run)
 }

@@ -39,9 +39,6 @@ const (
 	// is in the past if the clock has jumped over the timer.
 	wallDueSQL = "(?3 + at_us - ?4)"
 
-	// WallTimerDueSQL is wallDueSQL, except that a timer which was already due keeps its position.
-	WallTimerDueSQL = "iif(at_us <= ?4 AND due_us <= ?3, due_us, " + wallDueSQL + ")"
-
 	// movingSQL selects the timers in the rows (?1, ?2] that are to be rescheduled. A claimed input, even during a retry
 	// delay, was due by ?5 and so does not move. Neither does an input whose time had passed when it arrived.
 	movingSQL = `i.id > ?1 AND i.id <= ?2 AND at_us IS NOT NULL AND ` + PendingSQL + `

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
@@ -125,14 +126,13 @@ func receiveAwaited(ctx context.Context, tx *sqlite.Tx, a Arrival, in *ingress.I
 	return record.Stored, RememberID(ctx, tx, key, 0, "")
 }
 
+var waitByID = inputstate.Select("",
+	"id = (SELECT input FROM seen WHERE tenant = ?3 AND run_name = ?4 AND input_id = ?5) AND command_id < ' '")
+
 // CancelWaits is CancelCommands for the timers with a topic, by their input IDs.
 func CancelWaits(ctx context.Context, tx *sqlite.Tx, tenant, run string, branch, step int64, inputIDs []string) error {
 	for _, id := range inputIDs {
-		_, err := cancelInputs(ctx, tx, "cancel wait "+id, `UPDATE inbox AS i SET cancelled_branch = ?, cancelled_step = ?
-			WHERE id = (SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?)
-				AND command_id < ' ' AND `+PendingSQL,
-			branch, step, tenant, run, id)
-		if err != nil {
+		if _, err := cancelInputs(ctx, tx, "wait "+id, waitByID, branch, step, tenant, run, id); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inputstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -62,16 +63,17 @@ func (r *row) setRequests(ctx context.Context, tx *sqlite.Tx, hold string, cance
 		return nil
 	}
 
-	err := update(ctx, tx, "drop cancellation", `UPDATE inbox SET
-			ended_us = ?1, outcome = 'dropped', next_us = NULL,
-			reason = iif(?3, 'the run was cancelled again', 'the run has ended')
-		WHERE id = ?2 AND id <> ?3 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
-		tx.NowUS, r.cancelInput, cancelInput)
-	if err != nil {
-		return err
+	if r.cancelInput != 0 && r.cancelInput != cancelInput {
+		reason := "the run has ended"
+		if cancelInput != 0 {
+			reason = "the run was cancelled again"
+		}
+		if err := inputstate.Drop(ctx, tx, r.cancelInput, reason); err != nil {
+			return err
+		}
 	}
 
-	err = update(ctx, tx, "store hold and cancellation", "UPDATE run SET hold = ?, cancel_input = ? WHERE id = ?",
+	err := update(ctx, tx, "store hold and cancellation", "UPDATE run SET hold = ?, cancel_input = ? WHERE id = ?",
 		sqlite.NullIfZero(hold), sqlite.NullIfZero(cancelInput), r.id)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@
 //	              ▼     │              Claim                   │
 //	            ┌─────────┐ ───────────────────────────▶ ┌─────────┐ ──┐ Commit,
 //	    ┌────── │  ready  │                              │ running │   │ Isolate
-//	    │  ┌──▶ └─────────┘ ◀─ Release, Commit, GiveUp ─ └─────────┘ ◀─┘
+//	    │  ┌──▶ └─────────┘ ◀───── Release, Commit ───── └─────────┘ ◀─┘
 //	    │  │      ▲     ▲                                  │     │
 //	    │  │      │     └─ Resume ── paused ◀─── Pause ────┘     │
 //	    │  │      └─────── Resume ── done, failed ◀─── Commit ───┘

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/executor/internal/inputstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
@@ -80,8 +81,7 @@ func (r *row) pause(ctx context.Context, tx *sqlite.Tx, reason string) error {
 	if err := r.cancelAgent(ctx, tx); err != nil {
 		return err
 	}
-	return update(ctx, tx, "end retry delay",
-		"UPDATE inbox SET next_us = NULL WHERE id = (SELECT claim_input FROM run WHERE id = ?)", r.id)
+	return inputstate.EndRetryDelay(ctx, tx, r.id)
 }
 
 // Resume makes a paused, held or ended run ready, and returns the LSN of postrider.run.resumed. The next claim decides

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inputstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -111,14 +112,11 @@ func (r *row) emitData(ctx context.Context, tx *sqlite.Tx, eventType string, dat
 // reset discards the run's current step with its failed attempts, and sets a new status, if the guard holds. The step's
 // input starts from its first attempt, if it is still pending.
 func (r *row) reset(ctx context.Context, tx *sqlite.Tx, guard, status, lastError string) error {
-	err := update(ctx, tx, "reset input", `UPDATE inbox SET attempts = 0, next_us = NULL, last_error = NULL
-		WHERE id = (SELECT claim_input FROM run WHERE id = ?) AND ended_us IS NULL AND cancelled_branch IS NULL`,
-		r.id)
-	if err != nil {
+	if err := inputstate.ResetAttempts(ctx, tx, r.id); err != nil {
 		return err
 	}
 
-	err = updateOne(ctx, tx, "reset run", `UPDATE run SET
+	err := updateOne(ctx, tx, "reset run", `UPDATE run SET
 			status = ?1, wake_us = iif(?1 = 'ready', ?2, NULL), claim = claim + 1, `+noClaim+`,
 			attempts = 0, continues = 0, last_error = ?3, error_detail = NULL, updated_us = ?4
 		WHERE id = ?5 AND (`+guard+`)`,

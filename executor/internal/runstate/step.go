@@ -6,6 +6,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inputstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -79,8 +80,8 @@ type Failure struct {
 	Detail string // the traceback, also only for the operator
 }
 
-// Retry ends a claim whose step has failed, and schedules the next attempt. attempts counts the failed ones. Pause, GiveUp
-// or Isolate may follow in the same transaction.
+// Retry ends a claim whose step has failed, and schedules the next attempt. attempts counts the failed ones. Pause,
+// Withdraw or Isolate may follow in the same transaction.
 func Retry(ctx context.Context, tx *sqlite.Tx, t Token, f Failure, attempts, wakeUS int64) error {
 	err := updateOne(ctx, tx, "record failed attempt", `UPDATE run SET
 			status = 'waiting', wake_us = ?, attempts = ?, last_error = ?, error_detail = ?, updated_us = ?
@@ -90,25 +91,11 @@ func Retry(ctx context.Context, tx *sqlite.Tx, t Token, f Failure, attempts, wak
 		return err
 	}
 
-	return update(ctx, tx, "record failed attempt", `UPDATE inbox SET attempts = ?, next_us = ?, last_error = ?
-		WHERE id = (SELECT claim_input FROM run WHERE id = ?)`,
-		attempts, wakeUS, f.Reason, t.Run)
+	return inputstate.RetryStep(ctx, tx, t.Run, attempts, wakeUS, f.Reason)
 }
 
-// GiveUp lets a run continue after its failing input has become a dead letter, which takes over the traceback.
-func GiveUp(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
-	err := update(ctx, tx, "give up input", `UPDATE inbox SET
-			next_us = NULL, error_detail = (SELECT error_detail FROM run WHERE id = ?)
-		WHERE id = ?`,
-		run, input)
-	if err != nil {
-		return err
-	}
-	return Withdraw(ctx, tx, run, input)
-}
-
-// SkipStep is GiveUp for a step without input. A step without effects takes its place, after which the run waits for an
-// input.
+// SkipStep lets a run continue after a step without input has failed. A step without effects takes its place, after which
+// the run waits for an input.
 func SkipStep(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	r, err := read(ctx, tx, run)
 	if err != nil {

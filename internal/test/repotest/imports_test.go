@@ -75,14 +75,14 @@ var arrows = map[string][]string{
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
-		"internal/sqlite/chain", "internal/record/journal",
+		"internal/sqlite/chain", "internal/record/journal", "executor/internal/inputstate",
 	},
 	"executor/admin": {
 		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
 		"executor/runner", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
-		"internal/sqlite/idempotency", "internal/sqlite/chain",
+		"internal/sqlite/idempotency", "internal/sqlite/chain", "executor/internal/inputstate",
 	},
 	"executor/internal/callorder": {"internal/sqlite"},
 	"executor/internal/calls": {
@@ -97,11 +97,12 @@ var arrows = map[string][]string{
 	"executor/internal/inbox": {
 		"agent", "executor/internal/runstate", "internal/record/journal", "internal/sqlite/chain",
 		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
-		"internal/sqlite", "outbox", "internal/setup", "executor/internal/restored",
+		"internal/sqlite", "outbox", "internal/setup", "executor/internal/restored", "executor/internal/inputstate",
 	},
 	"executor/internal/restored": {
 		"agent", "executor/internal/history", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
 	},
+	"executor/internal/inputstate": {"internal/sqlite"},
 	"executor/internal/retention": {
 		"internal/record/journal", "internal/delta", "internal/setup",
 		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/record/control",
@@ -109,7 +110,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/runstate": {
 		"agent", "executor/internal/callorder", "executor/internal/history", "internal/record", "internal/sqlite",
-		"internal/sqlite/chain", "outbox",
+		"internal/sqlite/chain", "outbox", "executor/internal/inputstate",
 	},
 	"executor/internal/salvage": {
 		"executor/internal/history", "executor/internal/runstate", "internal/record", "internal/sqlite",
