@@ -255,7 +255,7 @@ func TestSuccessResetsAttempts(t *testing.T) {
 			if c = n.claimNext(t); c.attempt != 2 || c.lastError != "broken" {
 				t.Errorf("got attempt %d, last error %q; want 2 and the previous attempt's error", c.attempt, c.lastError)
 			}
-			c.alone = false // so that the crash does not count as an attempt either
+			n.stopping.Store(true) // so that the crash does not count as an attempt either
 			n.commit(c, yield)
 			if d := n.show("r"); d.Step != 1 || d.Attempts != 0 || d.LastError != "" {
 				t.Errorf("after the success: %+v", d.RunInfo)
