@@ -105,7 +105,7 @@ def test_cancel_waits_for_the_first_step():
     handle = answering(requests, early, b'HTTP/1.1 200 OK\r\n\r\n{"status":"running"}', OK)
     with_server(handle, lambda url: AsyncClient(url).cancel("job", "r"))
     assert requests[0] == requests[2]
-    assert "has not completed a step" in (ROOT / "executor/admin/cancel.go").read_text()
+    assert "has not completed a step" in (ROOT / "internal/errcode/errcode.go").read_text()
 
 
 def test_waits_need_no_threads_and_close_when_cancelled():
