@@ -13,6 +13,11 @@ func TestStartErrorNamesFileAndLine(t *testing.T) {
         ^
 SyntaxError: expected ':'`,
 
+		"TypeError: not a class (at app.py:7)": `Traceback (most recent call last):
+  File "/srv/postrider/app.py", line 7, in <module>
+  File "/srv/postrider/postrider/_host/app.py", line 60, in agent
+TypeError: not a class`,
+
 		"JSONDecodeError: Expecting value (at b.py:2)": `Traceback (most recent call last):
   File "/app/a.py", line 1, in <module>
   File "/app/b.py", line 2, in <module>
