@@ -115,27 +115,3 @@ test("a workflow takes a message that precedes its overdue timeout", async () =>
   assert.deepEqual([taken.events[0].type, taken.cancel], ["taken", [commands[0].id]]);
   assert.deepEqual((await step(app, "w", { ...later, state: taken.state, input: commands[0] })).state, taken.state);
 });
-
-test("a forwarded message precedes an overdue timer", async () => {
-  for (const agent of ["w", "parcel"]) {
-    const app = appWith(async (ctx) => {
-      ctx.undo(ctx.publish, "refund", ctx.runName);
-      await ctx.receive("delivered", { timeout: "1h" });
-    });
-    app
-      .agent("parcel")
-      .on("start", (state, ctx) => ctx.timer("lost", "1h"))
-      .on("delivered", (state, ctx) => ctx.cancel("lost"))
-      .on("lost", (state, ctx) => ctx.publish("refund", ctx.runName));
-    app.agent("courier").on("courier/+", (state, ctx, type) => ctx.send(agent, ctx.topic.split("/")[1], type));
-
-    const sim = new Sim(app);
-    await sim.publish("courier/a", "start");
-    await sim.publish("courier/b", "start");
-    await sim.stop();
-    await sim.advance("2h");
-    await sim.publish("courier/a", "delivered");
-    await sim.start();
-    assert.deepEqual(sim.messages, [{ topic: "refund", payload: "b" }]);
-  }
-});

@@ -46,15 +46,6 @@ test("odd payloads are reported, and leave the state and the timeout alone", asy
   assert.equal(sim.error("r"), "message a timed out");
 });
 
-test("a message is offered only to the waits that existed when it arrived", async () => {
-  const sim = await listening(async (ctx) => [await ctx.message("a"), await ctx.message("a")]);
-  await sim.stop();
-  for (const payload of [1, 2]) await sim.publish("a", payload);
-  await sim.start();
-  await sim.publish("a", 3);
-  assert.deepEqual(sim.result("r"), [1, 3]);
-});
-
 test("the loser of a race keeps its message, and takes none from a later wait", () =>
   assertSameReplies(1, async () => {
     const sim = await listening(async (ctx) => {

@@ -75,8 +75,8 @@ export function shopWith(log) {
 export class Shop {
   log = [];
 
-  static async start(flow, { unattended, ...others } = {}) {
-    const shop = Object.assign(new Shop(), { unattended, others });
+  static async start(flow, { unattended } = {}) {
+    const shop = Object.assign(new Shop(), { unattended });
     shop.sim = new Sim(shop.build(flow));
     await shop.sim.send("flow", "r", "start");
     return shop;
@@ -85,12 +85,7 @@ export class Shop {
   build(flow) {
     const app = shopWith((what) => this.log.push(what));
     app.workflow("flow", { unattended: this.unattended }, flow);
-    for (const [name, fn] of Object.entries(this.others)) app.workflow(name, fn);
     return app;
-  }
-
-  deploy(flow) {
-    this.sim.deploy(this.build(flow));
   }
 
   get published() {

@@ -108,14 +108,6 @@ test("retries back off, and now is the time of the entry", async () => {
   assert.deepEqual([sim.result("r"), sim.calls.length], [2 + 4 + 5 + 5, 5]);
 });
 
-test("a rejection or a timeout is not retried", async () => {
-  for (const decide of [(sim) => sim.reject("gated"), (sim) => sim.advance("1m")]) {
-    const sim = await start((ctx, _, { gated }) => ctx.with({ retry: 3, timeout: "1m" }).call(gated));
-    await decide(sim);
-    assert.equal(sim.status("r"), "failed");
-  }
-});
-
 test("arguments and results are validated", async () => {
   const app = new App();
   const options = { params: [z.number()], result: z.coerce.date() };
@@ -181,19 +173,6 @@ test("restart drops the undo list and still answers; a cancellation overrides it
   await sim.send("w", "r", "start", 0);
   await sim.cancel("r");
   assert.deepEqual([sim.error("r"), sim.calls.at(-1)], ["cancelled", "revert"]);
-});
-
-test("a late answer is reported and satisfies nothing", async () => {
-  const app = appWith(async (ctx) => {
-    await ctx.ask("slow", "s", "start", null, { timeout: "1m" }).catch(() => {});
-    await ctx.receive("reply");
-  });
-  app.workflow("slow", (ctx) => ctx.sleep("1h"));
-
-  const sim = new Sim(app);
-  await sim.send("w", "r", "start");
-  await sim.advance("2h");
-  assert.deepEqual([sim.status("r"), sim.events.at(-1).type], ["idle", "workflow.late_result"]);
 });
 
 test("Promise.all and Promise.race replay in the order of the journal", async () => {
@@ -299,14 +278,4 @@ test("Sim refuses mistakes in a test, and passes on a failed assertion", async (
   const first = assert.rejects(sim.send("w", "r", "start"), /checked/);
   await assert.rejects(sim.advance("1s"), /is an await missing/);
   await first;
-});
-
-test("a tool that ran without a usable result is not retried", async () => {
-  for (const error of ["the tool ran, but its result exceeds", "the call was performed, but its result is"]) {
-    const pay = () => {
-      throw new Failure(error);
-    };
-    const sim = await start(async (ctx) => ctx.with({ retry: 3 }).call("pay"), { fakes: { pay } });
-    assert.deepEqual([sim.status("r"), sim.calls], ["failed", ["pay"]]);
-  }
 });

@@ -4,8 +4,9 @@ from pathlib import Path
 
 import pytest
 from processes import Pool
+from script import shop_with
 
-from postrider import App, Failure, Sim
+from postrider import App, Sim
 from postrider._base import warnings as _warnings
 from postrider._sim import node as _node
 from postrider._workflow._cache import cache as _cache
@@ -97,16 +98,7 @@ class Shop:
         self.sim = Sim(self.build(*workflows))
 
     def build(self, flow, *children):
-        def act(what: str):
-            self.log.append(what)
-            if what.startswith("refuse"):
-                raise Failure(what)
-            if what.startswith("lose"):
-                raise ConnectionResetError
-
-        app = App()
-        app.tool(act)
-        app.tool(name="held", approve=True)(lambda what: act(what))
+        app = shop_with(self.log.append)
         app.workflow(name="flow", **self.options)(flow)
         for child in children:
             app.workflow(child)

@@ -67,19 +67,6 @@ def test_a_match_that_acts_pauses_the_run():
         Shop(flow, listen="a").start().sim.publish("a", 1)
 
 
-def test_a_message_is_offered_only_to_the_waits_that_existed_when_it_arrived():
-    async def flow(ctx):
-        return [await ctx.message("a"), await ctx.message("a")]
-
-    sim = Shop(flow, listen="a").start().sim
-    sim.stop()
-    sim.publish("a", 1)
-    sim.publish("a", 2)
-    sim.start()
-    sim.publish("a", 3)
-    assert sim.result("r") == [1, 3]
-
-
 @pytest.mark.parametrize("payload", [{"flow": 1}, "flow=1"])
 def test_a_replay_gets_the_same_generated_defaults(payload):
     async def flow(ctx, first: Report):

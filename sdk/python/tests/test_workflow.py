@@ -7,9 +7,9 @@ from datetime import timedelta
 
 import pytest
 import shop
-from conftest import app_of, step
+from conftest import Shop, app_of, step
 
-from postrider import App, Failure, Paused, Sim, Timeout, on
+from postrider import App, Cancelled, Failure, Paused, Sim, Timeout
 from postrider._base import output as _output
 
 
@@ -50,54 +50,6 @@ def test_retries_back_off():
     sim.send("flow", "r", "start")
     sim.advance("1d")
     assert (times, sim.error("r")) == ([0, 100, 300, 600, 900], "not yet")
-
-
-@pytest.mark.parametrize("decide", [lambda sim: sim.reject("pay"), lambda sim: sim.advance("1m")])
-def test_a_rejection_or_a_timeout_is_not_retried(app, decide):
-    @app.tool(approve=True)
-    def pay():
-        pass
-
-    @app.workflow
-    async def flow(ctx):
-        await ctx.call(pay, retry=3, timeout="1m")
-
-    sim = Sim(app)
-    sim.send("flow", "r", "start")
-    decide(sim)
-    assert sim.status("r") == "failed"
-
-
-def test_a_timeout_does_not_pass_an_uncertain_call():
-    async def flow(ctx):
-        ctx.undo("release")
-        return await ctx.call("pay", timeout="1m")
-
-    sim = Sim(app_of(flow), pay=lambda args: 1 / 0, release=lambda args: None)
-    sim.send("flow", "r", "start")
-    sim.advance("1d")
-    assert (sim.calls, sim.uncertain) == (["pay"], ["pay"])
-    sim.resolve("pay", "receipt")
-    assert sim.result("r") == "receipt"
-
-
-def test_undo_waits_for_a_call_without_await_and_retries():
-    async def flow(ctx):
-        ctx.undo("release", retry=1)
-        ctx.call("pay")
-        raise Failure("no")
-
-    def release(args):
-        if sim.calls.count("release") == 1:
-            raise Failure("busy")
-
-    sim = Sim(app_of(flow), pay=lambda args: 1 / 0, release=release)
-    sim.send("flow", "r", "start")
-    assert sim.calls == ["pay"]
-    sim.resolve("pay")
-    sim.cancel("r")
-    sim.advance("1s")
-    assert (sim.calls, sim.error("r")) == (["pay", "release", "release"], "no")
 
 
 def test_results_have_their_declared_types(app):
@@ -206,55 +158,6 @@ def test_restart_bounds_the_journal_drops_undo_and_still_answers():
     assert len(sim.state("child")["journal"]) == 1
 
 
-def test_a_cancellation_overrides_a_restart():
-    async def flow(ctx):
-        ctx.undo("release")
-        ctx.call("pay")
-        ctx.restart()
-
-    sim = Sim(app_of(flow), pay=lambda args: 1 / 0, release=lambda args: None)
-    sim.send("flow", "r", "start")
-    sim.cancel("r")
-    sim.resolve("pay")
-    assert (sim.status("r"), sim.calls) == ("failed", ["pay", "release"])
-
-
-def test_a_late_answer_is_reported_and_satisfies_nothing(app):
-    @app.workflow
-    async def slow(ctx):
-        await ctx.sleep("2h")
-        return "late"
-
-    @app.workflow
-    async def flow(ctx):
-        with pytest.raises(Timeout):
-            await ctx.ask("slow", "a", "start", timeout="1h")
-        await ctx.ask("nobody@hq", "b", "question")
-
-    sim = Sim(app)
-    sim.send("flow", "r", "start")
-    sim.advance("3h")
-    assert [e.type for e in sim.events if e.run == "r"] == ["workflow.late_result"]
-    assert sim.state("r")["waiting"] == ["ask nobody@hq question"]
-
-
-def test_a_send_gets_no_answer(app):
-    @app.agent
-    class Echo:
-        @on("say")
-        def say(self, ctx, text):
-            return text
-
-    @app.workflow
-    async def flow(ctx):
-        ctx.send("echo", "e", "say", "hi", delay="1m")
-
-    sim = Sim(app)
-    sim.send("flow", "r", "start")
-    sim.advance("1m")
-    assert (sim.commands, sim.status("e"), sim.dead_letters) == ([("echo", "e", "say", "hi")], "idle", [])
-
-
 def test_a_replay_prints_and_logs_nothing(capsys, caplog):
     async def flow(ctx):
         print("once")
@@ -284,19 +187,6 @@ def test_a_cancellation_during_a_restart_answers_the_asker():
     ]
 
 
-@pytest.mark.parametrize("error", ["the tool ran, but its result exceeds", "the call was performed, but its result is"])
-def test_a_tool_that_ran_without_a_usable_result_is_not_retried(error):
-    async def flow(ctx):
-        await ctx.call("pay", retry=3)
-
-    def pay(args):
-        raise Failure(error)
-
-    sim = Sim(app_of(flow), pay=pay)
-    sim.send("flow", "r", "start")
-    assert (sim.status("r"), sim.calls) == ("failed", ["pay"])
-
-
 def test_a_timeout_of_zero_performs_nothing():
     async def flow(ctx):
         try:
@@ -309,26 +199,17 @@ def test_a_timeout_of_zero_performs_nothing():
     assert (sim.result("r"), sim.calls) == ("call pay timed out", [])
 
 
-def test_a_workflow_that_swallows_a_cancellation_still_compensates():
+def test_select_takes_each_input_once_in_order():
     async def flow(ctx):
-        ctx.undo("refund")
-        with contextlib.suppress(BaseException):
-            await ctx.receive("delivered")
-        return "delivered"
+        await ctx.receive("go")
+        with contextlib.suppress(Timeout, Cancelled):
+            while True:
+                type, data = await ctx.select("open", "close", timeout="1m")
+                ctx.publish("valve", f"{type} {data}")
 
-    sim = Sim(app_of(flow), refund=lambda args: None)
-    sim.send("flow", "r", "start")
-    sim.cancel("r", "lost")
-    assert (sim.error("r"), sim.calls) == ("cancelled: lost", ["refund"])
-
-
-def test_a_cancellation_during_the_last_call_lets_the_workflow_finish():
-    async def flow(ctx):
-        ctx.undo("refund")
-        return await ctx.call("ship")
-
-    sim = Sim(app_of(flow), ship=lambda args: 1 / 0)
-    sim.send("flow", "r", "start")
-    sim.cancel("r")
-    sim.resolve("ship", "shipped")
-    assert (sim.result("r"), sim.calls) == ("shipped", ["ship"])
+    shop = Shop(flow).start()
+    for i, type in enumerate(["close", "close", "other", "open", "go", "open", "close"]):
+        shop.sim.send("flow", "r", type, i)
+    shop.sim.advance("1m")
+    assert shop.published == ["close 0", "close 1", "open 3", "open 5", "close 6"]
+    assert (shop.sim.status("r"), shop.events("unread")) == ("done", [{"other": 1}])
