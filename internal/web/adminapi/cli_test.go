@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"postrider/executor"
 	"postrider/internal/test/testkit"
 )
 
@@ -177,4 +178,8 @@ func TestRefusedCancellationNamesForce(t *testing.T) {
 	api := serveIdle(t, newSample(t).dir)
 	contains(t, api.do(409, "POST", runs+"pay-x/cancel", ""), "has not declared", `send \"force\": true`)
 	contains(t, api.post(runs+"pay-x/cancel", `{"force":true}`), `"status":"failed"`, `"cancelled_calls":1`)
+
+	_, err := executor.Submit(t.Context(), api.store, executor.Input{Tenant: "default", Agent: "a", Run: "new", Type: "start"})
+	must(t, err)
+	contains(t, api.do(409, "POST", runs+"new/cancel", ""), `"code":"not_started"`)
 }
