@@ -42,6 +42,10 @@ func brokenInOlderSDK(e *agent.Error) bool {
 
 func (h hostedAgent) check(ctx context.Context) error {
 	a := h.app
+	if err := a.awaitSDK(ctx); err != nil {
+		return err
+	}
+
 	if a.set.o.Exec.Reload {
 		if err := a.refresh(ctx, a.target()); err != nil {
 			return err

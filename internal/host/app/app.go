@@ -67,6 +67,7 @@ type generation struct {
 	*Declaration
 	process *tool.AppProcess // already retired if there are no tools
 	version int              // of the files before the process started
+	sdk     *sdkCopy
 
 	took    time.Duration // its start
 	rewrote bool          // the files changed during its start, perhaps through the command itself
@@ -219,6 +220,9 @@ func (a *App) start(ctx context.Context, g *generation) (err error) {
 	var files []string
 	if err == nil {
 		files = g.Files
+	}
+	if g.sdk = findSDK(files); g.sdk != nil {
+		files = append(slices.Clip(files), g.sdk.path)
 	}
 	a.pool.Watch(files, begin)
 

@@ -130,6 +130,9 @@ func (s *Set) bindProcess(ctx context.Context, name string, unattended func() bo
 // locate returns the app whose current tool process declares a tool, or nil.
 func (s *Set) locate(ctx context.Context, name string) (*App, error) {
 	if a, _ := s.owner(name); a != nil {
+		if err := a.awaitSDK(ctx); err != nil {
+			return a, err
+		}
 		if err := a.refresh(ctx, a.target()); err != nil || a.Declaration().tool(name) != nil {
 			return a, err
 		}

@@ -24,7 +24,8 @@ func writeFile(t *testing.T, path, content string) {
 func TestFindSources(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"agent.py", "helper.py", ".#agent.py", "agent.js", "lib/a.mjs", "lib/b.js", "tool", "state.json", "out.log", "data/gen.py", "my app/an agent.py",
-		"app/agent.py", "bin/python3", "cmd/main.go", "cmd/go.mod", "cmd/db.json", "cmd/sub/x.go", "cmd/vendor/v.go", "cmd/.git/g.go"} {
+		"app/agent.py", "bin/python3", "cmd/main.go", "cmd/go.mod", "cmd/db.json", "cmd/sub/x.go", "cmd/vendor/v.go", "cmd/.git/g.go",
+		"shop/postrider/postrider-sdk.json", "shop/postrider/index.js", "shop/postrider/lib/a.js"} {
 		writeFile(t, filepath.Join(dir, name), "")
 	}
 	t.Setenv("HOME", dir)
@@ -47,6 +48,7 @@ func TestFindSources(t *testing.T) {
 		`python3 "$APP"/"an agent.py"`:                              spaces,
 		"node agent.js":                                             "agent.js",
 		"node lib/a.mjs":                                            "lib/a.mjs,lib/b.js",
+		"node shop":                                                 "shop/postrider/index.js",
 		"node agent":                                                "agent.js",
 		"./tool data state.json":                                    "tool",
 		"sh tool <state.json":                                       "tool",

@@ -199,7 +199,8 @@ func language(path string) string {
 	return ext
 }
 
-// treeSources returns the source files in and below a directory, breadth first.
+// treeSources returns the source files in and below a directory, breadth first. An update replaces a copy of the SDK as a
+// whole, so its top level stands for its folders, which would use up maxSourceDirs.
 func treeSources(root string) (files []string) {
 	if info, err := os.Stat(root); err != nil || !info.IsDir() {
 		return nil
@@ -207,11 +208,12 @@ func treeSources(root string) (files []string) {
 	dirs := []string{root}
 	for i := 0; i < min(len(dirs), maxSourceDirs); i++ {
 		entries, _ := os.ReadDir(dirs[i]) // the agent cannot read it either
+		isSDK := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == "postrider-sdk.json" })
 		for _, entry := range entries {
 			switch name := entry.Name(); {
 			case !entry.IsDir() && (isSource(name) || name == "go.mod"):
 				files = append(files, filepath.Join(dirs[i], name))
-			case entry.IsDir() && !strings.HasPrefix(name, ".") && !slices.Contains(skippedDirs, name):
+			case entry.IsDir() && !isSDK && !strings.HasPrefix(name, ".") && !slices.Contains(skippedDirs, name):
 				dirs = append(dirs, filepath.Join(dirs[i], name))
 			}
 		}
