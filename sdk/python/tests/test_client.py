@@ -100,8 +100,9 @@ def test_a_run_that_pauses_in_its_first_step_is_cancelled_by_force():
     assert client.status(job, run).status == "cancelled"
 
 
-def test_cancel_waits_for_the_first_step():
-    requests, early = [], b'HTTP/1.1 409 Conflict\r\n\r\n{"detail":"run r has not completed a step yet"}'
+@pytest.mark.parametrize("problem", [b'{"code":"not_started"}', b'{"detail":"run r has not completed a step yet"}'])
+def test_cancel_waits_for_the_first_step(problem):
+    requests, early = [], b"HTTP/1.1 409 Conflict\r\n\r\n" + problem
     handle = answering(requests, early, b'HTTP/1.1 200 OK\r\n\r\n{"status":"running"}', OK)
     with_server(handle, lambda url: AsyncClient(url).cancel("job", "r"))
     assert requests[0] == requests[2]

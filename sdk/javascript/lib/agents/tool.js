@@ -47,7 +47,7 @@ import { matchByStem, readDefaults, readParameters, signatureOf } from "./parame
  */
 
 /** @typedef {(...args: any[]) => any} AnyFunction */
-/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown }} Outcome */
+/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown, code?: string }} Outcome */
 
 /** Returns the call that the calling tool is performing. */
 export function currentCall() {

@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { isNotStarted } from "../base/codes.js";
 import * as json from "../base/json.js";
 import { MAX_INPUT } from "../base/limits.js";
 import { runName } from "../base/names.js";
@@ -48,6 +49,9 @@ export class ClientError extends Error {
     this.httpStatus = httpStatus;
   }
 }
+
+/** The errors about a run that has yet to take its first step. */
+const tooEarly = new WeakSet();
 
 /** The node has not answered in time, and may have stored the input. Repeat the call with this run and key. */
 export class Unavailable extends ClientError {
@@ -187,7 +191,7 @@ export class Client {
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if ([401, 403].includes(error.httpStatus ?? 0)) error.message = `cancel needs admin access: ${error.message}`;
-        if (!error.message.includes("has not completed a step") || this.#node.now() >= deadline) throw error;
+        if (!tooEarly.has(error) || this.#node.now() >= deadline) throw error;
       }
 
       // Only its first step makes a run cancellable.
@@ -209,7 +213,11 @@ export class Client {
       if (status >= 200 && status < 300) return body;
 
       const problem = body.detail ?? `the response has the status ${status}`;
-      if (!RETRIED.includes(status)) throw new ClientError(problem, request, status);
+      if (!RETRIED.includes(status)) {
+        const error = new ClientError(problem, request, status);
+        if (isNotStarted(body)) tooEarly.add(error);
+        throw error;
+      }
       if (/CERT|VERIFY/.test(body.code)) throw new ClientError(`${problem}; set a CA certificate as caFile`, request);
       if (problem === "timed out") patience *= 2;
 

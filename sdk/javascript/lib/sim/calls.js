@@ -1,6 +1,7 @@
 // The calls of a Sim: approvals, attempts, retries and withdrawals.
 
 import { attempt } from "../agents/tool.js";
+import { UNUSABLE_RESULT } from "../base/codes.js";
 import { Failure, log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import * as time from "../base/time.js";
@@ -85,9 +86,9 @@ export class Calls {
   /**
    * @param {SimCall} call
    * @param {string} status
-   * @param {{ result?: unknown, error?: string, failure?: json.Fields }} outcome
+   * @param {{ result?: unknown, error?: string, failure?: json.Fields, code?: string }} outcome
    */
-  finish(call, status, { result = null, error = "", failure = {} }) {
+  finish(call, status, { result = null, error = "", failure = {}, code }) {
     const { run } = call;
     call.status = "done";
     run.calls.splice(run.calls.indexOf(call), 1);
@@ -95,6 +96,7 @@ export class Calls {
 
     /** @type {json.Fields} */
     const data = { id: call.fields.id, tool: call.fields.tool, status, result, error };
+    if (code) data.error_code = code;
     if (Object.keys(failure).length > 0) data.structured = { [KEY]: failure };
     const fields = { type: "postrider.call.result", data, source: "call" };
     this.#node.arrive({ agent: `${run.agent}@${run.node}`, run: run.name, fields, sender: run });
@@ -171,7 +173,7 @@ export class Calls {
     if (Object(outcome.error).name === "AssertionError") throw outcome.error; // a failed check in a fake
     if (outcome.status === "ok" && Buffer.byteLength(outcome.text) > this.#node.maxResult) {
       const text = `the tool ran, but its result exceeds the limit of ${this.#node.maxResult} bytes`;
-      return { status: tool ? "uncertain" : "error", text };
+      return { status: tool ? "uncertain" : "error", text, code: UNUSABLE_RESULT };
     }
     return outcome;
   }
@@ -181,12 +183,12 @@ export class Calls {
    * @param {SimCall} call
    * @param {Outcome} outcome
    */
-  #conclude(call, { status, text, error }) {
+  #conclude(call, { status, text, error, code }) {
     if (status === "ok") return this.finish(call, "ok", { result: json.parse(text) });
 
     const failure = error instanceof Failure ? describe(error) : undefined;
     if (status === "error" && (!call.unknown || failure?.retry === false)) {
-      return this.finish(call, "error", { error: text, failure });
+      return this.finish(call, "error", { error: text, failure, code });
     }
 
     if (status === "uncertain") call.unknown = text;

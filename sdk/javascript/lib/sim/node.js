@@ -2,6 +2,7 @@
 
 import { CANCEL_ASK } from "../agents/effects.js";
 import { CONNECTED, EVERY_RUN } from "../agents/handler.js";
+import { REFUSED_REPLY } from "../base/codes.js";
 import { log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { HASH_LENGTH, MAX_ORIGINAL_NAME, runName } from "../base/names.js";
@@ -464,6 +465,7 @@ export class SimNode {
 
       if (error.code !== "retryable" && (reply.error || !this.isWorkflow(run))) break;
       request.last_error = error.message;
+      request.last_error_code = reply.error ? "other" : REFUSED_REPLY;
     }
 
     const disposable = cancelled ? null : input;

@@ -2,6 +2,7 @@
 
 import { askerOf } from "../agents/effects.js";
 import { readTriggers } from "../agents/subscription.js";
+import { wasRefused } from "../base/codes.js";
 import { Diverged, Misled, Refused, RunFailed, StepError, Stuck, detail, log, summary } from "../base/errors.js";
 import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
@@ -14,8 +15,6 @@ import { Step } from "./step.js";
 // After this many failed attempts of a step, such as crashes or timeouts, the code is not executed again.
 const ATTEMPTS_WITH_INPUT = 3;
 const ATTEMPTS_OF_RUN = 5;
-
-const REFUSED_REPLY = /invalid (effects|reply)/;
 
 export class WorkflowAgent {
   kind = "workflow";
@@ -140,7 +139,7 @@ function take(step, heartbeat) {
 async function stepOrAbort(step, heartbeat) {
   const { request, journal, execution } = step;
   const failures = (request.attempt ?? 1) - 1;
-  const refused = failures > 0 && REFUSED_REPLY.test(request.last_error ?? "");
+  const refused = failures > 0 && wasRefused(request);
   const limit = request.input === null ? ATTEMPTS_OF_RUN : ATTEMPTS_WITH_INPUT;
   if (failures >= limit && journal.leftover) {
     return abort(step, new Stuck(`a step has failed ${failures} times`), journal.leftover, { singly: refused });

@@ -1,6 +1,7 @@
 // The journal entries for what the node tells a workflow.
 
 import { ASK_PREFIX, CANCEL_ANSWER, FAILED_ANSWER } from "../agents/effects.js";
+import { UNUSABLE_RESULT } from "../base/codes.js";
 import * as json from "../base/json.js";
 import * as failure from "../values/failure.js";
 import { detach } from "../values/notes.js";
@@ -17,7 +18,8 @@ export function readResult({ type, data, types, reply_to: question }, tools) {
   if (type === "postrider.call.result") {
     const result = data.structured ?? data.result;
     const { data: value, notes } = tools.byName.has(data.tool) ? detach(result) : { data: result, notes: [] };
-    const entry = resultEntry(data.id, data.status, value, data.error, value?.[failure.KEY]);
+    const described = data.error_code === UNUSABLE_RESULT ? { retry: false } : value?.[failure.KEY];
+    const entry = resultEntry(data.id, data.status, value, data.error, described);
     return notes.length > 0 ? { ...entry, types: { js: notes } } : entry;
   }
   if (!question) return undefined;

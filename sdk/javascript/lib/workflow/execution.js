@@ -1,6 +1,7 @@
 // The operations of a workflow, built by applying the journal's entries to its code.
 
 import { ASK_PREFIX } from "../agents/effects.js";
+import { saysUnusableResult } from "../base/codes.js";
 import { Cancelled, Failure, Misled, Stuck, Timeout, Uncertain, log } from "../base/errors.js";
 import { withoutEmpty } from "../base/json.js";
 import { stableFrames } from "../base/stack.js";
@@ -27,9 +28,6 @@ import { Operation } from "./scheduler.js";
 const MAX_REFUSALS = 10_000;
 const MAX_BACKOFF = 300; // in seconds
 const LONG_SLEEP_MS = 60_000;
-
-/** How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable. */
-const PERFORMED = /^(the tool ran|the call was performed), but /;
 
 /**
  * @typedef {object} Wait
@@ -436,7 +434,7 @@ export class Execution {
    * @param {Fields} entry
    */
   #failure({ label }, { status, error: text, failure }) {
-    if (status === "error" && PERFORMED.test(text)) return new Failure(text, { retry: false });
+    if (status === "error" && saysUnusableResult(text)) return new Failure(text, { retry: false });
     if (status === "error") return restore(text, failure, this.fingerprints.classTest());
     if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
     if (status === "expired") return new Timeout(`${label} timed out`);

@@ -69,6 +69,7 @@ class Outcome(NamedTuple):
     status: str  # ok, error or uncertain
     text: str  # the result as JSON, or the error
     error: BaseException | None = None
+    code: str = ""  # the error_code that a node would add
 
 
 class Tool:

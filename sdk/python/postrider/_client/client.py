@@ -13,7 +13,7 @@ from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Any, Callable, Protocol, TypeVar, Union, cast
 
-from .._base import aliases as _aliases, json as _json, time as _time
+from .._base import aliases as _aliases, codes as _codes, json as _json, time as _time
 from .._base.json import Object
 from .._base.limits import MAX_INPUT
 from .._base.names import run_name
@@ -64,6 +64,7 @@ class ClientError(Exception):
     run: str
     key: str | None = None
     http_status: int | None = None
+    _not_started = False
 
 
 class Unavailable(ClientError):
@@ -157,7 +158,7 @@ class _Plans:
             except ClientError as error:
                 if error.http_status in (401, 403):
                     error.args = (f"cancel needs admin access: {error}",)
-                if "has not completed a step" not in str(error) or self._clock() >= deadline:
+                if not error._not_started or self._clock() >= deadline:
                     raise
 
                 # Only its first step makes a run cancellable.
@@ -186,7 +187,8 @@ class _Plans:
                     return body
                 problem = body.get("detail") or f"the response has the status {status}"
                 if status not in _RETRIED:
-                    raise _error(ClientError, problem, request, http_status=status)
+                    early = _codes.is_not_started(body)
+                    raise _error(ClientError, problem, request, http_status=status, _not_started=early)
 
             delay, backoff = min(random.uniform(backoff / 2, backoff), deadline - self._clock()), min(2 * backoff, 1)
             if delay <= 0:

@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from .._agents import tool as _tool
-from .._base import debugger as _debugger, json as _json, time as _time
+from .._base import codes as _codes, debugger as _debugger, json as _json, time as _time
 from .._base.json import Object
 from .._values import failure as _failure
 from .run import MAX_ATTEMPTS, Call, Input, Run
@@ -72,7 +72,13 @@ class Calls:
         return True
 
     def finish(
-        self, call: Call, status: str, result: Any = None, error: str = "", failure: Object | None = None
+        self,
+        call: Call,
+        status: str,
+        result: Any = None,
+        error: str = "",
+        failure: Object | None = None,
+        code: str = "",
     ) -> None:
         run, call.status = call.run, "done"
         run.calls.remove(call)
@@ -81,6 +87,8 @@ class Calls:
 
         id, tool = call.fields["id"], call.fields["tool"]
         data = {"id": id, "tool": tool, "status": status, "result": result, "error": error}
+        if code:
+            data["error_code"] = code
         if failure:
             data["structured"] = {_failure.KEY: failure}
         fields = {"type": "postrider.call.result", "data": data, "source": "call"}
@@ -145,7 +153,7 @@ class Calls:
             BaseException.with_traceback(error, None)  # a Mock raises one instance, whose traceback would keep growing
         if outcome.status == "ok" and len(_json.utf8(outcome.text)) > self._node.max_result:
             problem = f"the tool ran, but its result exceeds the limit of {self._node.max_result} bytes"
-            return _tool.Outcome("uncertain" if tool else "error", problem)
+            return _tool.Outcome("uncertain" if tool else "error", problem, code=_codes.UNUSABLE_RESULT)
         return outcome
 
     def _conclude(self, call: Call, outcome: _tool.Outcome) -> None:
@@ -155,7 +163,7 @@ class Calls:
 
         failure = _failure.describe(outcome.error)
         if outcome.status == "error" and (not call.unknown or failure.get("retry") is False):
-            return self.finish(call, "error", error=outcome.text, failure=failure)
+            return self.finish(call, "error", error=outcome.text, failure=failure, code=outcome.code)
 
         if outcome.status == "uncertain":
             call.unknown = outcome.text

@@ -12,7 +12,7 @@ from typing import Any, Callable
 
 from .._agents.handler import CONNECTED, EVERY_RUN
 from .._agents.subscription import Schedule
-from .._base import debugger as _debugger, json as _json, time as _time
+from .._base import codes as _codes, debugger as _debugger, json as _json, time as _time
 from .._base.json import Object
 from .._base.names import HASH_LENGTH, MAX_ORIGINAL_NAME, run_name
 from .._host.program import FEATURES, Program
@@ -343,6 +343,7 @@ class Node:
             if error["code"] != "retryable" and ("error" in reply or not self.is_workflow(run)):
                 break
             request["last_error"] = error["message"]
+            request["last_error_code"] = "other" if "error" in reply else _codes.REFUSED_REPLY
 
         if persists and (error["code"] != "terminal" or input is None or cancelled):
             error["code"] = "broken"

@@ -12,7 +12,7 @@ from typing import Any, Callable
 from .._agents import effects as _effects
 from .._agents.subscription import Options, Schedule, Subscription, Triggers
 from .._agents.tool import Tools
-from .._base import errors as _errors, json as _json
+from .._base import codes as _codes, errors as _errors, json as _json
 from .._base.errors import Refused, StepError, Stuck
 from .._base.json import Object
 from .._base.limits import MAX_STATE
@@ -26,8 +26,6 @@ from .step import RunFailed, Step
 # After this many failed attempts of a step, such as crashes or timeouts, the code is not executed again.
 _ATTEMPTS_WITH_INPUT = 3
 _ATTEMPTS_OF_RUN = 5
-
-_REFUSED_REPLY = re.compile("invalid (effects|reply)")
 
 
 class WorkflowAgent:
@@ -110,7 +108,7 @@ class WorkflowAgent:
         """Takes a step of a run that must not wait for other code."""
         request, journal, execution = step.request, step.journal, step.execution
         failures = request.get("attempt", 1) - 1
-        refused = failures > 0 and bool(_REFUSED_REPLY.search(request.get("last_error", "")))
+        refused = failures > 0 and _codes.was_refused(request)
         limit = _ATTEMPTS_OF_RUN if request["input"] is None else _ATTEMPTS_WITH_INPUT
 
         try:

@@ -13,7 +13,14 @@ from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
 from .._agents.effects import ASK_PREFIX, CANCEL_ASK, Reply
-from .._base import aliases as _aliases, errors as _errors, json as _json, stack as _stack, time as _time
+from .._base import (
+    aliases as _aliases,
+    codes as _codes,
+    errors as _errors,
+    json as _json,
+    stack as _stack,
+    time as _time,
+)
 from .._base.errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from .._base.json import Object
 from .._base.time import Duration
@@ -37,9 +44,6 @@ _MAX_BACKOFF = 300
 _MAX_TIMED_OUT = 100
 _LONG_SLEEP_SECONDS = 60
 _CHILD_DEADLINE = "5m"  # how long an unattended workflow waits for a child that it has cancelled
-
-# How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable.
-_PERFORMED = ("the tool ran, but ", "the call was performed, but ")
 
 
 class Selected(NamedTuple):
@@ -555,7 +559,8 @@ class Execution:
     def _failure(self, waiting: Open, entry: Object) -> BaseException:
         status, text = entry["status"], entry["error"]
         if status == "error":
-            return _failure.rebuild(text, {"retry": False} if text.startswith(_PERFORMED) else entry.get("failure"))
+            failure = {"retry": False} if _codes.says_unusable_result(text) else entry.get("failure")
+            return _failure.rebuild(text, failure)
         if status == "uncertain":
             return Uncertain(f"the outcome of {waiting} is unknown")
         if status == "expired":

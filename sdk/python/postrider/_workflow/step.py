@@ -10,6 +10,7 @@ from .._agents.effects import Reply
 from .._agents.subscription import Triggers
 from .._agents.tool import Tools
 from .._base import (
+    codes as _codes,
     errors as _errors,
     guard as _guard,
     json as _json,
@@ -519,6 +520,8 @@ def _read_result(input: Object) -> Object | None:
     if type == "postrider.call.result":
         value = data.get("structured", data["result"])
         failure = value.get(_failure.KEY) if isinstance(value, dict) else None
+        if data.get("error_code") == _codes.UNUSABLE_RESULT:
+            failure = {"retry": False}
         note = _notes.part(_notes.of(input), "result")
         return {**_result(data["id"], data["status"], value, data["error"], failure), **_notes.field(note)}
     if not input.get("reply_to"):

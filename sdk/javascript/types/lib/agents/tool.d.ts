@@ -26,7 +26,7 @@
  * @property {json.Fields} [inputSchema] The JSON Schema of the arguments, in place of the one from the validators.
  */
 /** @typedef {(...args: any[]) => any} AnyFunction */
-/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown }} Outcome */
+/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown, code?: string }} Outcome */
 /** Returns the call that the calling tool is performing. */
 export function currentCall(): Call;
 /**
@@ -210,6 +210,7 @@ export type Outcome = {
     status: "ok" | "error" | "uncertain";
     text: string;
     error?: unknown;
+    code?: string;
 };
 import type { Call } from "../base/scope.js";
 import type { Validator } from "../values/validators.js";

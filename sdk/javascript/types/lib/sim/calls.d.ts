@@ -28,12 +28,13 @@ export class Calls {
     /**
      * @param {SimCall} call
      * @param {string} status
-     * @param {{ result?: unknown, error?: string, failure?: json.Fields }} outcome
+     * @param {{ result?: unknown, error?: string, failure?: json.Fields, code?: string }} outcome
      */
-    finish(call: SimCall, status: string, { result, error, failure }: {
+    finish(call: SimCall, status: string, { result, error, failure, code }: {
         result?: unknown;
         error?: string;
         failure?: json.Fields;
+        code?: string;
     }): void;
     #private;
 }
