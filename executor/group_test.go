@@ -492,3 +492,18 @@ func TestInputsDifferInEachScannedField(t *testing.T) {
 		}
 	}
 }
+
+// The writer compares a claim while the lookahead computes its step. Only the race detector can fail this test.
+func TestRestoredStepDoesNotWriteItsGroupedClaim(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(adder), pureA)
+	c := &claim{grouped: true, cause: cause{restoreMark: 1}}
+	committed := *c
+
+	same := make(chan bool)
+	go func() { same <- sameStep(&committed, c) }()
+	n.must(n.applyRestore(t.Context(), attemptWith(c, nil), &agent.Effects{}))
+	if !<-same {
+		t.Error("the claim has changed")
+	}
+}

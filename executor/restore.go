@@ -96,6 +96,8 @@ func (e *Executor) applyRestore(ctx context.Context, a *attempt, effects *agent.
 	}
 
 	mark, rules, err := e.restore.Decide(ctx, e.store, &s)
-	c.cause.restoreMark = mark
+	if !c.grouped { // a grouped step keeps its mark, and sameStep may be reading it
+		c.cause.restoreMark = mark
+	}
 	return rules, err
 }
