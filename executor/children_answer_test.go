@@ -203,3 +203,21 @@ func TestAnswerForARestoredChildThatIsEndedByForceIsMarked(t *testing.T) {
 	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
 	n.wantCount(1, "inbox WHERE type = 'reply.failure' AND replay_us > 0")
 }
+
+// The end of an attended run leaves its queued questions to the operator. An unattended one would answer them.
+func TestCommitIgnoresAReloadAfterItsStep(t *testing.T) {
+	t.Parallel()
+	var unattended bool
+	agents := familyAgents()
+	agents["b"] = reloadingAgent{scripted, &unattended}
+	n := newNode(t, agents, noBackoff)
+	n.send("b", "c", "", `{"next":"done"}`)
+	n.ask("b", "t", "{}")
+
+	n.before = func(query string) error {
+		unattended = unattended || strings.HasPrefix(query, "INSERT INTO checkpoint")
+		return nil
+	}
+	n.wantAnswers()
+	n.mustBe("c", "done", "")
+}
