@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/internal/errcode"
 	"postrider/internal/sqlite"
 )
 
@@ -110,7 +111,7 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 }
 
 func invalidEffects(c *claim, cause error) error {
-	return fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, cause)
+	return fmt.Errorf("agent %s, step %d of %s/%s: %w: %w", c.agent, c.step, c.tenant, c.name, errcode.ErrInvalidEffects, cause)
 }
 
 // invoke calls the agent. A panic is a failed attempt.

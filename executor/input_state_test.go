@@ -36,7 +36,9 @@ func TestOnlyAPendingInputHasANextAttempt(t *testing.T) {
 	n.exec("UPDATE inbox SET next_us = due_us, run = NULL, run_name = 'far', node = 'n2' WHERE id = 2")
 	n.send("a", "r", "", `{"cancel": ["x"]}`)
 	n.settle()
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error { return inputstate.RetrySend(ctx, tx, 2, "was in flight") })
+	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+		return inputstate.RetrySend(ctx, tx, 2, "was in flight")
+	})
 	n.wantCount(1, "inbox WHERE cancelled_step = 2 AND next_us IS NULL")
 }
 

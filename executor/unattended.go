@@ -13,6 +13,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
 	"postrider/internal/retry"
@@ -38,17 +39,18 @@ func (e *Executor) Unattended() (names []string) {
 // Failures describes the recent causes for which steps of unattended agents have failed.
 func (e *Executor) Failures() []string { return e.failures.Recent() }
 
-// plainBug matches an invalid reply, and the errors that odd data typically causes in Python, JavaScript and Go. Those are
-// for agents that crash on them, or report every exception as retryable.
+// plainBug matches the errors that odd data typically causes in Python, JavaScript and Go. It is for agents that crash on
+// them, or report every exception as retryable.
 var plainBug = regexp.MustCompile(`\b(Key|Index|Attribute|ZeroDivision)Error\b|'NoneType'|` +
-	`TypeError: Cannot read properties|panic: (runtime error|interface conversion)|: invalid (reply|effects): `)
+	`TypeError: Cannot read properties|panic: (runtime error|interface conversion)`)
 
 // retryMayHelp reports whether a step that has attempts left is worth another one.
 func (e *Executor) retryMayHelp(a *attempt, stepErr error) bool {
 	c := a.claim
 	_, awaitsCalls := errors.AsType[*unfinishedCallsError](stepErr)
+	refused := errcode.OfAttempt(stepErr.Error()) == errcode.RefusedReply
 	switch {
-	case !awaitsCalls && plainBug.MatchString(stepErr.Error()):
+	case !awaitsCalls && (refused || plainBug.MatchString(stepErr.Error())):
 		return false
 	case errors.Is(stepErr, errCrashed), c.input == nil, c.input.Source == "timer", c.input.Source == inbox.SourceCall:
 		return true // a run's own work has no successor that could make up for it

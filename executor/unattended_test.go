@@ -61,6 +61,8 @@ func TestUnattendedRunContinuesAfterEveryFailure(t *testing.T) {
 		"panic":         {func() (agent.Effects, error) { panic("secret") }, 4, "panic"},
 		"plain bug": {func() (agent.Effects, error) { return agent.Effects{}, errors.New("KeyError: 'flow'") },
 			0, "an error of the agent"},
+		"a device's invalid reply": {func() (agent.Effects, error) { return agent.Effects{}, errors.New("meter: invalid reply: 83") },
+			4, "an error of the agent"},
 		"slow": {func() (agent.Effects, error) {
 			<-time.After(slowAttempt / 4 * 5)
 			return agent.Effects{}, errors.New("secret")
