@@ -118,7 +118,8 @@ func (s SDK) plan(dir string) (*Update, error) {
 	return u, nil
 }
 
-// scan lists the existing copy, and returns its files. Python's bytecode is left behind, because it would be stale.
+// scan lists the existing copy, and returns its files. It leaves out Python's bytecode, which would be stale, and
+// pip's build of the copy, from which the next installation would get the old modules too.
 func (u *Update) scan() (files []string, err error) {
 	err = fs.WalkDir(os.DirFS(u.Path), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
@@ -126,7 +127,7 @@ func (u *Update) scan() (files []string, err error) {
 			return nil
 		case err != nil:
 			return fmt.Errorf("read %s: %w", u.Path, err)
-		case d.IsDir() && d.Name() == "__pycache__":
+		case d.IsDir() && (d.Name() == "__pycache__" || name == "build/lib/"+SDKDir):
 			u.caches = append(u.caches, name)
 			return fs.SkipDir
 		case !d.IsDir():

@@ -74,6 +74,7 @@ func TestUpdateRemovesObsoleteFilesAndKeepsTheUsers(t *testing.T) {
 	install(t, oldSDK, dir)
 	write(t, dir, "postrider/mixed/notes.txt", "mine")
 	write(t, dir, "postrider/__pycache__/changed.pyc", "stale")
+	write(t, dir, "postrider/build/lib/postrider/obsolete.py", "stale")
 	write(t, dir, "postrider/changed.py", "old\r\n")
 	if err := errors.Join(os.Symlink("nowhere", dir+"/postrider/link"), os.Mkdir(dir+"/postrider/empty", 0o777)); err != nil {
 		t.Fatal(err)
@@ -90,6 +91,7 @@ func TestUpdateRemovesObsoleteFilesAndKeepsTheUsers(t *testing.T) {
 		"postrider": "/", "postrider/" + manifestName: string(newSDK.manifest()),
 		"postrider/same.py": "same\n", "postrider/changed.py": "new\n", "postrider/added.py": "new\n",
 		"postrider/mixed": "/", "postrider/mixed/notes.txt": "mine", "postrider/link": "nowhere", "postrider/empty": "/",
+		"postrider/build": "/", "postrider/build/lib": "/",
 	}
 	if got := tree(t, dir); !maps.Equal(got, want) {
 		t.Errorf("the project has %q, want %q", got, want)
