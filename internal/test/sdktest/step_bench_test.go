@@ -12,10 +12,10 @@ import (
 	"postrider/internal/test/released"
 )
 
-// BenchmarkReportGoRates compares the step rates that postrider bench reports for a Go agent with those of 0.3.0.
+// BenchmarkReportGoRates compares the step rates that postrider bench reports for a Go agent with those of 0.4.0.
 // The databases are in memory, because a disk varies by far more than the 5% in question.
 func BenchmarkReportGoRates(b *testing.B) {
-	current, old := bintest.Release(b), released.V030.Binary(b)
+	current, old := bintest.Release(b), released.V040.Binary(b)
 
 	bench := func(binary string) func() object {
 		return func() (report object) {
