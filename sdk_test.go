@@ -21,7 +21,7 @@ func TestBinaryEmbedsTheSDKSourcesAndNoTests(t *testing.T) {
 			if files != fs.FS(sdkSources) && d.IsDir() && (generated || strings.HasPrefix(d.Name(), "test")) {
 				return fs.SkipDir
 			}
-			if !d.IsDir() && !generated && d.Name() != "tsconfig.json" {
+			if !d.IsDir() && !generated && d.Name() != "tsconfig.json" && name != "sdk/README.md" {
 				names = append(names, name)
 			}
 			return nil
