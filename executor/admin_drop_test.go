@@ -34,9 +34,7 @@ func TestDroppedInputIsNeverDelivered(t *testing.T) {
 		t.Errorf("drop of a consumed input: %v", err)
 	}
 	n.drop(n.row("r", "dead"))
-	if _, err := admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "stuck")}}, "broken"); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "stuck")}}, "broken"))
 	n.drop(n.row("r", "stuck"))
 	n.settle()
 	n.mustBe("r", "idle", "2")
@@ -71,9 +69,7 @@ func TestDropFencesTheStepInFlight(t *testing.T) {
 	n.send("a", "r", "2", "{}")
 	c, plan := n.claimAndPlan(t)
 	other := n.openSecondStore(t)
-	if _, err := admin.Drop(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Drop(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""))
 	err := n.store.Write(t.Context(), n.committing(c, plan, false))
 	if !errors.Is(err, history.ErrFenced) {
 		t.Errorf("late commit: got %v, want ErrFenced", err)
@@ -112,9 +108,7 @@ func TestDropCancelsTheAgent(t *testing.T) {
 			delete(waits, testkit.Receive(t, "the agent is invoked for both runs", asked))
 		}
 		which := admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}
-		if _, err := admin.Drop(t.Context(), n.openSecondStore(t), which, ""); err != nil {
-			t.Fatal(err)
-		}
+		n.must(admin.Drop(t.Context(), n.openSecondStore(t), which, ""))
 		if err := testkit.Receive(t, "the step is cancelled", told); !errors.Is(err, errRewound) {
 			t.Errorf("got cancellation cause %v, want errRewound", err)
 		}

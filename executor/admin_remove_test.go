@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"postrider/executor/admin"
+	"postrider/internal/test/testkit"
 )
 
 // finishAndShipRun ends run r and ships its records, so that the run can be removed.
@@ -82,9 +83,7 @@ func TestEveryRemovedRunOfANameKeepsItsBranches(t *testing.T) {
 		n.send("a", "r", "", `{"next": "done"}`)
 		n.settle()
 		n.ackPending(1000, nil)
-		if _, err := admin.RemoveRun(t.Context(), n.store, "d", "r", ""); err != nil {
-			t.Fatal(err)
-		}
+		n.must(admin.RemoveRun(t.Context(), n.store, "d", "r", ""))
 	}
 	if gens := n.value("SELECT group_concat(gen ORDER BY gen) FROM removed_branch"); gens != "1,2" {
 		t.Errorf("generations %s are kept, want 1,2", gens)
@@ -96,9 +95,7 @@ func TestPendingDeletesSpareANewRunOfTheSameName(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.finishAndShipRun()
-	if err := n.removeWithoutSweep("r"); err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, n.removeWithoutSweep("r"))
 	n.send("a", "r", "in1", `{"events": [{"type": "new"}]}`)
 	n.send("a", "r", "later", `{}`)
 	n.settle()

@@ -46,9 +46,7 @@ func TestResumeContinuesAPausedRun(t *testing.T) {
 		t.Errorf("%+v", d.RunInfo)
 	}
 	clear(m)
-	if _, err := admin.Resume(t.Context(), n.store, "d", "p", ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Resume(t.Context(), n.store, "d", "p", ""))
 	n.settle()
 	n.mustBe("p", "idle", "1")
 	got := n.value("SELECT group_concat(CAST(data AS TEXT)) FROM outbox WHERE type = ?", record.TypeRunResumed)
@@ -76,9 +74,7 @@ func TestResumeAfterTooManyContinues(t *testing.T) {
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	n.mustBe("r", "paused", "3")
-	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 	n.settle()
 	n.mustBe("r", "idle", "5")
 }
@@ -136,9 +132,7 @@ func TestReopenedRunAcceptsInputs(t *testing.T) {
 	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 consumed, "+command+" pending, 4 consumed" {
 		t.Errorf("inputs: %s", got)
 	}
-	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
 	n.settle()
 	n.mustBe("r", "idle", "3")
 	n.rewind("r", 1)

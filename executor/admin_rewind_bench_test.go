@@ -35,9 +35,7 @@ func BenchmarkRewind(b *testing.B) {
 	n := &node{t: b, path: filepath.Join(b.TempDir(), "node.db")}
 	n.Executor = New(testkit.OpenStore(b, n.path, "n1", sqlite.Options{}), "n1", map[string]agent.Agent{"a": agent.Func(watchdog), "idle": agent.Func(scripted)}, noBackoff)
 	defer n.store.Close()
-	if err := n.recoverClaims(b.Context()); err != nil {
-		b.Fatal(err)
-	}
+	testkit.Must(b, n.recoverClaims(b.Context()))
 	rewind := func(by int64, dry bool) time.Duration {
 		r := admin.Rewinding{Run: "r0", To: n.show("r0").Step - by, DryRun: dry}
 		began := time.Now()

@@ -285,9 +285,7 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 	all := append(slices.Clone(certain), "7 command x@far true", "8 message lamp/1 true", "10 command x@far true", "11 message lamp/2 true")
 	sent(5, 0, 4, certain...) // no relay
 	lock, err := outbox.New(n.store, "n1").Exclude("a relay")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	sent(5, 5, 4, all...)
 	n.exec("UPDATE relay_lease SET last_error = 'no broker'")
 	sent(5, 0, 4, certain...) // a relay without a connection
@@ -295,9 +293,7 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 	sent(5, 5, 4, all...) // the connection ended with records in flight
 	n.exec("UPDATE branch SET deliveries = 0")
 	n.exec("UPDATE relay_lease SET last_error = NULL")
-	if err := lock.Release(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, lock.Release())
 	sent(5, 0, 4, certain...)
 }
 
@@ -335,9 +331,7 @@ func TestRewindListsSentCommandsWithoutAReceipt(t *testing.T) {
 	if err != nil || len(records) != 2 {
 		t.Fatalf("got %d unreceipted records, want 2: %v", len(records), err)
 	}
-	if _, err := admin.DropRecords(t.Context(), n.store, admin.Selection{Rows: []int64{records[0].ID, records[1].ID}}, ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.DropRecords(t.Context(), n.store, admin.Selection{Rows: []int64{records[0].ID, records[1].ID}}, ""))
 	listed("dropped", "now", "timer")
 
 	n.exec("UPDATE dead SET attempts = 3, first_error = 'connection closed'")

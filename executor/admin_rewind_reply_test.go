@@ -190,9 +190,7 @@ func TestDroppingAQueueKeepsReplies(t *testing.T) {
 	n.settle()
 	n.remoteReply("r", "q", "{}")
 	n.send("a", "r", "outside", "{}")
-	if _, err := admin.DropPending(t.Context(), n.store, "d", "r", ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.DropPending(t.Context(), n.store, "d", "r", ""))
 	n.settle()
 	if got := n.stepInputs("r"); len(got) != 2 || !slices.ContainsFunc(got, func(id string) bool { return strings.HasPrefix(id, "pr:n2/") }) {
 		t.Errorf("the run consumed %v, want its first input and the reply", got)

@@ -37,18 +37,12 @@ func (n *node) ship(branch string, lsn int64) {
 	n.t.Helper()
 	box := outbox.New(n.store, n.node)
 	fence, err := box.Lease(context.Background(), "test")
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	items, err := box.Drain(context.Background(), "", new(outbox.Cursor), 1000)
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	for _, it := range items {
 		if it.Key.Branch == branch && it.LSN == lsn {
-			if err := box.Ack(context.Background(), fence, []outbox.Shipped{{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}}); err != nil {
-				n.t.Fatalf("%v", err)
-			}
+			testkit.Must(n.t, box.Ack(context.Background(), fence, []outbox.Shipped{{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}}))
 			return
 		}
 	}
@@ -94,9 +88,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 		t.Errorf("exported lineage %v", got)
 	}
 	stats, err := outbox.New(n.store, "n1").Stats(t.Context(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if stats.Pending != 3 || stats.Shipped != 13 || stats.Withheld != 8 {
 		t.Errorf("stats %+v", stats)
 	}
@@ -203,9 +195,7 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 		t.Errorf("records %v", got)
 	}
 	stats, err := outbox.New(n.store, "n1").Stats(t.Context(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if stats.Pending != 1 || stats.Withheld != 2+4+2 {
 		t.Errorf("stats %+v", stats)
 	}
@@ -451,9 +441,7 @@ func TestRewindFencesTheStepInFlight(t *testing.T) {
 		n.send("a", "other", "x", "{}")
 		n.Wake()
 		testkit.Receive(t, "the step starts", entered)
-		if _, err := admin.Rewind(t.Context(), n.openSecondStore(t), "d", "r", 2, ""); err != nil { // another process
-			t.Fatal(err)
-		}
+		n.must(admin.Rewind(t.Context(), n.openSecondStore(t), "d", "r", 2, "")) // another process
 		if err := testkit.Receive(t, "the step is cancelled", ended); !errors.Is(err, errRewound) {
 			t.Errorf("got cancellation cause %v, want errRewound", err)
 		}
@@ -521,14 +509,10 @@ func TestRewoundTimerFollowsTheClock(t *testing.T) {
 	n.send("a", "r", "2", `{"cancel": ["c"]}`)
 	n.settle()
 	set = time.Hour
-	if err := n.watchClocks(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.watchClocks(t.Context()))
 	n.rewind("r", 1)
 	var due int64
-	if err := n.store.Get(t.Context(), "SELECT due_us FROM inbox WHERE command_id = 'c'", nil, &due); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.store.Get(t.Context(), "SELECT due_us FROM inbox WHERE command_id = 'c'", nil, &due))
 	if in := time.Duration(due-n.store.SteadyUS()) * time.Microsecond; in < 59*time.Minute || in > 61*time.Minute {
 		t.Errorf("the timer is due in %s, want 1h", in)
 	}

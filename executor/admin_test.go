@@ -154,9 +154,7 @@ func TestOperatorActionsOnARunningNode(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	testkit.Eventually(t, "all inputs are consumed or dropped", func() bool {
 		list, _, err := query.Inputs(t.Context(), other, query.InputFilter{Tenant: "d", States: append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), Limit: 1000})
-		if err != nil {
-			t.Fatalf("%v", err)
-		}
+		testkit.Must(t, err)
 		for _, in := range list {
 			var err error
 			switch {

@@ -122,9 +122,7 @@ func TestDuplicateCommandFromAnotherNodeIsLogged(t *testing.T) {
 	for _, c := range []struct{ lsn, want int }{{2, 0}, {2, 0}, {3, 1}} {
 		in := ingress.Inbound{Tenant: "d", Agent: "a", Run: "r", ID: "pr:n2/d/s/c", Type: "t", Source: "/n2/d/s/b", Data: []byte("{}"),
 			FromNode: "n2", From: record.BranchKey{Tenant: "d", Run: "s", Branch: "b"}, LSN: int64(c.lsn)}
-		if _, err := Receive(t.Context(), n.store, []ingress.Inbound{in}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(Receive(t.Context(), n.store, []ingress.Inbound{in}))
 		if logged, counted := log.Count("command dropped as a duplicate"), testutil.ToFloat64(n.m.duplicateCommands); logged != c.want || int(counted) != c.want {
 			t.Errorf("after LSN %d: logged %d and counted %g, want %d", c.lsn, logged, counted, c.want)
 		}

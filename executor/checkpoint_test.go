@@ -85,9 +85,7 @@ func TestStatesAreStoredAsDeltas(t *testing.T) {
 
 func (n *node) head() (checkpoint int64) {
 	n.t.Helper()
-	if err := n.store.Get(context.Background(), "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.name = 'r'", nil, &checkpoint); err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, n.store.Get(context.Background(), "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.name = 'r'", nil, &checkpoint))
 	return checkpoint
 }
 
@@ -148,9 +146,7 @@ func TestStatesRoundTrip(t *testing.T) {
 		// Keeping a step and its bases keeps all later steps readable.
 		kept := lineage[r.IntN(len(lineage)):]
 		ids, err := json.Marshal(kept)
-		if err != nil {
-			t1.Fatal(err)
-		}
+		testkit.Must(t1, err)
 		n.exec(history.WithBases+"DELETE FROM checkpoint WHERE id NOT IN (SELECT id FROM base) AND id NOT IN (SELECT value FROM json_each(?2))", kept[0], string(ids))
 		for _, checkpoint := range kept {
 			check(checkpoint, states[checkpoint])
@@ -212,9 +208,7 @@ func BenchmarkState(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/steps=%d", name, steps), func(b *testing.B) {
 				n := &node{t: b, Executor: New(testkit.NewStore(b, sqlite.Options{}), "n1", singleAgent(scripted), noBackoff)}
 				defer n.store.Close()
-				if err := n.recoverClaims(b.Context()); err != nil {
-					b.Fatal(err)
-				}
+				testkit.Must(b, n.recoverClaims(b.Context()))
 				r := rand.New(rand.NewPCG(1, 2))
 				before := n.fileBytes()
 				n.commitStates(steps, func(_ int64, old []byte) []byte {
@@ -253,8 +247,6 @@ func BenchmarkState(b *testing.B) {
 
 func (n *node) fileBytes() (bytes int64) {
 	n.t.Helper()
-	if err := n.store.Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &bytes); err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, n.store.Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &bytes))
 	return bytes
 }

@@ -49,15 +49,13 @@ func familyAgents() map[string]agent.Agent {
 func newSecondNode(t *testing.T) *node {
 	n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
 	n.Executor = New(testkit.OpenStore(t, n.path, "n2", sqlite.Options{}), "n2", familyAgents(), noBackoff)
-	n.must(nil, n.recoverClaims(t.Context()))
+	testkit.Must(n.t, n.recoverClaims(t.Context()))
 	return n
 }
 
 func (n *node) must(_ any, err error) {
 	n.t.Helper()
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 }
 
 // parentDoes takes only the parent's steps.
@@ -141,7 +139,7 @@ func (n *node) holdQuestion() (reject func()) {
 	n.must(fence, err)
 
 	started, q := items[0], &items[1]
-	n.must(nil, box.Ack(ctx, fence, []outbox.Shipped{{Branch: q.Branch, LSN: started.LSN, Bytes: started.Bytes}}))
-	n.must(nil, box.Hold(ctx, fence, q.Branch, q.LSN))
+	testkit.Must(n.t, box.Ack(ctx, fence, []outbox.Shipped{{Branch: q.Branch, LSN: started.LSN, Bytes: started.Bytes}}))
+	testkit.Must(n.t, box.Hold(ctx, fence, q.Branch, q.LSN))
 	return func() { n.must(box.Tried(ctx, fence, q, outbox.Trial{Cause: "refused", Strike: true, Limit: 1})) }
 }

@@ -92,9 +92,7 @@ func (n *batteryless) add(run, typ string, a inbox.Arrival) {
 
 func (n *batteryless) tickOn(text string) {
 	spec, err := schedule.Parse(text)
-	if err != nil {
-		n.test.Fatal(err)
-	}
+	testkit.Must(n.test, err)
 	n.options.Schedules = append(n.options.Schedules, Schedule{Spec: spec, Agent: "a", Run: "r"})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 const killInputs = 200
@@ -170,9 +171,7 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	prepare(want)
 	want.claimAndPlan(t)
 	inFlight := dump(t, want.store, true)
-	if err := want.recoverClaims(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, want.recoverClaims(t.Context()))
 	want.settle()
 	end := dump(t, want.store, true)
 
@@ -181,15 +180,11 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	killAtEach(t, template, "step", func(n *node, when string) {
 		store := n.openSecondStore(t)
 		mustEqual(t, when, dump(t, store, true), inFlight)
-		if err := store.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, store.Close())
 		n.open(t, singleAgent(scripted), noBackoff)
 		n.settle()
 		mustEqual(t, "final state, "+when, dump(t, n.store, true), end)
-		if err := n.store.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.store.Close())
 	})
 }
 
@@ -202,8 +197,6 @@ func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
 	killAtEach(t, template, "rewind", func(n *node, when string) {
 		store := n.openSecondStore(t)
 		mustEqual(t, when, dump(t, store, false), before)
-		if err := store.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, store.Close())
 	})
 }

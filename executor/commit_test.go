@@ -11,6 +11,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 
@@ -35,9 +36,7 @@ func prepare(n *node) {
 func (n *node) claimNext(t tester) *claim {
 	t.Helper()
 	c := n.claimWith("r", n.claimInfo())
-	if err := n.loadState(context.Background(), c); err != nil {
-		t.Fatalf("%v", err)
-	}
+	testkit.Must(t, n.loadState(context.Background(), c))
 	return c
 }
 
@@ -49,17 +48,13 @@ func (n *node) plan(c *claim) *stepPlan {
 		step.Input = &c.input.Input
 	}
 	answer, err := n.agents[c.agent].Step(context.Background(), step)
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	pl := planner{node: "n1", routes: n.o.Routes, maxRecord: n.o.MaxRecord, hosted: n.hosted, unattended: n.isUnattended}
 	plan, err := pl.plan(c, answer, 1, 1)
 	if err == nil {
 		plan.encoded, err = n.encode(context.Background(), c, plan.state)
 	}
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	return plan
 }
 
@@ -166,9 +161,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			want := newNode(t, singleAgent(scripted), noBackoff)
 			prepare(want)
-			if err := unit(want)(); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, unit(want)())
 			if !t.Run("runs continue without a fault", func(t *testing.T) { want.t = t; want.settle() }) {
 				return
 			}

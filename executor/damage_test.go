@@ -21,9 +21,7 @@ import (
 // damagePage restarts the node with one damaged page.
 func (n *node) damagePage(t *testing.T, p testkit.Page) {
 	t.Helper()
-	if err := errors.Join(n.store.Close(), testkit.DamagePage(n.path, p)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(n.store.Close(), testkit.DamagePage(n.path, p)))
 	n.open(t, n.agents, n.o)
 }
 
@@ -31,9 +29,7 @@ func (n *node) damagePage(t *testing.T, p testkit.Page) {
 func (n *node) damagedRuns(t *testing.T) (runs []string) {
 	t.Helper()
 	list, err := outbox.New(n.store, "n1").Damaged(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for _, d := range list {
 		if d.Table == "" {
 			runs = append(runs, d.Run)
@@ -45,16 +41,12 @@ func (n *node) damagedRuns(t *testing.T) (runs []string) {
 // salvage follows the documented steps: it salvages the database and restores the result.
 func (n *node) salvage(t *testing.T) admin.Salvaged {
 	t.Helper()
-	if err := n.store.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.store.Close())
 	s, err := admin.Salvage(t.Context(), n.path, n.path+".salvaged", nil)
 	if err == nil {
 		_, err = sqlite.Restore(t.Context(), n.path+".salvaged", n.path, RenewRestored, sqlite.RestoreOptions{})
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	n.open(t, n.agents, n.o)
 	return s
 }
@@ -151,9 +143,7 @@ func TestRunContinuesAfterADamagedIndexIsRebuilt(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 1)
 	n.send("a", "r", "", `{"state": 2}`)
-	if err := errors.Join(n.store.Close(), testkit.DamagePage(n.path, testkit.Page{Of: "inbox_pending", Type: "leaf"})); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(n.store.Close(), testkit.DamagePage(n.path, testkit.Page{Of: "inbox_pending", Type: "leaf"})))
 	n.Executor = New(n.openSecondStore(t), "n1", n.agents, n.o)
 	n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)})
 	if runs := n.damagedRuns(t); !slices.Equal(runs, []string{"r"}) {
@@ -203,9 +193,7 @@ func TestSalvageOfAnIntactDatabaseLosesNothing(t *testing.T) {
 	n.o.KeepSteps = 8
 	n.runRetention()
 	before := dump(t, n.store, false)
-	if err := n.store.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.store.Close())
 	s, err := admin.Salvage(t.Context(), n.path, n.path+".salvaged", nil)
 	if err != nil || s.Lost != nil || s.Ended != nil {
 		t.Fatalf("%+v, error %v", s, err)

@@ -64,9 +64,7 @@ func newQueueModel(t *testing.T, failures tester, deviceBroker bool) *queueModel
 
 func (m *queueModel) must(err error) {
 	m.t.Helper()
-	if err != nil {
-		m.t.Fatalf("%v", err)
-	}
+	testkit.Must(m.t, err)
 }
 
 func (m *queueModel) route(deviceBroker bool) {

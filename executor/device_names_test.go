@@ -24,9 +24,7 @@ func TestEverySenderReachesADevicesRunByItsOwnName(t *testing.T) {
 	n.settle()
 	decoder := ingress.Ingress{Node: "n1", Public: []string{"a"}}
 	event := `{"specversion": "1.0", "id": "1", "source": "/s", "type": "t", "torun": "Living Room", "data": {}}`
-	if _, err := Receive(t.Context(), n.store, decoder.Decode("postrider/v1/d/agents/a/inbox", []byte(event), false)); err != nil {
-		t.Fatal(err)
-	}
+	n.must(Receive(t.Context(), n.store, decoder.Decode("postrider/v1/d/agents/a/inbox", []byte(event), false)))
 	n.settle()
 	if got, want := n.stepInputs(run), []string{"sent", "pr:n1/d/sender/c", "/s 1"}; !slices.Equal(got, want) {
 		t.Errorf("the run consumed %q, want %q", got, want)
@@ -62,9 +60,7 @@ func TestDeadLettersWithAnInvalidRunNameCanBeRequeued(t *testing.T) {
 	}
 	for _, c := range cases {
 		dead := ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche", Data: []byte(c.payload), Fault: c.reason}
-		if _, err := Receive(t.Context(), n.store, []ingress.Inbound{dead}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(Receive(t.Context(), n.store, []ingress.Inbound{dead}))
 	}
 	handled, err := admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, "")
 	if err != nil || len(handled) != len(cases) {

@@ -17,6 +17,7 @@ import (
 	"postrider/internal/record/ingress"
 	"postrider/internal/schedule"
 	"postrider/internal/setup"
+	"postrider/internal/test/testkit"
 )
 
 // alarms is a node with two brokers. Agent fed has a rule, agent public has an inbox at the uplink, and agent local has
@@ -106,9 +107,7 @@ func (a *alarms) after(d time.Duration, run, want string) {
 func everyHour(t *testing.T, run string) []Schedule {
 	t.Helper()
 	spec, err := schedule.Parse("@every 1h")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return []Schedule{{Spec: spec, Agent: run, Run: run}}
 }
 
@@ -279,14 +278,10 @@ func TestTimerWaitsForAnEarlierTickThatIsNotStoredYet(t *testing.T) {
 		a := newAlarms(t, Options{Schedules: everyHour(t, "local"), Poll: time.Minute})
 		a.deliver(false, "local", "arm.130m")
 		a.start(t)
-		if _, err := admin.Pause(t.Context(), a.store, record.DefaultTenant, "local", ""); err != nil {
-			t.Fatal(err)
-		}
+		a.must(admin.Pause(t.Context(), a.store, record.DefaultTenant, "local", ""))
 
 		advance(150 * time.Minute)
-		if _, err := admin.Resume(t.Context(), a.store, record.DefaultTenant, "local", ""); err != nil {
-			t.Fatal(err)
-		}
+		a.must(admin.Resume(t.Context(), a.store, record.DefaultTenant, "local", ""))
 		a.Wake()
 		a.after(time.Second, "local", "arm schedule schedule siren")
 	})
@@ -311,13 +306,9 @@ func TestDroppingOldInputsKeepsWhatAWorkflowWaitsFor(t *testing.T) {
 		a := newAlarms(t, Options{})
 		pauseAndDrop := func(types ...string) {
 			a.deliver(false, "local", types...)
-			if _, err := admin.Pause(t.Context(), a.store, record.DefaultTenant, "local", ""); err != nil {
-				t.Fatal(err)
-			}
+			a.must(admin.Pause(t.Context(), a.store, record.DefaultTenant, "local", ""))
 			advance(time.Hour)
-			if _, err := admin.DropAndResume(t.Context(), a.store, record.DefaultTenant, "local", "", 0); err != nil {
-				t.Fatal(err)
-			}
+			a.must(admin.DropAndResume(t.Context(), a.store, record.DefaultTenant, "local", "", 0))
 			a.settle()
 		}
 

@@ -43,9 +43,7 @@ func TestDropOlderKeepsTimersCommandsAndResults(t *testing.T) {
 		n, v := newPausedNode(t, 450)
 		submit := func(value string, in Input) {
 			in.Tenant, in.Agent, in.Run, in.Type, in.Data = "d", "a", "r", "t", []byte(`"`+value+`"`)
-			if _, err := n.Submit(t.Context(), in); err != nil {
-				t.Fatal(err)
-			}
+			n.must(n.Submit(t.Context(), in))
 			advance(time.Second)
 		}
 

@@ -18,6 +18,7 @@ import (
 	"postrider/internal/record/ingress"
 	"postrider/internal/schedule"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 func inputFor(run string) Input {
@@ -27,9 +28,7 @@ func inputFor(run string) Input {
 // submitAndWait submits through the executor, and waits until the bubble is idle.
 func (n *node) submitAndWait(t *testing.T, run string) {
 	t.Helper()
-	if _, err := n.Submit(t.Context(), inputFor(run)); err != nil {
-		t.Fatal(err)
-	}
+	n.must(n.Submit(t.Context(), inputFor(run)))
 	synctest.Wait()
 }
 
@@ -75,9 +74,7 @@ func TestInputForAnIdleRunCostsTwoCommits(t *testing.T) {
 			n.start(t)
 			before := n.commits()
 			for range 3 { // the first input also creates the run
-				if err := store(t.Context(), n); err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, store(t.Context(), n))
 				synctest.Wait()
 			}
 			n.mustHaveConsumed(t, "3 of 3")
@@ -118,9 +115,7 @@ func TestTickOfAScheduleCostsTwoCommits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		spec, err := schedule.Parse("@every 1s")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		idle := func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, nil }
 		n := newNode(t, singleAgent(idle), Options{Schedules: []Schedule{{Spec: spec, Agent: "a", Run: "r"}}})
 		n.start(t)
@@ -140,9 +135,7 @@ func TestEarlyClaimsKeepTheLimitOnWorkers(t *testing.T) {
 		gate := make(chan struct{})
 		n := newNode(t, gatedAgent(gate, &calls), Options{Workers: 2})
 		n.start(t)
-		if _, err := n.SubmitBatch(t.Context(), []Input{inputFor("r1"), inputFor("r1"), inputFor("r2"), inputFor("r3")}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(n.SubmitBatch(t.Context(), []Input{inputFor("r1"), inputFor("r1"), inputFor("r2"), inputFor("r3")}))
 		synctest.Wait()
 		if running := n.value("SELECT group_concat(name) FROM run WHERE status = 'running'"); running != "r1,r2" || calls.Load() != 2 {
 			t.Errorf("%q are running in %d invocations, want r1 and r2", running, calls.Load())

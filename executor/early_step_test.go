@@ -185,9 +185,7 @@ func TestTimerOfAWorkflowCostsOneCommit(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
 		in := inputFor("first")
 		in.In, in.Data = 50*time.Millisecond, []byte("0")
-		if _, err := n.Submit(t.Context(), in); err != nil {
-			t.Fatal(err)
-		}
+		n.must(n.Submit(t.Context(), in))
 
 		before := n.commits()
 		idleAfter(in.In)
@@ -363,9 +361,7 @@ func TestNoStepCountsAsAloneBesideAnEarlyOne(t *testing.T) {
 		before, begin := claims(), time.Now()
 
 		n.pools["a"].quick.Store(true)
-		if _, err := n.SubmitBatch(t.Context(), []Input{inputFor("second"), inputFor("third")}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(n.SubmitBatch(t.Context(), []Input{inputFor("second"), inputFor("third")}))
 		n.begin("early", 0)
 		if after := claims(); before != "1" || after != "000" || time.Since(begin) > 0 {
 			t.Errorf("claim_alone of the committed claims was %s and then %s, want 1 and 000 without a hold", before, after)

@@ -279,9 +279,7 @@ func TestExecutorMetricsAreWellFormedAndAccurate(t *testing.T) {
 		n.send("a", "bad", "", `{"commands": [{"type": "poison", "data": {}}, {"run": "ok", "type": "t", "id": "x", "data": {}}, {"run": "ok", "type": "t", "id": "x"}]}`)
 		n.settle()
 		problems, err := testutil.GatherAndLint(reg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for _, p := range problems {
 			t.Errorf("%s: %s", p.Metric, p.Text)
 		}
@@ -332,9 +330,7 @@ func TestHealthRequiresARecentScan(t *testing.T) {
 		if err := n.Health(); err != nil {
 			t.Errorf("idle: %v", err)
 		}
-		if err := n.store.Reader().Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.store.Reader().Close())
 		<-time.After(stuckAfter - time.Second) // simulated time
 		if err := n.Health(); err != nil {
 			t.Errorf("Health failed before stuckAfter had passed: %v", err)

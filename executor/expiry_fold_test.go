@@ -43,9 +43,7 @@ func newExpiryFold(t *testing.T, n *expiringNode) *expiryFold {
 
 func (f *expiryFold) must(err error) {
 	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testkit.Must(f.t, err)
 }
 
 func (f *expiryFold) tell(topic string, payload []byte) {

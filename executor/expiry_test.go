@@ -69,9 +69,7 @@ func TestExpiredRunsLeaveNoRows(t *testing.T) {
 	n.sendMany(3*16+1, 3*16+1) // several batches of idle runs
 	n.settle()
 	n.ship()
-	if _, err := admin.RemoveRun(t.Context(), n.store, "d", "removed", ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.RemoveRun(t.Context(), n.store, "d", "removed", ""))
 	n.age(1)
 	for table, rows := range dump(t, n.store, true) {
 		if rows != "" && !slices.Contains([]string{"age", "agent", "audit", "relay_lease", "rewinds", "size_sample", "sqlite_sequence"}, table) {
@@ -254,9 +252,7 @@ func TestGenerationsContinueAfterExpiry(t *testing.T) {
 		n.do("r", fmt.Sprint("end", i), finish)
 		n.ship()
 		if last = n.show("r").Gen; remove {
-			if _, err := admin.RemoveRun(t.Context(), n.store, "d", "r", ""); err != nil {
-				t.Fatal(err)
-			}
+			n.must(admin.RemoveRun(t.Context(), n.store, "d", "r", ""))
 			if n.age(0); n.value("SELECT count(*) FROM tombstone") != "1" {
 				t.Fatal("the tombstone was deleted before its period ended")
 			}

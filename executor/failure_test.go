@@ -157,9 +157,7 @@ func TestBusyAgentIsRetriedWithoutUsingAttempts(t *testing.T) {
 		n.settle()
 		after := n.store.SteadyUS()
 		var wake int64
-		if err := n.store.Get(t.Context(), "SELECT COALESCE(wake_us, 0) FROM run", nil, &wake); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.store.Get(t.Context(), "SELECT COALESCE(wake_us, 0) FROM run", nil, &wake))
 		if d := n.show("r"); d.Status != "waiting" || d.Attempts != 0 || wake < before+hour || wake > after+hour {
 			t.Fatalf("got run %+v with a retry after %s, want it waiting for 1h with no failed attempts", d.RunInfo, time.Duration(wake-before)*time.Microsecond)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/record"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 
@@ -103,9 +104,7 @@ func TestCompareNamesEachDifference(t *testing.T) {
 		},
 	} {
 		f := j.openFold(t)
-		if _, err := f.Apply(t.Context(), c.change(slices.Clone(j.arrived))); err != nil {
-			t.Fatal(err)
-		}
+		j.must(f.Apply(t.Context(), c.change(slices.Clone(j.arrived))))
 		if got := formatComparison(j.compare(f)); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
 		}
@@ -246,9 +245,7 @@ func TestVerifyAgainstWhileTheFoldCatchesUp(t *testing.T) {
 			j.apply(f, j.arrived)
 		}})
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if got := formatComparison(c); got != `["2 same" "1 pending"]` || v.Records != 2 {
 		t.Errorf("the fold has %d records, and the comparison is %s", v.Records, got)
 	}

@@ -17,6 +17,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 
@@ -132,12 +133,8 @@ func (j *pipeline) rewindTo(run string, to int) {
 // crash stops the process and starts a new one. between runs while the database is closed.
 func (j *pipeline) crash(t *testing.T, between func() error) {
 	t.Helper()
-	if err := j.store.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := between(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, j.store.Close())
+	testkit.Must(t, between())
 	j.open(t, singleAgent(agent.Func(scripted)), noBackoff)
 	j.session()
 }
@@ -145,9 +142,7 @@ func (j *pipeline) crash(t *testing.T, between func() error) {
 func (j *pipeline) takeBackup(t *testing.T) {
 	t.Helper()
 	j.saved++
-	if _, err := sqlite.Backup(t.Context(), j.path, fmt.Sprint(j.path, j.saved), nil); err != nil {
-		t.Fatal(err)
-	}
+	j.must(sqlite.Backup(t.Context(), j.path, fmt.Sprint(j.path, j.saved), nil))
 	j.backup = maps.Clone(j.decided)
 }
 
@@ -165,17 +160,13 @@ func (j *pipeline) lineage(run string) string {
 		SELECT b.id, b.ulid, b.parent, b.fork_lsn, b.head_lsn FROM run r JOIN branch b ON b.id = r.live WHERE r.name = ?
 		UNION ALL SELECT b.id, b.ulid, b.parent, b.fork_lsn, l.fork FROM line l JOIN branch b ON b.id = l.parent)
 		SELECT l.ulid, o.lsn, o.type, o.data, coalesce(o.subject, ''), o.occurred_us FROM line l JOIN outbox o ON o.branch = l.branch AND o.lsn <= l.upto AND o.kind = 1 ORDER BY o.lsn`, run)
-	if err != nil {
-		j.t.Fatalf("%v", err)
-	}
+	testkit.Must(j.t, err)
 	defer rows.Close()
 	s := fold.Shown{Tenant: "d", Node: "n1", Run: run}
 	for rows.Next() {
 		var r fold.ShownRecord
 		var occurred int64
-		if err := rows.Scan(&r.Branch, &r.LSN, &r.Type, &r.Data, &r.Subject, &occurred); err != nil {
-			j.t.Fatalf("%v", err)
-		}
+		testkit.Must(j.t, rows.Scan(&r.Branch, &r.LSN, &r.Type, &r.Data, &r.Subject, &occurred))
 		r.Time = time.UnixMicro(occurred)
 		s.Records = append(s.Records, r)
 		s.Branch, s.LSN = r.Branch, r.LSN
@@ -187,9 +178,7 @@ func (j *pipeline) lineage(run string) string {
 func (j *pipeline) openFold(t *testing.T) *fold.Fold {
 	t.Helper()
 	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Name: "f", Store: sqlite.Options{Create: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return f
 }
 
@@ -206,9 +195,7 @@ func (j *pipeline) compare(f *fold.Fold) *fold.Comparison {
 	c, err := f.Compare(context.Background(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
 		return outbox.History(context.Background(), j.store, c)
 	})
-	if err != nil {
-		j.t.Fatalf("%v", err)
-	}
+	testkit.Must(j.t, err)
 	return c
 }
 
@@ -218,9 +205,7 @@ func (j *pipeline) mustAgree(f *fold.Fold) {
 	j.t.Helper()
 	for run, steps := range j.decided {
 		s, err := f.Show(context.Background(), "d", run, "n1")
-		if err != nil {
-			j.t.Fatalf("%v", err)
-		}
+		testkit.Must(j.t, err)
 		if got, want := string(s.AppendJSON(nil)), j.lineage(run); got != want {
 			j.t.Fatalf("the fold shows\n%s\nthe node has\n%s", got, want)
 		}
@@ -246,9 +231,7 @@ func (j *pipeline) mustAgree(f *fold.Fold) {
 func (j *pipeline) dumpFold(f *fold.Fold) string {
 	j.t.Helper()
 	v, err := f.Verify(context.Background())
-	if err != nil {
-		j.t.Fatalf("%v", err)
-	}
+	testkit.Must(j.t, err)
 	v.Duplicates = 0
 	text := fmt.Sprintf("%+v", v)
 	names, err := f.RunNames(context.Background(), "d", "", 1000)
@@ -259,9 +242,7 @@ func (j *pipeline) dumpFold(f *fold.Fold) string {
 		}
 		text += "\n" + string(all.AppendJSON(nil))
 	}
-	if err != nil {
-		j.t.Fatalf("%v", err)
-	}
+	testkit.Must(j.t, err)
 	return text
 }
 

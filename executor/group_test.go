@@ -287,9 +287,7 @@ func TestPauseCancelsAStepThatIsComputedAhead(t *testing.T) {
 		n.start(t)
 		testkit.Eventually(t, "two steps are committed", func() bool { return n.show("r").Step == 2 })
 
-		if _, err := admin.Pause(t.Context(), n.store, "d", "r", ""); err != nil {
-			t.Fatal(err)
-		}
+		n.must(admin.Pause(t.Context(), n.store, "d", "r", ""))
 		if err := testkit.Receive(t, "the step is cancelled", cancelled); !errors.Is(err, errRewound) {
 			t.Errorf("cause: %v", err)
 		}
@@ -456,17 +454,13 @@ func TestQueuedInputsAreFoundWithoutAScan(t *testing.T) {
 	n := newNode(t, singleAgent(adder), pureA)
 
 	rows, err := n.store.Query(t.Context(), "EXPLAIN QUERY PLAN "+queuedInputsQuery, 1, 1, 1, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer rows.Close()
 
 	var plan string
 	for rows.Next() {
 		var step string
-		if err := rows.Scan(new(int), new(int), new(int), &step); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, rows.Scan(new(int), new(int), new(int), &step))
 		plan += step + "\n"
 	}
 	if rows.Err() != nil || strings.Contains(plan, "TEMP B-TREE") || !strings.Contains(plan, "due_us=? AND id>?") {

@@ -78,9 +78,7 @@ const (
 
 func scheduleOf(t *testing.T, text string) []Schedule {
 	spec, err := schedule.Parse(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return []Schedule{{Spec: spec, Agent: "a", Run: "scheduled"}}
 }
 
@@ -178,9 +176,7 @@ func TestForwarderReportsItsNextDueInput(t *testing.T) {
 		f := NewForwarder(n.store, sqlite.Node{Name: "n1"})
 		forward := func() (sent int, delay time.Duration) {
 			sent, err := f.Forward(t.Context(), func(context.Context, *record.Record) error { return nil })
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			return sent, f.Delay()
 		}
 		if _, delay := forward(); delay < 100*365*24*time.Hour {

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 const (
@@ -66,9 +67,7 @@ func TestAttributesSurviveEveryRedelivery(t *testing.T) {
 	n.exec("UPDATE inbox SET due_us = 1")
 	n.exec("UPDATE run SET wake_us = 1")
 	backup := filepath.Join(t.TempDir(), "backup.db")
-	if _, err := sqlite.Backup(t.Context(), n.path, backup, nil); err != nil {
-		t.Fatal(err)
-	}
+	n.must(sqlite.Backup(t.Context(), n.path, backup, nil))
 	n.settle() // a retry, and then a dead letter
 	n.requeue(row)
 	n.settle()
@@ -95,9 +94,7 @@ func TestAttributesAreHandedOver(t *testing.T) {
 			receiver.deliver(r)
 			return nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		receiver.want(c.agent+" with route "+c.route, log.seen, []string{asReceived})
 	}
 }
@@ -166,9 +163,7 @@ func TestRequeuedMisnamedEventHasItsAttributes(t *testing.T) {
 	n.receive(ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche",
 		Data:  []byte(`{"specversion":"1.0","id":"1","source":"/s","type":"hot","subject":"s","time":"now","n":1}`),
 		Fault: `run z-{1} of the topic "z-Küche" has a character other than A-Z, a-z, 0-9, _ and -`})
-	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
 	n.settle()
 	n.want("attributes", log.seen, []string{`s now {"n":1}`})
 }

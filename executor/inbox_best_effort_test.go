@@ -50,9 +50,7 @@ func TestBestEffortBacklogDoesNotBlockRouter(t *testing.T) {
 		n.send("b", "r", fmt.Sprint("b", i), "{}")
 	}
 	n.send("c", "r", "y", "{}")
-	if _, err := n.router.RouteBatch(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	n.must(n.router.RouteBatch(t.Context()))
 	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1"})
 }
 
@@ -129,9 +127,7 @@ func TestNewInputsQueueBehindAPausedInput(t *testing.T) {
 	if got := n.sentCommandIDs(); got != "" {
 		t.Errorf("sent commands %s, want none while the run is paused", got)
 	}
-	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 	n.settle()
 	if got := n.sentCommandIDs(); got != "first second pr:n1/d/s/third fourth" {
 		t.Errorf("sent commands %s, want all four in order of arrival", got)
@@ -151,9 +147,7 @@ func TestFailedBatchIsRetriedFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.before = nil
-	if _, err := n.router.RouteBatch(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	n.must(n.router.RouteBatch(t.Context()))
 	if got := n.sentCommandIDs(); !strings.HasPrefix(got, "x0 x1 ") {
 		t.Errorf("sent commands %s, want x0 and x1 first", got)
 	}

@@ -44,9 +44,7 @@ func (n *node) commands() (list []string) {
 func (n *node) pending() []outbox.Item {
 	n.t.Helper()
 	items, err := outbox.New(n.store, n.node).Drain(context.Background(), "", new(outbox.Cursor), 1000)
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	return items
 }
 
@@ -55,15 +53,11 @@ func (n *node) inbox() (list []string) {
 	n.t.Helper()
 	rows, err := n.store.Reader().Query(`SELECT i.input_id || ' ' || COALESCE(i.outcome, iif(i.consumed_branch IS NULL, iif(i.cancelled_branch IS NULL, 'pending', 'cancelled'), 'consumed'))
 		|| iif(i.run IS NULL, ' nowhere', ' here') || COALESCE(': ' || i.reason, '') FROM inbox i ORDER BY id`)
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	defer rows.Close()
 	for rows.Next() {
 		var s string
-		if err := rows.Scan(&s); err != nil {
-			n.t.Fatalf("%v", err)
-		}
+		testkit.Must(n.t, rows.Scan(&s))
 		list = append(list, s)
 	}
 	return list
@@ -296,13 +290,9 @@ func TestRewindWithholdsHandedOverCommands(t *testing.T) {
 			out := n.rewind("r", 1)
 			box := outbox.New(n.store, "n1")
 			s, err := box.Stats(t.Context(), "")
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			list, _, err := box.List(t.Context(), outbox.Filter{Run: record.NodeRun, States: []string{"withheld"}, Limit: 10})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			withheld := 0
 			for _, it := range n.pending() {
 				if it.Key.Branch == own && it.Withheld {
@@ -388,12 +378,8 @@ func TestRunningExecutorRoutesInputs(t *testing.T) {
 func (n *node) replaceExecutor(t *testing.T, agents map[string]agent.Agent) {
 	t.Helper()
 	n.Executor = New(n.store, "n1", agents, noBackoff)
-	if err := n.recoverClaims(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.router.RouteBatch(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.recoverClaims(t.Context()))
+	n.must(n.router.RouteBatch(t.Context()))
 }
 
 // sentCommandIDs lists the inputs that left for other nodes, in order.
@@ -408,9 +394,7 @@ func TestInputsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	for i := range 3 {
 		n.send("a", "r", fmt.Sprint("x", i), "{}")
 	}
-	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "q", ID: "timer", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}); err != nil {
-		t.Fatal(err)
-	}
+	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "q", ID: "timer", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}))
 	n.restart(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "late", "{}")
 	n.send("a", "q", "now", "{}") // not blocked by an input that is due later
@@ -434,9 +418,7 @@ func TestCommandsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	n.send("b", "r", "first", "{}")
 	n.exec("UPDATE inbox SET due_us = 1 WHERE input_id = 'first'") // due before the command
 	c := n.claimRun(t, "s")
-	if err := n.store.Write(t.Context(), n.committing(c, n.plan(c), false)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.store.Write(t.Context(), n.committing(c, n.plan(c), false)))
 	n.settle()
 	if got := n.sentCommandIDs(); got != "first pr:n1/d/s/second" {
 		t.Errorf("sent commands %s, want first pr:n1/d/s/second", got)
@@ -472,9 +454,7 @@ func TestRouterScanIsBounded(t *testing.T) {
 		if scans == 10 {
 			t.Fatal("10 scans did not reach the input behind the backlog")
 		}
-		if _, err := n.router.RouteBatch(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		n.must(n.router.RouteBatch(t.Context()))
 	}
 	if scans != 2 {
 		t.Errorf("reached the input after %d scans, want 2", scans)
@@ -484,9 +464,7 @@ func TestRouterScanIsBounded(t *testing.T) {
 		if scans == 10 {
 			t.Fatal("10 more scans did not find the new input")
 		}
-		if _, err := n.router.RouteBatch(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		n.must(n.router.RouteBatch(t.Context()))
 	}
 }
 

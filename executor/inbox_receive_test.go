@@ -213,13 +213,9 @@ func TestSeenIDsExpireAfterTheWindow(t *testing.T) {
 	const many = 3*inbox.ExpireBatchSize + 50
 	n.sendMany(many, 7)
 	n.consumeAll(t)
-	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r0", ID: "waits", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}); err != nil {
-		t.Fatal(err)
-	}
+	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r0", ID: "waits", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}))
 	count := func() (k int) {
-		if err := n.store.Reader().QueryRow("SELECT count(*) FROM seen").Scan(&k); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.store.Reader().QueryRow("SELECT count(*) FROM seen").Scan(&k))
 		return k
 	}
 	purge := func() (rounds int) {
@@ -283,9 +279,7 @@ func TestTraceContextIsPropagated(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	_, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "in", Type: "t", Source: "http", Trace: trace,
 		Data: []byte(`{"events": [{"type": "e"}], "commands": [{"agent": "b@n2", "run": "far", "type": "t"}, {"run": "next", "type": "t", "id": "c", "data": {"next": "continue"}}]}`)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	// After a restart, the step that follows next: continue fails once.
 	calls := 0
 	n.restart(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
@@ -364,9 +358,7 @@ func TestInputIDsFromSchema1(t *testing.T) {
 	n.send("a", "r", "1", step)
 	n.settle()
 	n.exec("UPDATE seen SET input = NULL, at_us = 1")
-	if _, err := inbox.ExpireIDs(t.Context(), n.store, time.Hour); err != nil {
-		t.Fatal(err)
-	}
+	n.must(inbox.ExpireIDs(t.Context(), n.store, time.Hour))
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "pr:n1/d/r/k" {
 		t.Errorf("got remaining IDs %s, want only the timer's", got)
 	}

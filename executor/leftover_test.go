@@ -80,9 +80,7 @@ func TestForcedCancelReportsInputsButNotTimersOrResults(t *testing.T) {
 		n.exec("UPDATE inbox SET source = 'call', created_branch = 1, created_step = 1 WHERE input_id = 'result'")
 		for _, in := range []Input{{In: time.Second}, {Source: "call"}, {Source: "timer"}} { // a delay and two imitations
 			in.Tenant, in.Agent, in.Run, in.Type, in.Data = "d", "a", "r", "t", []byte("{}")
-			if _, err := n.Submit(t.Context(), in); err != nil {
-				t.Fatal(err)
-			}
+			n.must(n.Submit(t.Context(), in))
 		}
 		n.stopR(admin.ForceCancel)
 		advance(5 * time.Second)

@@ -35,9 +35,7 @@ func nodeOnDisk(t *testing.T, a agent.Func, o Options) (n *node, left *atomic.In
 	left.Store(512 * mib)
 	store := testkit.NewStore(t, sqlite.Options{Disk: func(string) (float64, float64, error) { return float64(left.Load()), 1024 * mib, nil }})
 	n = &node{t: t, path: store.Path(), Executor: New(store, "n1", singleAgent(a), o)}
-	if err := n.recoverClaims(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.recoverClaims(t.Context()))
 	return n, left
 }
 
@@ -73,9 +71,7 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 		begin := func() {
 			t.Helper()
 			var wg sync.WaitGroup
-			if _, err := n.schedule(t.Context(), t.Context(), &wg); err != nil {
-				t.Fatal(err)
-			}
+			n.must(n.schedule(t.Context(), t.Context(), &wg))
 			wg.Wait()
 		}
 		steps := "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL"
@@ -111,9 +107,7 @@ func TestBacklogRefusesInputs(t *testing.T) {
 		return err
 	}
 	for i := range 5 { // run.started, plus one event per input
-		if err := send("t1", i); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, send("t1", i))
 	}
 	if err := send("t1", 5); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "6 records of tenant t1 are pending") {
 		t.Errorf("a tenant over its limit: %v", err)
@@ -122,9 +116,7 @@ func TestBacklogRefusesInputs(t *testing.T) {
 		t.Errorf("got warning %q and error %v, want only a warning", near, err)
 	}
 	for i := range 5 {
-		if err := send("t2", i); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, send("t2", i))
 	}
 	if err := send("t3", 0); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "12 records are pending") {
 		t.Errorf("a node over its limit: %v", err)
@@ -169,13 +161,9 @@ func TestStalledReaderBoundsTheWAL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, singleAgent(adder), Options{Limits: Limits{MaxWAL: mib}})
 		reader, err := n.openSecondStore(t).Reader().Begin()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		defer reader.Rollback()
-		if err := reader.QueryRow("SELECT count(*) FROM run").Scan(new(int)); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, reader.QueryRow("SELECT count(*) FROM run").Scan(new(int)))
 		shown := false
 		send := func() error {
 			<-time.After(time.Second) // simulated time

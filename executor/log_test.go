@@ -78,9 +78,7 @@ func TestEveryNewDeadLetterIsLogged(t *testing.T) {
 		"expired before it was handed over": send(`{"commands": [{"agent": "a@n2", "run": "r", "type": "t", "in": "2s", "expires_in": "1s"}]}`),
 		"the run ended with the step":       send(`{"commands": [{"type": "t"}], "next": "done"}`),
 		"not a CloudEvent": func(n *node) {
-			if _, err := Receive(context.Background(), n.store, []ingress.Inbound{{Run: "r", Data: []byte("secret"), Fault: "not a CloudEvent"}}); err != nil {
-				n.t.Fatalf("%v", err)
-			}
+			n.must(Receive(context.Background(), n.store, []ingress.Inbound{{Run: "r", Data: []byte("secret"), Fault: "not a CloudEvent"}}))
 		},
 	} {
 		runInBubble(t, reason, func(t *testing.T) {

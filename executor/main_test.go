@@ -81,9 +81,7 @@ func closeAndSnapshot(store *sqlite.Store) (snapshot, error) {
 func (s snapshot) clone(t *testing.T) *node {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "node.db")
-	if err := errors.Join(os.WriteFile(path, s.database, 0o600), os.WriteFile(path+".epoch", s.epoch, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(os.WriteFile(path, s.database, 0o600), os.WriteFile(path+".epoch", s.epoch, 0o600)))
 	return &node{t: t, path: path}
 }
 
@@ -135,17 +133,13 @@ func (n *node) open(t *testing.T, agents map[string]agent.Agent, o Options) {
 		return n.before(q)
 	}})
 	n.Executor = New(store, "n1", agents, o)
-	if err := n.recoverClaims(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.recoverClaims(t.Context()))
 }
 
 // restart simulates a crash and the start of a new process.
 func (n *node) restart(t *testing.T, agents map[string]agent.Agent, o Options) {
 	t.Helper()
-	if err := n.store.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.store.Close())
 	n.open(t, agents, o)
 }
 
@@ -192,15 +186,11 @@ func (n *node) settle() {
 		}
 		rows, err := n.store.Query(context.Background(), `SELECT id FROM run WHERE status IN ('ready', 'waiting') AND wake_us <= ?
 			OR status = 'running' AND claim_alone IS NULL ORDER BY wake_us, id`, n.store.SteadyUS())
-		if err != nil {
-			n.t.Fatalf("%v", err)
-		}
+		testkit.Must(n.t, err)
 		var ids []int64
 		for rows.Next() {
 			var id int64
-			if err := rows.Scan(&id); err != nil {
-				n.t.Fatalf("%v", err)
-			}
+			testkit.Must(n.t, rows.Scan(&id))
 			ids = append(ids, id)
 		}
 		if rows.Close(); len(ids) == 0 {
@@ -316,14 +306,10 @@ func (n *node) exported(run string) (list []string) {
 	for branch != "" {
 		rows, err := n.store.Query(context.Background(), `SELECT o.lsn || ' ' || CASE o.kind WHEN 3 THEN o.topic WHEN 2 THEN o.to_agent || '@' || o.to_node ELSE o.type END
 			FROM outbox o JOIN branch b ON b.id = o.branch WHERE o.branch = ? AND o.lsn <= CAST(? AS INTEGER) ORDER BY o.lsn DESC`, branch, upTo)
-		if err != nil {
-			n.t.Fatalf("%v", err)
-		}
+		testkit.Must(n.t, err)
 		for rows.Next() {
 			var s string
-			if err := rows.Scan(&s); err != nil {
-				n.t.Fatalf("%v", err)
-			}
+			testkit.Must(n.t, rows.Scan(&s))
 			list = append(list, s)
 		}
 		rows.Close()
@@ -360,9 +346,7 @@ func dump(t tester, s *sqlite.Store, plain bool) map[string]string {
 		defer rows.Close()
 		for rows.Next() {
 			var v string
-			if err := rows.Scan(&v); err != nil {
-				t.Fatalf("%v", err)
-			}
+			testkit.Must(t, rows.Scan(&v))
 			out = append(out, v)
 		}
 		return out

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 // checkRunCounts compares the counts behind the metric postrider_runs with a scan of all runs. It returns them without zeros.
@@ -23,9 +24,7 @@ func (n *node) checkRunCounts(t tester) map[string]int64 {
 			want[status]++
 			return err
 		})
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
+	testkit.Must(t, err)
 	got, err := query.CountRuns(context.Background(), n.store)
 	maps.DeleteFunc(got, func(_ string, n int64) bool { return n == 0 })
 	if err != nil || !maps.Equal(got, want) {
@@ -49,15 +48,11 @@ func TestRunCountsFollowEveryChangeOfStatus(t *testing.T) {
 	}
 	n.ackPending(100, nil)
 	for _, kind := range []string{"done", "failed"} {
-		if _, err := admin.RemoveRun(t.Context(), n.store, "d", kind+"-2", ""); err != nil {
-			t.Fatal(err)
-		}
+		n.must(admin.RemoveRun(t.Context(), n.store, "d", kind+"-2", ""))
 		n.checkRunCounts(t)
 		n.send("a", kind+"-2", "2", "{}")
 		n.checkRunCounts(t)
-		if _, err := admin.Reopen(t.Context(), n.store, "d", kind, ""); err != nil {
-			t.Fatal(err)
-		}
+		n.must(admin.Reopen(t.Context(), n.store, "d", kind, ""))
 		n.checkRunCounts(t)
 		n.send("a", kind, "2", "{}")
 		n.settle()

@@ -14,6 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 
@@ -294,16 +295,12 @@ func (m *model) check(t *rapid.T) {
 func (m *model) ship(t *rapid.T, acked bool) {
 	box := outbox.New(m.n.store, "n1")
 	fence, err := box.Lease(context.Background(), "test")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var cursor outbox.Cursor
 	var items []outbox.Item
 	for {
 		more, err := box.Drain(context.Background(), "", &cursor, 100)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if len(more) == 0 {
 			break
 		}
@@ -330,9 +327,7 @@ func (m *model) ship(t *rapid.T, acked bool) {
 			}
 		}
 	}
-	if err := box.Ack(context.Background(), fence, marks); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, box.Ack(context.Background(), fence, marks))
 }
 
 // After any mix of inputs, steps, crashes, shipping and rewinds, the states, inputs and exported lineages match the model.
@@ -363,9 +358,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 		run := func(t *rapid.T) *mRun { return m.runs[rapid.IntRange(0, 2).Draw(t, "run")] }
 		take := func(r *mRun) {
 			id, err := runByName(n, r.name)
-			if err != nil {
-				t1.Fatal(err)
-			}
+			testkit.Must(t1, err)
 			n.work(context.Background(), id, &worker{pool: newPool(nil, 1, 1)})
 			m.step(r)
 		}
@@ -404,9 +397,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				for _, r := range m.runs[:rapid.IntRange(1, 3).Draw(t, "in flight")] {
 					h := claimInfo{alone: rapid.Bool().Draw(t, "alone"), boot: boot}
 					id, err := runByName(n, r.name)
-					if err != nil {
-						t.Fatal(err)
-					}
+					testkit.Must(t, err)
 					n.write(func(ctx context.Context, tx *sqlite.Tx) error {
 						_, err := n.claimAs(ctx, tx, id, h)
 						return err

@@ -31,16 +31,12 @@ func orderCosts(b *testing.B, n int) map[string]float64 {
 	ctx := b.Context()
 	from, to := testkit.NewStore(b, sqlite.Options{}), testkit.NewStore(b, sqlite.Options{})
 	receiver := New(to, "n1", singleAgent(adder), Options{})
-	if err := receiver.Register(ctx); err != nil {
-		b.Fatal(err)
-	}
+	testkit.Must(b, receiver.Register(ctx))
 
 	costs := map[string]float64{}
 	measure := func(phase string, do func() error) {
 		start := time.Now()
-		if err := do(); err != nil {
-			b.Fatal(err)
-		}
+		testkit.Must(b, do())
 		costs[phase] += time.Since(start).Seconds() / float64(n)
 	}
 	for i := 0; i < n; i += 500 {

@@ -64,9 +64,7 @@ func TestEveryLocalSenderNamesTheRun(t *testing.T) {
 	n.receive(decoder.Decode("postrider/v1/d/agents/a/inbox", event("by public inbox"), false)...)
 	n.receive(decoder.Decode("postrider/v1/d/nodes/n1/inbox", event("by node inbox"), false)...)
 	delayed := Input{Tenant: "d", Agent: "a", Run: "by delay", Type: "t", Data: []byte("{}"), In: time.Hour}
-	if _, err := Submit(t.Context(), n.store, delayed); err != nil {
-		t.Fatal(err)
-	}
+	n.must(Submit(t.Context(), n.store, delayed))
 	n.settle()
 
 	for _, way := range []string{"submit", "command", "rule", "public inbox", "node inbox", "delay"} {
@@ -113,9 +111,7 @@ func TestRequeuedDeadLetterNamesTheRun(t *testing.T) {
 	}
 
 	n.restart(t, singleAgent(scripted), noBackoff)
-	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
 	n.mustBeNamed(bedroom)
 }
 
@@ -134,9 +130,7 @@ func TestRunLearnsItsOriginalNameAndKeepsIt(t *testing.T) {
 	n.settle()
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	n.rewind(run, 0)
-	if _, err := sqlite.Backup(t.Context(), n.path, backup, nil); err != nil {
-		t.Fatal(err)
-	}
+	n.must(sqlite.Backup(t.Context(), n.path, backup, nil))
 	n.restore(t, backup, singleAgent(scripted), noBackoff)
 	if got := n.show(run).OriginalName; got != bedroom {
 		t.Errorf("the run has the original name %q", got)
@@ -154,9 +148,7 @@ func TestOriginalNameNeverMakesAnInputTooLarge(t *testing.T) {
 		{Run: "full attributes" + strings.Repeat(".", 200), Data: []byte("1"), Attributes: subject},
 	} {
 		in.Tenant, in.Agent, in.Type = "d", "a", "t"
-		if _, err := Submit(t.Context(), sender.store, in); err != nil {
-			t.Fatal(err)
-		}
+		sender.must(Submit(t.Context(), sender.store, in))
 	}
 	sender.settle()
 

@@ -13,6 +13,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/test/testkit"
 )
 
 // everyState returns a node with an input in every state, and the state of each input by ID.
@@ -35,21 +36,11 @@ func everyState(t *testing.T) (*node, map[string]string) {
 	n.restart(t, map[string]agent.Agent{"a": m}, o)
 	n.send("gone", "g", "unhosted", "{}")
 	n.settle()
-	if _, err := n.trySend("far", "f", "handed", "{}"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.router.RouteBatch(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.trySend("far", "f", "elsewhere", "{}"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.trySend("far@n3", "f", "addressed", "{}"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}); err != nil {
-		t.Fatal(err)
-	}
+	n.must(n.trySend("far", "f", "handed", "{}"))
+	n.must(n.router.RouteBatch(t.Context()))
+	n.must(n.trySend("far", "f", "elsewhere", "{}"))
+	n.must(n.trySend("far@n3", "f", "addressed", "{}"))
+	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
 	n.send("a", "r", "running", "{}") // stored after the timer, due before it
 	n.claimNext(t)
 	return n, map[string]string{"first": query.InputConsumed, "cancels": query.InputConsumed, validate.CommandIDPrefix + "n1/d/r/c": query.InputCancelled, "dead": query.InputDead, "given-up": query.InputDropped,
@@ -84,9 +75,7 @@ func TestInputsReportsStateAndReason(t *testing.T) {
 	got, why := map[string]string{}, map[string]string{}
 	for _, run := range []string{"r", "p", "g", "f", "w"} {
 		list, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{Run: run, States: query.InputStates, Limit: 100})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for _, in := range list {
 			if in.Run != run || in.Data != nil {
 				t.Errorf("run %s has %+v", run, in)
@@ -176,9 +165,7 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	named := n.send("b", "r", "x", "{}")
 	unnamed, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "b", Run: "r", Type: "t", Data: []byte("{}")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	n.settle()
 	for _, id := range []string{named.ID, unnamed.ID} {
 		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != query.InputHanded || in.Node != "n2" {
@@ -205,9 +192,7 @@ func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
 	n.exec("UPDATE run SET claim_alone = 0") // others were in flight too
 	state := func() string {
 		in, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return in.State
 	}
 	if got := state(); got != query.InputRunning {
@@ -366,9 +351,7 @@ func TestEffectsOfExcludesRuntimeRecords(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "paused", "1")
 	clear(m)
-	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 	n.settle()
 	for step, want := range map[int64]int{1: 1, 2: 0} {
 		l, err := query.EffectsOf(t.Context(), n.store, n.show("r").Branch, step)
@@ -414,9 +397,7 @@ func TestBestEffortInputReportsADisconnectedRelay(t *testing.T) {
 func TestTimerReportsThatItsRunHasEnded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}); err != nil {
-		t.Fatal(err)
-	}
+	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
 	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
 		t.Errorf("timer before the run ended: %+v, %v", in, err)
 	}
@@ -429,9 +410,7 @@ func TestTimerReportsThatItsRunHasEnded(t *testing.T) {
 	if end, err := query.FindInput(t.Context(), n.store, "d", "r", "end"); err != nil || end.RunOver() || end.Reason != "" {
 		t.Errorf("input that ended the run: %+v, %v", end, err)
 	}
-	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
-		t.Fatal(err)
-	}
+	n.must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
 	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
 		t.Errorf("timer after the run was reopened: %+v, %v", in, err)
 	}

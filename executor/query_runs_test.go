@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"postrider/executor/query"
+	"postrider/internal/test/testkit"
 )
 
 func TestRunsAreListedInPages(t *testing.T) {
@@ -13,9 +14,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for i := range 5 {
 		for _, tenant := range []string{"t1", "t2"} {
-			if _, err := Submit(t.Context(), n.store, Input{Tenant: tenant, Agent: "a", Run: fmt.Sprint("r", i), Type: "t", Data: []byte("{}")}); err != nil {
-				t.Fatal(err)
-			}
+			n.must(Submit(t.Context(), n.store, Input{Tenant: tenant, Agent: "a", Run: fmt.Sprint("r", i), Type: "t", Data: []byte("{}")}))
 		}
 	}
 	for tenant, want := range map[string]string{
@@ -26,9 +25,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 		got, afterTenant, afterRun := "", "", ""
 		for {
 			page, err := query.Runs(t.Context(), n.store, tenant, afterTenant, afterRun, 3)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			for _, r := range page {
 				got += r.Tenant + "/" + r.Run + " "
 				afterTenant, afterRun = r.Tenant, r.Run
@@ -64,9 +61,7 @@ func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
 		before, want := int64(0), int64(33)
 		for {
 			page, err := query.Steps(t.Context(), n.store, "d", "r", before, size)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			if len(page) == 0 {
 				break
 			}

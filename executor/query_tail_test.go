@@ -113,9 +113,7 @@ func TestTailReturnsEachEventOnceAcrossRewinds(t *testing.T) {
 	}
 	for last := range len(history) + 3 {
 		at, err := query.TailFrom(t.Context(), n.store, "d", "r", last)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		got := slices.DeleteFunc(n.tail(n.store, "r", &at, 50), func(e string) bool { return strings.HasPrefix(e, "dead") })
 		if want := history[max(0, len(history)-last):]; !slices.Equal(got, want) {
 			t.Errorf("last %d events: got %q, want %q", last, got, want)
@@ -128,9 +126,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	reader, err := sqlite.Open(t.Context(), n.path, sqlite.NodeSchema("", n.path), sqlite.Options{ReadOnly: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { reader.Close() })
 	other := n.openSecondStore(t)
 	n.send("a", "r", "first", "{}")
@@ -162,9 +158,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 	for done := false; !done; {
 		select {
 		case err := <-ended:
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			testkit.Eventually(t, "the run is idle", func() bool { return n.show("r").Status == "idle" })
 			done = true
 		case <-submitted:
@@ -193,9 +187,7 @@ func TestTailReportsRunStatus(t *testing.T) {
 	n.settle()
 	var at query.TailCursor
 	got, err := query.Tail(t.Context(), n.store, "d", "r", &at, 10, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	e := got.Events[0]
 	if len(got.Events) != 1 || e.Input != "in1" || e.InputType != "t" || e.Next != "wait" || e.LSN != 1 && e.LSN != 2 || e.AtUS < e.StartedUS ||
 		string(e.State) != `{"a": "<1>" }` || !strings.HasPrefix(string(e.Data), `{"state"`) {

@@ -206,9 +206,7 @@ func TestKillBetweenAnyTwoStatementsOfIsolatedRetries(t *testing.T) {
 		if got := n.value(`SELECT group_concat(r.status || r.attempts || b.head_step || b.head_lsn) FROM run r JOIN branch b ON b.id = r.live`); got != "idle012,idle012,idle012" {
 			t.Errorf("killed at statement %d: got final status, attempts, step and LSN %s, want idle012 for each run", k, got)
 		}
-		if err := n.store.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.store.Close())
 		if most = k; !died {
 			break
 		}

@@ -227,9 +227,7 @@ func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 				}
 				return runstate.Withdraw(ctx, tx, run, input)
 			})
-			if err != nil {
-				n.t.Fatalf("%v", err)
-			}
+			testkit.Must(n.t, err)
 		}, "idle, 0"},
 		"paused": {func(n *node, other *sqlite.Store) {
 			n.exec("UPDATE run SET status = 'paused' WHERE name = 'r1'")

@@ -43,9 +43,7 @@ func (n *node) claimAs(ctx context.Context, tx *sqlite.Tx, run int64, h claimInf
 func (n *node) claimWith(run string, h claimInfo) *claim {
 	n.t.Helper()
 	id, err := strconv.ParseInt(n.value("SELECT id FROM run WHERE name = ?", run), 10, 64)
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	var c *claim
 	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		c, err = n.claimAs(ctx, tx, id, h)
@@ -90,17 +88,13 @@ func TestCrashCountsOnlyAgainstTheSoleStepInFlight(t *testing.T) {
 		"in its isolated retry, while another waits": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
 			n.claimWith("b", boot(n, beside))
-			if err := n.recoverClaims(context.Background()); err != nil {
-				n.t.Fatalf("%v", err)
-			}
+			testkit.Must(n.t, n.recoverClaims(context.Background()))
 			n.claimWith("b", boot(n, alone))
 		}, "running, waits, 0", "running, waits, 1"},
 		"all wait, nothing is in flight": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
 			n.claimWith("b", boot(n, beside))
-			if err := n.recoverClaims(context.Background()); err != nil {
-				n.t.Fatalf("%v", err)
-			}
+			testkit.Must(n.t, n.recoverClaims(context.Background()))
 		}, "running, waits, 0", "running, waits, 0"},
 		"all wait, then the power is cut": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
@@ -252,9 +246,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 // takeOver runs the recovery of a new process while this one is still alive.
 func (n *node) takeOver(t *testing.T) {
 	t.Helper()
-	if err := New(n.store, "n1", n.agents, noBackoff).recoverClaims(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, New(n.store, "n1", n.agents, noBackoff).recoverClaims(t.Context()))
 }
 
 // An agent that ignores cancellation during a clean shutdown is not blamed for a crash.

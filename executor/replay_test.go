@@ -357,9 +357,7 @@ func TestReplayReadsOlderFormatsWithoutUpgrading(t *testing.T) {
 	for _, version := range []int{4, 8, 11} {
 		path := filepath.Join(t.TempDir(), "node.db")
 		db, err := sql.Open("sqlite", path+"?_synchronous=OFF")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for _, suffix := range []string{"", "-rows"} {
 			text, readErr := os.ReadFile(fmt.Sprintf("../testdata/schema/node-%d%s.sql", version, suffix))
 			if _, err := db.Exec(string(text)); err != nil || readErr != nil {
@@ -368,14 +366,10 @@ func TestReplayReadsOlderFormatsWithoutUpgrading(t *testing.T) {
 		}
 		_, err = db.Exec(fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d",
 			sqlite.NodeSchema("", path).AppID, version))
-		if err := errors.Join(err, db.Close()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, errors.Join(err, db.Close()))
 
 		store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("", path), sqlite.Options{ReadOnly: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		var name string
 		err = store.Get(t.Context(), "SELECT r.agent FROM run r JOIN branch b ON b.id = r.live WHERE b.head_step > 0", nil, &name)
 		r, replayErr := Replay(t.Context(), store, replay.Options{Code: map[string]replay.Code{name: {Agent: agent.Func(adder)}}})

@@ -10,6 +10,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 // backupAgent returns an agent that can back up its node while its own step is in flight.
@@ -32,13 +33,9 @@ func (n *node) backupAgent(to string) agent.Func {
 // restore stops the node, restores a backup and starts the node again.
 func (n *node) restore(t *testing.T, from string, agents map[string]agent.Agent, o Options) sqlite.Restored {
 	t.Helper()
-	if err := n.store.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.store.Close())
 	out, err := sqlite.Restore(t.Context(), from, n.path, RenewRestored, sqlite.RestoreOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	n.open(t, agents, o)
 	return out
 }
@@ -47,17 +44,13 @@ func (n *node) restore(t *testing.T, from string, agents map[string]agent.Agent,
 func (n *node) runSummaries() (list []string) {
 	n.t.Helper()
 	rows, err := n.store.Reader().Query("SELECT name, status, attempts, claim_step IS NULL FROM run WHERE name <> '~node' ORDER BY name")
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	defer rows.Close()
 	for rows.Next() {
 		var name, status string
 		var attempts int
 		var free bool
-		if err := rows.Scan(&name, &status, &attempts, &free); err != nil {
-			n.t.Fatalf("%v", err)
-		}
+		testkit.Must(n.t, rows.Scan(&name, &status, &attempts, &free))
 		list = append(list, fmt.Sprintf("%s %s after %d attempts, in flight %v, state %s", name, status, attempts, !free, n.show(name).State))
 	}
 	return list
@@ -72,9 +65,7 @@ func TestRestoredRunsContinueFromTheBackup(t *testing.T) {
 	n = newNode(t, agents, o)
 	submit := func(run, typ, data string) {
 		t.Helper()
-		if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: run, Type: typ, Data: []byte(data), Source: "cli"}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: run, Type: typ, Data: []byte(data), Source: "cli"}))
 	}
 	submit("done", "t", `{"next": "done"}`)
 	submit("paused", "t", "{}")

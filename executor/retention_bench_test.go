@@ -22,15 +22,11 @@ func BenchmarkBesideRetention(b *testing.B) {
 				n := &node{t: b, path: b.TempDir() + "/node.db"}
 				m := &testkit.Clock{}
 				store, err := sqlite.Open(b.Context(), n.path, sqlite.NodeSchema("n1", n.path), sqlite.Options{Create: true, Clocks: m.Clocks()})
-				if err != nil {
-					b.Fatal(err)
-				}
+				testkit.Must(b, err)
 				o := noBackoff
 				o.KeepSteps, o.KeepShipped = 1, day
 				n.Executor = New(store, "n1", singleAgent(scripted), o)
-				if err := n.recoverClaims(b.Context()); err != nil {
-					b.Fatal(err)
-				}
+				testkit.Must(b, n.recoverClaims(b.Context()))
 				data := `{"events": [{"type": "e"}, {"type": "e"}], "state": "` + strings.Repeat("x", size) + `"}`
 				for i := range 4000 * 1024 / max(4096, size) * 2 {
 					n.send("a", fmt.Sprint("r", i%10), fmt.Sprint("in", i), data)
@@ -67,9 +63,7 @@ func BenchmarkBesideRetention(b *testing.B) {
 					default:
 					}
 				}
-				if err := store.Close(); err != nil {
-					b.Fatal(err)
-				}
+				testkit.Must(b, store.Close())
 			}
 			for name, list := range map[string][]time.Duration{"quiet": quiet, "beside": beside} {
 				slices.Sort(list)

@@ -97,9 +97,7 @@ func (n *budgeted) mustFit() {
 func (n *budgeted) number(query string) int {
 	n.t.Helper()
 	v, err := strconv.Atoi(n.value(query))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	testkit.Must(n.t, err)
 	return v
 }
 
@@ -113,7 +111,7 @@ func (n *budgeted) confirm(folds *outbox.FoldTracker) {
 		confirmed.Seqs = append(confirmed.Seqs, int64(n.number("SELECT COALESCE(max(ship_seq), 0) FROM branch")))
 	}
 	folds.Observe("d", 0, &control.Sync{Fold: "f", Consumes: &scope, Confirmed: []control.Confirmed{confirmed}})
-	n.must(nil, folds.Refresh(n.t.Context()))
+	testkit.Must(n.t, folds.Refresh(n.t.Context()))
 }
 
 func TestBudgetDeletesTheOldestHistoryFirst(t *testing.T) {
@@ -171,12 +169,12 @@ func TestBudgetShrinksAnExistingDatabaseOnlyWhenSet(t *testing.T) {
 func TestBudgetDeletesBeforeTheDiskRefusesInputs(t *testing.T) {
 	withBudget(t, scripted, func(n *budgeted) {
 		var others atomic.Int64
-		n.must(nil, n.store.Close())
+		testkit.Must(n.t, n.store.Close())
 		store := testkit.OpenStore(n.t, n.path, "n1", sqlite.Options{Disk: func(string) (float64, float64, error) {
 			return float64(8*mib - others.Load() - filesSize(n.path)), 8 * mib, nil
 		}})
 		n.Executor = New(store, "n1", n.agents, Options{MaxDiskPercent: 50, Limits: Limits{MinFree: mib}})
-		n.must(nil, n.recoverClaims(n.t.Context()))
+		testkit.Must(n.t, n.recoverClaims(n.t.Context()))
 
 		n.feed(200, true, n.emit)
 		if size := filesSize(n.path); size < 2*mib || size > 4*mib {
@@ -328,7 +326,7 @@ func TestUnconfirmedRecordsGoLastWithAWarning(t *testing.T) {
 		folds := outbox.NewFoldTracker(n.newOutbox(), n.log)
 		n.confirm(folds)
 		n.feed(30, true, n.emit)
-		n.must(nil, folds.Refresh(n.t.Context()))
+		testkit.Must(n.t, folds.Refresh(n.t.Context()))
 		n.wantCount(31, "outbox")
 		n.wantCount(1, "run WHERE oldest > 10")
 		if folds.Health() != "" {
@@ -336,7 +334,7 @@ func TestUnconfirmedRecordsGoLastWithAWarning(t *testing.T) {
 		}
 
 		n.feed(100, true, n.emit)
-		n.must(nil, folds.Refresh(n.t.Context()))
+		testkit.Must(n.t, folds.Refresh(n.t.Context()))
 		n.mustFit()
 		if kept := n.number("SELECT count(*) FROM outbox"); kept < 30 || !strings.Contains(folds.Health(), "has deleted") {
 			n.t.Errorf("%d records are left, and the warning is %q", kept, folds.Health())

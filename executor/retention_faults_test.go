@@ -29,9 +29,7 @@ func (n *node) addExpiredRows(m *testkit.Clock) {
 	n.settle()
 	n.ackPending(1000, func(i int) bool { return i == 3 })
 	n.send("a", "r", "dropped", `{"events": [{"type": "e"}]}`)
-	if _, err := admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dropped")}}, ""); err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	n.must(admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dropped")}}, ""))
 	n.settle()
 	n.ackPending(1000, nil)
 	n.runRetention()
@@ -39,9 +37,7 @@ func (n *node) addExpiredRows(m *testkit.Clock) {
 		m.Advance(day)
 		n.runRetention()
 	}
-	if err := n.removeWithoutSweep("over"); err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, n.removeWithoutSweep("over"))
 }
 
 // If a process is killed before any statement of a retention pass, the next process finishes the pass with the same result.
@@ -57,9 +53,7 @@ func TestKilledRetentionIsFinishedByTheNextProcess(t *testing.T) {
 		n.open(t, singleAgent(scripted), o)
 		n.runRetention()
 		all := dump(t, n.store, true)
-		if err := n.store.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.store.Close())
 		left := map[string]string{}
 		for _, table := range []string{"run", "branch", "checkpoint", "outbox", "inbox", "seen", "dead", "remains", "ship_log"} {
 			left[table] = all[table]
@@ -120,9 +114,7 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 		} else {
 			mustEqual(t, fmt.Sprintf("killed at statement %d", k), got, want)
 		}
-		if err := n.store.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.store.Close())
 		if t.Failed() {
 			return
 		}

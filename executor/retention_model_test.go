@@ -200,9 +200,7 @@ func (k *retentionModel) checkRecords() {
 func (n *node) tailEvents(run string, last int) (list []string) {
 	n.t.Helper()
 	at, err := query.TailFrom(context.Background(), n.store, "d", run, last)
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	out, err := query.Tail(context.Background(), n.store, "d", run, &at, last+10, true)
 	if err != nil || out.More {
 		n.t.Fatalf("%v", err)
@@ -251,13 +249,9 @@ func (k *retentionModel) checkAgreement() {
 		// The oldest kept step is most at risk, because its state may be a delta against a pruned step.
 		for _, i := range slices.Compact([]int{0, len(got) - 1}) {
 			some, err := query.EffectsOf(context.Background(), k.some.store, got[i].Branch, got[i].Step)
-			if err != nil {
-				t.Fatalf("%v", err)
-			}
+			testkit.Must(t, err)
 			all, err := query.EffectsOf(context.Background(), k.all.store, want[i].Branch, want[i].Step)
-			if err != nil {
-				t.Fatalf("%v", err)
-			}
+			testkit.Must(t, err)
 			if string(some.State) != string(all.State) || (some.In == nil) != (all.In == nil) || some.In != nil && string(some.In.Data) != string(all.In.Data) {
 				t.Fatalf("step %d of run %s is\n%+v\nwant\n%+v", got[i].Step, run, some, all)
 			}
@@ -296,9 +290,7 @@ func (k *retentionModel) checkAgreement() {
 		}
 	}
 	stats, err := outbox.New(k.some.store, "n1").Stats(context.Background(), "d")
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
+	testkit.Must(t, err)
 	if has, want := fmt.Sprint(stats.Shipped, stats.Dead), fmt.Sprint(len(k.some.recordsInState("shipped")), len(dead)); has != want {
 		t.Fatalf("shipped and dead are counted as %s, want %s", has, want)
 	}

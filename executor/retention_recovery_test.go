@@ -34,7 +34,7 @@ type onCard struct {
 func withCard(t *testing.T, budget int64, test func(n *onCard)) {
 	withBudget(t, scripted, func(b *budgeted) {
 		n := &onCard{budgeted: b}
-		n.must(nil, n.store.Close())
+		testkit.Must(n.t, n.store.Close())
 		store := testkit.OpenStore(n.t, n.path, "n1", sqlite.Options{
 			Clocks: n.clock.Clocks(),
 			Disk:   func(string) (float64, float64, error) { return float64(n.free()), cardSize, nil },
@@ -43,7 +43,7 @@ func withCard(t *testing.T, budget int64, test func(n *onCard)) {
 			MaxDisk: budget, Limits: Limits{MinFree: cardReserve}, KeepShipped: 20 * time.Hour, DedupWindow: time.Hour,
 			Routes: map[string]Route{"valve": {Node: "n2"}}, Logger: slog.New(slog.NewTextHandler(&n.logged, nil)),
 		})
-		n.must(nil, n.recoverClaims(n.t.Context()))
+		testkit.Must(n.t, n.recoverClaims(n.t.Context()))
 		n.folds = outbox.NewFoldTracker(n.newOutbox(), n.log)
 		test(n)
 	})
@@ -255,7 +255,7 @@ func TestReceiptedCommandsOutlastAnOutageThatExceedsTheBudget(t *testing.T) {
 
 func TestBudgetWaitsForNoFoldWhileTheBrokerIsOff(t *testing.T) {
 	withCard(t, testBudget, func(n *onCard) {
-		n.must(nil, n.newOutbox().SetBrokerOff(n.t.Context(), true))
+		testkit.Must(n.t, n.newOutbox().SetBrokerOff(n.t.Context(), true))
 		n.feed(90, false, n.emit) // a burst
 		n.ackPending(1000, nil)
 		n.clean(20 * time.Second)

@@ -165,9 +165,7 @@ func TestRestoreAfterARollbackReusesNoKey(t *testing.T) {
 		}},
 		"file copy": {restore: func(t *testing.T, j *pipeline) {
 			file := filepath.Join(t.TempDir(), "copy.db")
-			if err := os.WriteFile(file, j.takeSnapshot(t).files[j.path], 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.WriteFile(file, j.takeSnapshot(t).files[j.path], 0o600))
 			j.path = filepath.Join(t.TempDir(), "new.db")
 			j.restoreFrom(t, file)
 		}},
@@ -254,9 +252,7 @@ func TestRestoreForksInsideAStepWhoseStartIsDeleted(t *testing.T) {
 		f := j.openFold(t)
 		j.apply(f, j.arrived)
 		shown, err := f.Show(t.Context(), "d", "r", "n1")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		var events []string
 		for _, r := range shown.Records {
 			if r.Type == "e" {
@@ -293,9 +289,7 @@ func (j *pipeline) deliverCommands(to *node) (outcomes []string) {
 	to.settle()
 
 	released, results, err := to.newOutbox().TakeReleased(context.Background())
-	if err != nil {
-		j.t.Fatalf("%v", err)
-	}
+	testkit.Must(j.t, err)
 	for i, in := range released {
 		outcomes = append(outcomes, fmt.Sprint(waiting[record.CommandRef(in.From, in.LSN)], " ", results[i]))
 	}
@@ -465,9 +459,7 @@ func (n *node) visibleHistory(run string) string {
 	d := n.show(run)
 	text := fmt.Sprintln(d.Status, d.Step, string(d.State), d.Pending, d.Dead)
 	chain, err := query.Chain(context.Background(), n.store, "d", run, 10_000)
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
+	testkit.Must(n.t, err)
 	for _, l := range chain {
 		text += fmt.Sprint("\nstep ", l.Step, " ", l.Input)
 		for _, r := range l.Records {
@@ -559,9 +551,7 @@ func TestRestoredNodeAgreesWithAnUnrestoredOne(t *testing.T) {
 		for len(restored.ackPending(1000, nil)) > 0 {
 		}
 		for _, run := range retentionRuns {
-			if _, err := admin.RemoveRun(t.Context(), restored.store, "d", run, ""); err != nil {
-				t1.Fatal(err)
-			}
+			restored.must(admin.RemoveRun(t.Context(), restored.store, "d", run, ""))
 		}
 		if left := restored.value(`SELECT (SELECT count(*) FROM checkpoint) + (SELECT count(*) FROM inbox WHERE run IS NOT NULL)
 			+ (SELECT count(*) FROM outbox WHERE branch NOT IN (SELECT id FROM branch))`); left != "0" {

@@ -12,6 +12,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 var hourlyRetries = Options{BackoffMin: time.Hour, BackoffMax: time.Hour}
@@ -75,9 +76,7 @@ func TestOperatorsPauseKeepsTheError(t *testing.T) {
 			n.drop(1)
 			check("dropping the input", 0)
 
-			if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
-				t.Fatal(err)
-			}
+			n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 			if d := n.show("r"); d.LastError != "" || d.ErrorDetail != "" {
 				t.Errorf("the resumed run has the error %q, with the detail %q", d.LastError, d.ErrorDetail)
 			}
@@ -103,9 +102,7 @@ func TestOperatorsPauseKeepsTheReportOfDamage(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "", "{}")
-	if err := n.stopDamagedRun(t.Context(), 1, &worker{}, nil, sqlite.ErrDamaged); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.stopDamagedRun(t.Context(), 1, &worker{}, nil, sqlite.ErrDamaged))
 
 	n.stop(admin.Pause, "r")
 	if runs := n.damagedRuns(t); !slices.Equal(runs, []string{"r"}) {
@@ -164,9 +161,7 @@ func TestRunStopsRetryingWhenItsInputIsGone(t *testing.T) {
 		"dropped while unhosted": func(t *testing.T, n *node) {
 			n.restart(t, nil, n.o)
 			n.settle()
-			if _, err := admin.DropPending(t.Context(), n.store, "d", "r", ""); err != nil {
-				t.Fatal(err)
-			}
+			n.must(admin.DropPending(t.Context(), n.store, "d", "r", ""))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -235,17 +230,13 @@ func TestEndedRunIsNeitherHeldNorCancelling(t *testing.T) {
 			}), noBackoff)
 			n.send("a", "r", "", "{}")
 			n.settle()
-			if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
-				t.Fatal(err)
-			}
+			n.must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
 			n.stop(admin.Pause, "r")
 			n.stop(admin.Cancel, "r")
 
 			end(t, n)
 			runs, err := query.Runs(t.Context(), n.store, "d", "", "", 1)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			if r := runs[0]; r.Status != "failed" || r.Held || r.Cancelling || r.Pending != 0 {
 				t.Errorf("the run is %+v", r)
 			}
@@ -265,9 +256,7 @@ func TestPauseAndResumeShareTheInputsCorrelation(t *testing.T) {
 		"crash and resume": func(t *testing.T, n *node) {
 			n.claimRetry()
 			n.restart(t, n.agents, n.o)
-			if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
-				t.Fatal(err)
-			}
+			n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -77,12 +77,8 @@ func TestStepsContinueAfterTheClockIsSetBack(t *testing.T) {
 	}), Options{BackoffMin: time.Millisecond, BackoffMax: time.Millisecond})
 	n.exec("UPDATE meta SET clock_us = clock_us + 3600000000")
 	n.send("a", "r", "1", "{}")
-	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "later", Type: "t", Data: []byte("{}"), In: time.Millisecond}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "much-later", Type: "t", Data: []byte("{}"), In: time.Hour}); err != nil {
-		t.Fatal(err)
-	}
+	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "later", Type: "t", Data: []byte("{}"), In: time.Millisecond}))
+	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "much-later", Type: "t", Data: []byte("{}"), In: time.Hour}))
 	n.start(t)
 	testkit.Eventually(t, "both steps are taken", func() bool { return n.show("r").Step == 1 && n.show("later").Step == 1 })
 	if d := n.show("much-later"); d.Status != "waiting" {

@@ -362,9 +362,7 @@ func TestInputsThatAnOperatorAsksForAreNotSkipped(t *testing.T) {
 
 		v = valueLog{}
 		n.rewindWith(admin.Rewinding{Run: "r", AllInputs: true})
-		if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {
-			t.Fatal(err)
-		}
+		n.must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
 		n.sweep()
 		n.settle()
 		v.mustHave(t, "1 2 dead")
@@ -385,9 +383,7 @@ func TestLagIsThatOfTheOldestWaitingInput(t *testing.T) {
 		}
 
 		timer := Input{Tenant: "d", Agent: "a", Run: "timer", Type: "t", Data: []byte("1"), In: 99 * time.Hour}
-		if _, err := n.Submit(t.Context(), timer); err != nil {
-			t.Fatal(err)
-		}
+		n.must(n.Submit(t.Context(), timer))
 		check("a timer", "", 0)
 
 		n.send("a", "r", "1", "1")

@@ -13,6 +13,7 @@ import (
 	"postrider/internal/cli/bench"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/benchtest"
+	"postrider/internal/test/testkit"
 )
 
 // BenchmarkReportSteps compares a whole executor, from its start, with a bare loop over as many runs on the same disk. The
@@ -121,18 +122,14 @@ func (l *bareLoop) exec(st driver.Stmt, args ...any) (id int64) {
 		l.args = append(l.args, driver.NamedValue{Ordinal: i + 1, Value: arg})
 	}
 	res, err := st.(driver.StmtExecContext).ExecContext(context.Background(), l.args)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	testkit.Must(l.t, err)
 	id, _ = res.LastInsertId()
 	return id
 }
 
 func (l *bareLoop) next(r *bareRun) {
 	var unused any
-	if err := l.find.QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 12)...)...); err != nil {
-		l.t.Fatal(err)
-	}
+	testkit.Must(l.t, l.find.QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 12)...)...))
 }
 
 // rate returns steps per second, with group steps in each transaction.

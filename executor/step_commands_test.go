@@ -125,9 +125,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 			n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(receiver)}, o)
 			n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "poison", "id": "p", "data": {}}]}`)
 			id, err := runByName(n, "from")
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			n.work(t.Context(), id, &worker{pool: newPool(nil, 1, 1)})
 			n.send("b", "to", "next", `{}`)
 			prepare(n)

@@ -14,6 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 // returns creates an agent that returns the given effects in order, and empty effects after that.
@@ -199,9 +200,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 		},
 		"worker yields after each step": func(t *testing.T, n *node) {
 			id, err := runByName(n, "r")
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			for range 10 {
 				w := &worker{pool: newPool(nil, 1, 1)}
 				w.pool.saturated.Store(true)
@@ -506,9 +505,7 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 		for rows.Next() {
 			var id, parent, unused int64
 			var step string
-			if err := rows.Scan(&id, &parent, &unused, &step); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, rows.Scan(&id, &parent, &unused, &step))
 			if q == inboxCounts && (strings.HasSuffix(step, "INDEX inbox_pending") || strings.HasSuffix(step, "INDEX inbox_dead")) {
 				continue // these partial indexes hold only the counted rows
 			}

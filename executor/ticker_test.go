@@ -47,9 +47,7 @@ func (n *tickedNode) configure(t *testing.T, specs ...string) {
 	n.options.Schedules = nil
 	for _, text := range specs {
 		spec, err := schedule.Parse(text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		n.options.Schedules = append(n.options.Schedules, Schedule{Spec: spec, Agent: "a", Run: "r"})
 	}
 	n.restartAfter(t, 0)
@@ -90,9 +88,7 @@ func (n *tickedNode) runFor(d, poll time.Duration) {
 		for busy := true; busy; {
 			n.settle()
 			stored, err := n.ticker.Tick(context.Background())
-			if err != nil {
-				n.t.Fatalf("%v", err)
-			}
+			testkit.Must(n.t, err)
 			busy = stored || n.ticker.Delay(time.Second) == 0
 		}
 		if !time.Now().Before(end) {
@@ -197,18 +193,12 @@ func TestTicksDoNotPileUpBehindAPausedRun(t *testing.T) {
 		}
 		n.restartAfter(t, 0)
 		n.reply = nil
-		if _, err := admin.Resume(t.Context(), n.store, record.DefaultTenant, "r", ""); err != nil {
-			t.Fatal(err)
-		}
+		n.must(admin.Resume(t.Context(), n.store, record.DefaultTenant, "r", ""))
 		n.stopping.Store(true) // one step at a time, so that the first schedule is free before the second
 		id, err := runByName(n.node, "r")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		n.work(t.Context(), id, &worker{pool: newPool(nil, 1, 1)})
-		if _, err := n.ticker.Tick(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		n.must(n.ticker.Tick(t.Context()))
 		n.runFor(0, time.Second)
 		n.expect("03-01T22:00:00Z", "03-02T06:00:00Z", "03-04T06:00:00Z missed 1", "03-04T22:00:00Z missed 2")
 	})
@@ -224,9 +214,7 @@ func TestScheduleWaitsForAnEndedRun(t *testing.T) {
 		if logged, inputs := n.log.Count(`reason="the run is done"`), n.value("SELECT count(*) FROM inbox"); logged != 3 || inputs != "1" {
 			t.Errorf("got %d warnings and %s inputs, want 3 and 1", logged, inputs)
 		}
-		if _, err := admin.Reopen(t.Context(), n.store, record.DefaultTenant, "r", ""); err != nil {
-			t.Fatal(err)
-		}
+		n.must(admin.Reopen(t.Context(), n.store, record.DefaultTenant, "r", ""))
 		n.runFor(0, time.Second)
 		n.expect("03-01T12:04:00Z missed 2")
 	})

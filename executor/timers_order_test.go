@@ -49,12 +49,8 @@ func TestTimersWithTheSameTimeFireInArrivalOrder(t *testing.T) {
 				}
 				want = append(want, strconv.Itoa(i))
 				in := Input{Tenant: "d", Agent: "a", Run: "r", ID: want[i], Type: "t", Data: []byte("{}"), AtUS: today.Add(time.Hour).UnixMicro()}
-				if _, err := Submit(t.Context(), n.store, in); err != nil {
-					t.Fatal(err)
-				}
-				if err := n.watchClocks(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				n.must(Submit(t.Context(), n.store, in))
+				testkit.Must(t, n.watchClocks(t.Context()))
 			}
 			advanceTime(time.Hour + time.Second)
 			n.settle()
@@ -107,9 +103,7 @@ func TestRescheduledTimersKeepTheirOrder(t *testing.T) {
 		n.send("a", "r", "set", `{"commands": [`+commands+`]}`)
 		n.settle()
 		w.set(w.now().Add(time.Minute))
-		if err := n.watchClocks(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.watchClocks(t.Context()))
 		if got := n.value("SELECT count(DISTINCT due_us) FROM inbox WHERE at_us IS NOT NULL"); got != "1" {
 			t.Errorf("the timers have %s due times, want 1", got)
 		}

@@ -16,6 +16,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 	"postrider/internal/test/testsize"
 )
 
@@ -161,9 +162,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		if typ == "long" && mode != "running" {
 			continue
 		}
-		if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: typ, Type: typ, Data: []byte("{}"), Source: "cli"}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: typ, Type: typ, Data: []byte("{}"), Source: "cli"}))
 	}
 	stop := n.start(t)
 	start := func() { n.clocks = w.clocks(); n.restart(t, agents, o); stop = n.start(t) }
@@ -199,9 +198,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 	change(again)
 	advanceTime(time.Until(d.start.Add(27 * time.Minute)))
 	for typ, in := range map[string]time.Duration{"busy again": 0, "after": 50 * time.Minute} {
-		if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: strings.ReplaceAll(typ, " ", "-"), Type: typ, Data: []byte("{}"), Source: "cli", In: in}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: strings.ReplaceAll(typ, " ", "-"), Type: typ, Data: []byte("{}"), Source: "cli", In: in}))
 	}
 	n.Wake()
 	advanceTime(time.Until(d.start.Add(100*time.Minute + 30*time.Second)))
@@ -255,9 +252,7 @@ func TestTimersSurviveRestart(t *testing.T) {
 					if !at.IsZero() {
 						input.AtUS = at.UnixMicro()
 					}
-					if _, err := Submit(t.Context(), n.store, input); err != nil {
-						t.Fatal(err)
-					}
+					n.must(Submit(t.Context(), n.store, input))
 				}
 				submit("r1", "in", time.Hour, time.Time{})
 				submit("r2", "at", 0, today.Add(time.Hour))
@@ -300,9 +295,7 @@ func TestTimerIsNotDueAtStartWhenTheClockWasSetBack(t *testing.T) {
 		})
 		o := Options{Poll: 10 * time.Second}
 		n := newNodeOn(t, w, dir, agents, o)
-		if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", Type: "at", Data: []byte("{}"), Source: "cli", AtUS: today.Add(time.Hour).UnixMicro()}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", Type: "at", Data: []byte("{}"), Source: "cli", AtUS: today.Add(time.Hour).UnixMicro()}))
 		stop := n.start(t)
 		advanceTime(time.Minute)
 		stop()
@@ -328,9 +321,7 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	n.restart(t, map[string]agent.Agent{"a": agent.Func(scripted), "broken": n.agents["broken"]}, Options{})
 	at := func(agentName, run string, due time.Time) {
 		t.Helper()
-		if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: agentName, Run: run, Type: "t", Data: []byte("{}"), Source: "cli", AtUS: due.UnixMicro()}); err != nil {
-			t.Fatal(err)
-		}
+		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: agentName, Run: run, Type: "t", Data: []byte("{}"), Source: "cli", AtUS: due.UnixMicro()}))
 	}
 	hour := time.Now().Truncate(time.Millisecond).Add(time.Hour)
 	const many = 2*inbox.TimerBatchSize + 7
@@ -349,15 +340,11 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	if pausedBefore == "" {
 		t.Fatal("no run waits for its next attempt")
 	}
-	if err := n.watchClocks(t.Context()); err != nil { // as at start-up
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.watchClocks(t.Context())) // as at start-up
 	seqBefore := n.value("SELECT commit_seq FROM meta")
 	look := func() {
 		t.Helper()
-		if err := n.watchClocks(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, n.watchClocks(t.Context()))
 	}
 	look()
 	if seq := n.value("SELECT commit_seq FROM meta"); seq != seqBefore {
@@ -399,9 +386,7 @@ func TestOrderOfRescheduledTimers(t *testing.T) {
 		if !at.IsZero() {
 			input.AtUS = at.UnixMicro()
 		}
-		if _, err := Submit(t.Context(), n.store, input); err != nil {
-			t.Fatal(err)
-		}
+		n.must(Submit(t.Context(), n.store, input))
 	}
 	submit("at 20m", 0, now.Add(20*time.Minute))
 	submit("at 2h", 0, now.Add(2*time.Hour))
@@ -409,13 +394,9 @@ func TestOrderOfRescheduledTimers(t *testing.T) {
 	submit("past", 0, now.Add(-time.Hour))
 	submit("plain", 0, time.Time{})
 	submit("in 2h", 2*time.Hour, time.Time{})
-	if err := n.watchClocks(t.Context()); err != nil { // as at start-up
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.watchClocks(t.Context())) // as at start-up
 	ahead.Store(int64(time.Hour))
-	if err := n.watchClocks(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, n.watchClocks(t.Context()))
 	n.settle()
 	// Timers that the clock jumped past follow the inputs that were due, in the order of their times.
 	if got, want := n.stepInputs("r"), []string{"past", "plain", "at 10m", "at 20m"}; !slices.Equal(got, want) {
@@ -437,9 +418,7 @@ func TestDowntimeCountsAsAtMostOneDay(t *testing.T) {
 			t.Helper()
 			us := n.value("SELECT skip_us FROM meta")
 			d, err := time.ParseDuration(us + "us")
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			return d.Round(time.Hour)
 		}
 		stop := n.start(t)

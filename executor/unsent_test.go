@@ -43,9 +43,7 @@ func (n *expiringNode) skipExpired() {
 		if box.Expired(&it.Record) {
 			s.Expired = []int64{it.LSN}
 		}
-		if err := box.Ack(context.Background(), n.fence, []outbox.Shipped{s}); err != nil {
-			n.t.Fatalf("%v", err)
-		}
+		testkit.Must(n.t, box.Ack(context.Background(), n.fence, []outbox.Shipped{s}))
 	}
 	n.session()
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/test/testkit"
 )
 
 // A node continues from a schema 1 database where the old node stopped.
@@ -85,15 +86,11 @@ func createSchema1Database(t *testing.T, path string) {
 	t.Helper()
 	read := func(name string) string {
 		b, err := os.ReadFile(filepath.Join("..", "testdata", "schema", name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return string(b)
 	}
 	db, err := sql.Open("sqlite", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for _, text := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "PRAGMA journal_mode = WAL",
 		read("node-1.sql"), read("node-1-rows.sql"),
 		"PRAGMA application_id = 0x50535452", "PRAGMA user_version = 1"} {
@@ -101,7 +98,5 @@ func createSchema1Database(t *testing.T, path string) {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(db.Close(), os.WriteFile(path+".epoch", []byte(`{"epoch":1796058085,"instance":"X"}`), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(db.Close(), os.WriteFile(path+".epoch", []byte(`{"epoch":1796058085,"instance":"X"}`), 0o600)))
 }

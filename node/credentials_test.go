@@ -24,9 +24,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	broker, ca, dir, began := mqtttest.NewFake(t), mqtttest.NewCA(t), t.TempDir(), time.Now()
 	from, to := began.Add(-time.Hour), began.Add(time.Hour)
 	pair, err := tls.LoadX509KeyPair(ca.Issue("127.0.0.1", from, to))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var wanted atomic.Value // the expected name in the client's certificate
 	wanted.Store("old")
 	addr := mqtttest.TLS(t, &tls.Config{
@@ -42,9 +40,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	broker.OnLogin(func(user, password string) bool { return user == "line-1" && password == "s3cret 1" })
 	write := func(secret string) {
 		t.Helper()
-		if err := os.WriteFile(password, []byte(secret+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(password, []byte(secret+"\n"), 0o600))
 	}
 	write("s3cret 0")
 	reach := Broker{URL: "tls://" + addr, User: "line-1", PasswordFile: password, CAFile: ca.File}
@@ -87,18 +83,14 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	arrives(`{"n":1}`)
 	testkit.Eventually(t, "the inbound connection is up too", func() bool { return strings.Contains(log.String(), "subscribed to inputs") })
 
-	if err := os.Remove(password); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(password))
 	broker.Cut()
 	awaitReason("password: no such file")
 	step("2")
 	broker.OnLogin(func(_, password string) bool { return password == "s3cret 2" })
 	wanted.Store("new")
 	cert, key := ca.Issue("new", from, to)
-	if err := errors.Join(os.Rename(cert, reach.CertFile), os.Rename(key, reach.KeyFile)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(os.Rename(cert, reach.CertFile), os.Rename(key, reach.KeyFile)))
 	write("s3cret 2")
 	arrives(`{"n":2}`)
 

@@ -24,9 +24,7 @@ func TestUnsafeFileSystemLogsAWarning(t *testing.T) {
 		o.Logger = log
 		open(t, newPath(t), o)
 		f, err := openFold(t.Context(), filepath.Join(dir, "f.db"), "", log, prometheus.NewRegistry(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer f.close()
 		want := 0
 		if kind != "" {

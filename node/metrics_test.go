@@ -71,14 +71,10 @@ func realMetrics(t *testing.T) map[string]*metric {
 	node := &registry{prometheus.NewRegistry(), map[string]*metric{}}
 	path := filepath.Join(dir, "n.db")
 	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n", path), sqlite.Options{Create: true, Metrics: node})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer store.Close()
 	counter, err := kind.New("go", "counter", "counter", kind.ExecOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	box := outbox.New(store, "n")
 	node.MustRegister(box, executor.New(store, "n", map[string]agent.Agent{"counter": counter}, executor.Options{Metrics: node}))
 	node.MustRegister(runner.New(store, agent.Tools{"pay": nil}, runner.Options{Metrics: node}))
@@ -95,9 +91,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 
 	other := &registry{prometheus.NewRegistry(), node.metrics} // another process
 	f, err := fold.Open(t.Context(), filepath.Join(dir, "f.db"), fold.Options{Metrics: other, Store: sqlite.Options{Create: true, Metrics: other}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer f.Close()
 	state := `{"node":"n","instance":"i","problems":[{"check":"lag","status":"degraded"}]}` // creates a series
 	_, err = f.Apply(t.Context(), []fold.Arrived{fold.Arrive(record.Topics{}, record.Topics{}.NodeState("n"), []byte(state))})
@@ -108,9 +102,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 
 	for _, r := range []*registry{node, other} {
 		families, err := r.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, f := range families {
 			m := r.metrics[f.GetName()]
 			m.kind = f.GetType().String()
@@ -130,9 +122,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 func TestEveryMetricIsDocumented(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../docs/reference/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	want := slices.Sorted(maps.Keys(realMetrics(t)))
 	var got []string
 	for _, row := range regexp.MustCompile("(?m)^\\| `(postrider_\\w+)` ").FindAllSubmatch(page, -1) {

@@ -23,22 +23,16 @@ func TestRelayStoresNoInputsBeforeItsNodeHasRun(t *testing.T) {
 	testkit.Eventually(t, "the relay is subscribed to inputs", logged("subscribed to inputs"))
 
 	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker.URL, ClientID: "sender"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	d := c.Publish("postrider/v1/acme/nodes/n1/inbox", false,
 		[]byte(`{"specversion":"1.0","id":"1","source":"/shop","type":"order","toagent":"a","torun":"r","data":1}`))
 	testkit.Receive(t, "PUBACK", d.Done())
-	if err := d.Error(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.Error())
 	testkit.Eventually(t, "the reason is logged", logged("the node has not run yet"))
 	count := func(query string) (n int) {
 		t.Helper()
-		if err := store.Get(t.Context(), query, nil, &n); err != nil {
-			t.Fatal(err)
-		}
+		must(t, store.Get(t.Context(), query, nil, &n))
 		return n
 	}
 	if n := count("SELECT count(*) FROM inbox"); n != 0 {

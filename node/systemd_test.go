@@ -24,9 +24,7 @@ func TestProgressChecksFailOnlyWhenTheNodeHangs(t *testing.T) {
 		})
 		n, err := Open(t.Context(), filepath.Join(t.TempDir(), "n.db"),
 			Options{Name: "n", Agents: map[string]agent.Agent{"hang": hang}, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer n.Close()

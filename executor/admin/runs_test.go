@@ -34,9 +34,7 @@ func TestResumeAllVisitsEachRunOnceInBatches(t *testing.T) {
 		END`)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	resumed, err := ResumeAll(t.Context(), store, "t", "", "fixed")
 	if err != nil || len(resumed) != runs {
 		t.Fatalf("resumed %d runs, want %d: %v", len(resumed), runs, err)

@@ -22,9 +22,7 @@ func execute(t *testing.T, store *sqlite.Store, statement string, args ...any) {
 		_, _, err := tx.Exec(ctx, statement, args...)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 }
 
 // insertRuns stores the runs of a query that selects a tenant, a name, an agent and a status. Each gets an empty branch.

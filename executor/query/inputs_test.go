@@ -41,9 +41,7 @@ func findWhileRouted(hosted int) func(*testing.T) {
 		for call := int64(1); ; call++ {
 			exec("UPDATE agent SET hosted = 0")
 			sent, err := inbox.Submit(t.Context(), writer, writer.Write, inbox.Input{Tenant: "d", Agent: "a", Run: fmt.Sprint("r", call), Type: "t", Data: []byte("{}")})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			var routed atomic.Bool
 			ctx := testkit.OnDoneCall(t.Context(), call, func() {
 				exec("UPDATE agent SET hosted = ?", hosted)
@@ -74,9 +72,7 @@ func TestInputsRejectsAnUnusableFilter(t *testing.T) {
 	if err == nil {
 		_, err = inbox.Submit(ctx, store, store.Write, inbox.Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")})
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for _, f := range []InputFilter{
 		{Limit: 1},
 		{Limit: 1, States: []string{"unknown"}},

@@ -113,9 +113,7 @@ func test(t *testing.T, o runner.Options, body func(w *world)) {
 
 func (w *world) must(err error) {
 	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
+	testkit.Must(w, err)
 }
 
 // restart starts the executor and the runner with the current settings.

@@ -39,9 +39,7 @@ func TestRecordedLSNsAreStoredAsRanges(t *testing.T) {
 				}
 				return err
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			known[lsn] = true
 		}
 		ranges := 0

@@ -50,9 +50,7 @@ func newHandOverFixture(t *testing.T) *handOverFixture {
 
 func (f *handOverFixture) must(err error) {
 	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testkit.Must(f.t, err)
 }
 
 func (f *handOverFixture) notify() { f.phases = append(f.phases, "send") }

@@ -22,9 +22,7 @@ func TestHeadsOfExpiredRunsAreBounded(t *testing.T) {
 			_, _, err := tx.Exec(ctx, statement)
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 	}
 
 	got, err := (&Cleaner{store: store}).listReleasedHeads(t.Context(), 2)

@@ -26,9 +26,7 @@ func TestPassPrunesSettledRetainedTopics(t *testing.T) {
 	for more := true; more && err == nil; {
 		more, err = c.RunBatch(t.Context())
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var left int
 	if err := store.Get(t.Context(), "SELECT count(*) FROM retained", nil, &left); err != nil || left != 0 {
 		t.Errorf("%d topics are left: %v", left, err)

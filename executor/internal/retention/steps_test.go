@@ -19,9 +19,7 @@ func TestRewindInvalidatesAPrunePlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		must := func(_ any, err error) {
 			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 		}
 		store := testkit.NewStore(t, sqlite.Options{})
 		emit := agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {

@@ -69,9 +69,7 @@ func (p project) command() string {
 
 func (p project) must(err error) {
 	p.Helper()
-	if err != nil {
-		p.Fatal(err)
-	}
+	testkit.Must(p, err)
 }
 
 // write replaces a file atomically.

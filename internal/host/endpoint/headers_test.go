@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/testkit"
 )
 
 func sent(t *testing.T, name string, values ...string) string {
@@ -31,13 +33,9 @@ func TestHeaderRules(t *testing.T) {
 	t.Setenv("TOKEN", "hunter2")
 	t.Setenv("QUOTED", "\"hunter2\"\r")
 	for name, text := range map[string]string{"token": "\ufeffhunter2\r\n", "empty": "\n", "lines": "hunter2\nX: y", "open": "a"} {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(name, []byte(text), 0o600))
 	}
-	if err := os.Chmod("open", 0o644); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Chmod("open", 0o644))
 
 	const bearer = "map[Authorization:[Bearer hunter2]]"
 	for value, want := range map[string]string{

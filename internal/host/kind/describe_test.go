@@ -4,19 +4,17 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/testkit"
 )
 
 func TestDescribedCommandHasOnlyExistingProgramsAndSources(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("DIR", "shop")
 	t.Setenv("KEY", "s3cret")
-	if err := os.Mkdir("shop", 0o700); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Mkdir("shop", 0o700))
 	for _, name := range []string{"shop/app.py", "python3"} {
-		if err := os.WriteFile(name, nil, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(name, nil, 0o700))
 	}
 
 	for command, want := range map[string]string{

@@ -123,9 +123,7 @@ func TestDetachedChildDoesNotBlock(t *testing.T) {
 	}
 	h.waitLog("escaped", 1)
 	pid, err := strconv.Atoi(regexp.MustCompile(`escaped (\d+)`).FindStringSubmatch(h.log.String())[1])
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	closed := make(chan error, 1)
 	go func() { closed <- h.Close(context.Background()) }()
 	testkit.Receive(t, "Close to return", closed)

@@ -17,19 +17,13 @@ func TestAKilledNodeLeavesNoAgentBehind(t *testing.T) {
 	fifo := newLivenessFIFO(t)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM=node", "HOLD="+fifo.path, "NODE_COMMAND="+odd("silent"))
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := fifo.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, cmd.Start())
+	testkit.Must(t, fifo.r.SetReadDeadline(time.Now().Add(testkit.Timeout)))
 	line := waitHeld(t, fifo)
 	if line != "held\n" {
 		t.Errorf("read %q", line)
 	}
-	if err := cmd.Process.Signal(syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, cmd.Process.Signal(syscall.SIGKILL))
 	_ = cmd.Wait()
 	if b, err := bufio.NewReader(fifo.r).ReadByte(); err == nil || os.IsTimeout(err) {
 		t.Errorf("the agent is still running: read %q, %v", b, err)

@@ -37,9 +37,7 @@ func testCounter(t *testing.T, a agent.Agent) {
 		s.Number = int64(i + 1)
 		s.Input.ID = `odd "id" \ ,"tenant": <é> ` + strconv.Itoa(i)
 		eff, err := a.Step(t.Context(), s)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for _, b := range [][]byte{eff.State, eff.Events[0].Data} {
 			var got struct{ N int }
 			if err := json.Unmarshal(b, &got); err != nil || got.N != i+1 {
@@ -108,9 +106,7 @@ func TestStateAndDataSurviveTheRoundTrip(t *testing.T) {
 	s.State = json.RawMessage(`{"n": 9007199254740993, "x":"\ud800\u00e9é<", "input":0.10}`)
 	s.Input.Data = json.RawMessage(`[-0.0,{"a":1,"a":2}]`)
 	eff, err := h.Step(t.Context(), s)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if string(eff.State) != string(s.State) || string(eff.Events[1].Data) != string(s.Input.Data) {
 		t.Errorf("state %s\ndata %s", eff.State, eff.Events[1].Data)
 	}
@@ -209,9 +205,7 @@ func TestAStaleReplyIsDroppedAndLogged(t *testing.T) {
 	if second := h.pid("y"); second != first {
 		t.Error("the process was replaced")
 	}
-	if err := h.Close(t.Context()); err != nil { // ensures that all output has been read
-		t.Fatal(err)
-	}
+	testkit.Must(t, h.Close(t.Context())) // ensures that all output has been read
 	if n := log.Count("stale reply dropped"); n != 6 {
 		t.Errorf("%d stale replies, want 3 per step", n)
 	}
@@ -278,9 +272,7 @@ func TestLogFloodDoesNotBlockSteps(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := h.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, h.Close(t.Context()))
 	// Every line is logged or counted as dropped: three floods, each with 20,000 log lines and one stderr line.
 	sum := h.log.Count("text=flood") + h.log.Count("text=eee")
 	if sum > 30_000 { // far above the rate limit, even on a slow machine
@@ -288,9 +280,7 @@ func TestLogFloodDoesNotBlockSteps(t *testing.T) {
 	}
 	for _, m := range regexp.MustCompile(`lines dropped" .*lines=([0-9]+)`).FindAllStringSubmatch(h.log.String(), -1) {
 		n, err := strconv.Atoi(m[1])
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		sum += n
 	}
 	if sum != 60_003 {

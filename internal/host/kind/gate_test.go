@@ -19,9 +19,7 @@ func TestCandidateDoesNotMakeTheLastOldProcessSurplus(t *testing.T) {
 	steps.Wait()
 
 	c := h.NewCandidate()
-	if err := c.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, c.Start(t.Context()))
 	h.stopping.Add(1)
 	h.shrink()
 	c.Discard(t.Context())

@@ -52,9 +52,7 @@ func (h *host) startSteps(n int) *sync.WaitGroup {
 func blocking(t *testing.T) (command string, release func()) {
 	gate := filepath.Join(t.TempDir(), "gate")
 	return odd("gated", gate), func() {
-		if err := os.WriteFile(gate, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(gate, nil, 0o600))
 	}
 }
 
@@ -143,9 +141,7 @@ func TestProcessThatWaitsForTheNodeDoesNotGrowThePool(t *testing.T) {
 		ignore := func(io.Reader) {}
 		child, err := subprocess.Start(subprocess.ShellCommand("cat"),
 			subprocess.Options{ReadStdout: ignore, ReadStderr: ignore})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		defer child.Kill(t.Context())
 
 		p := &process{child: child, usage: usage{busy: true}, call: &call{step: &agent.Step{}, wrote: make(chan struct{})}}

@@ -56,13 +56,9 @@ func (h *host) gateOnLog(s string, n int) { h.ready = func() { h.waitLog(s, n) }
 func (h *host) pid(input string) int {
 	h.t.Helper()
 	eff, err := h.step(input)
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	testkit.Must(h.t, err)
 	pid, err := strconv.Atoi(string(eff.Events[0].Data))
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	testkit.Must(h.t, err)
 	return pid
 }
 
@@ -130,9 +126,7 @@ type livenessFIFO struct {
 // waitAllExited fails the test unless at least one process opened the FIFO and all such processes exit.
 func (h livenessFIFO) waitAllExited() {
 	h.t.Helper()
-	if err := h.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
-		h.t.Fatal(err)
-	}
+	testkit.Must(h.t, h.r.SetReadDeadline(time.Now().Add(testkit.Timeout)))
 	if b, err := io.ReadAll(h.r); err != nil || !strings.HasPrefix(string(b), "held\n") {
 		h.t.Errorf("read %q, %v from the FIFO: a process is still running, or none opened it", b, err)
 	}
@@ -141,13 +135,9 @@ func (h livenessFIFO) waitAllExited() {
 func newLivenessFIFO(t *testing.T) livenessFIFO {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "hold")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, syscall.Mkfifo(path, 0o600))
 	r, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { r.Close() })
 	return livenessFIFO{t, path, r}
 }

@@ -31,9 +31,7 @@ func withSecrets(base string) string {
 func newHTTPAgent(t *testing.T, base string, timeout time.Duration) *HTTP {
 	t.Helper()
 	h, err := NewHTTP("a", withSecrets(base), ExecOptions{StepTimeout: cmp.Or(timeout, testkit.Timeout)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = h.Close(t.Context()) })
 	return h
 }
@@ -314,9 +312,7 @@ func TestHTTPSpecs(t *testing.T) {
 func TestHTTPAgentSendsItsHeaders(t *testing.T) {
 	t.Setenv("TEST_TOKEN", "s3cret-token")
 	rule, err := endpoint.ParseHeaderRule("a=Authorization: Bearer ${TEST_TOKEN}")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	url := serve(t, func(w http.ResponseWriter, r *http.Request, _ string) {
 		if got := r.Header.Get("Authorization"); got != "Bearer s3cret-token" {
 			t.Errorf("Authorization: %q", got)
@@ -325,9 +321,7 @@ func TestHTTPAgentSendsItsHeaders(t *testing.T) {
 	})
 
 	h, err := NewHTTP("a", url, ExecOptions{Headers: endpoint.HeaderRules{rule}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	checkFailure(t, h, step("x"), false, `status 401 Unauthorized with the body "bad xxxxx`)
 }
 

@@ -48,9 +48,7 @@ func TestParseSpec(t *testing.T) {
 
 func TestNewKnowsItsKinds(t *testing.T) {
 	a, err := New("exec", "a", odd("ok"), ExecOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if _, err := a.Step(t.Context(), step("x")); err != nil {
 		t.Error(err)
 	}
@@ -68,9 +66,7 @@ func TestMissingProgramIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	for name, mode := range map[string]os.FileMode{"tool": 0o755, "text": 0o644} {
-		if err := os.WriteFile(name, []byte("#!/bin/sh\n"), mode); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(name, []byte("#!/bin/sh\n"), mode))
 	}
 	path := os.Getenv("PATH")
 	for command, want := range map[string]string{
@@ -94,9 +90,7 @@ func TestMissingProgramIsRefused(t *testing.T) {
 
 func TestGoCounterCounts(t *testing.T) {
 	a, err := New("go", "counter", "counter", ExecOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	testCounter(t, a)
 	s := step("x")
 	s.State = []byte(`{"n":"three"}`)

@@ -16,9 +16,7 @@ import (
 
 func writeFile(t *testing.T, path, content string) {
 	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o700)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o700)))
 }
 
 func TestFindSources(t *testing.T) {
@@ -137,9 +135,7 @@ func (f reloadFixture) runs(version string) {
 
 func (f reloadFixture) saveByRename(version int) {
 	writeFile(f.t, f.script+".tmp", versioned(version))
-	if err := os.Rename(f.script+".tmp", f.script); err != nil {
-		f.t.Fatal(err)
-	}
+	testkit.Must(f.t, os.Rename(f.script+".tmp", f.script))
 }
 
 func TestEditedAgentIsReloadedBeforeTheNextStep(t *testing.T) {
@@ -151,18 +147,12 @@ func TestEditedAgentIsReloadedBeforeTheNextStep(t *testing.T) {
 	f.runs("2")
 
 	info, err := os.Stat(f.script)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	writeFile(t, f.script, versioned(3))
-	if err := os.Chtimes(f.script, time.Time{}, info.ModTime()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Chtimes(f.script, time.Time{}, info.ModTime()))
 	f.runs("3")
 
-	if err := os.Remove(f.script); err != nil { // in the middle of a save
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Remove(f.script)) // in the middle of a save
 	f.runs("3")
 	writeFile(t, f.script, versioned(4))
 	f.runs("4")
@@ -183,9 +173,7 @@ func TestAgentIsNotReloadedByDefault(t *testing.T) {
 func TestReloadLetsAStepInFlightFinish(t *testing.T) {
 	t.Parallel()
 	f := newReloadFixture(t, ExecOptions{Reload: true, Procs: 2})
-	if err := os.Remove(f.gate); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Remove(f.gate))
 	done := make(chan struct{}, 2)
 	go func() { f.runs("1"); done <- struct{}{} }()
 	f.waitLog("in flight", 1)

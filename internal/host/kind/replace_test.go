@@ -12,9 +12,7 @@ import (
 // hold starts a step that stays in flight until the gate opens. finish opens the gate and waits for the step.
 func (f reloadFixture) hold(version string) (finish func()) {
 	f.t.Helper()
-	if err := os.RemoveAll(f.gate); err != nil {
-		f.t.Fatal(err)
-	}
+	testkit.Must(f.t, os.RemoveAll(f.gate))
 
 	started := f.log.Count("in flight")
 	done := make(chan struct{})
@@ -61,9 +59,7 @@ func TestOldProcessOutlivesAnEditThatCompletesNoStep(t *testing.T) {
 			f := newReloadFixture(t, ExecOptions{Procs: 2})
 			finish := f.hold("1")
 			writeFile(t, f.script+".tmp", code)
-			if err := os.Rename(f.script+".tmp", f.script); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, os.Rename(f.script+".tmp", f.script))
 
 			if _, err := f.step("x"); err == nil {
 				t.Fatal("the edited agent completed a step")
@@ -84,9 +80,7 @@ func TestEditDuringTheStartOfAProcessIsNoticed(t *testing.T) {
 		"exec sh 'my agent.sh' data.txt gate", ExecOptions{Procs: 2})
 	finishOld := f.hold("1")
 
-	if err := os.Remove(startGate); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Remove(startGate))
 	done := make(chan struct{})
 	go func() { defer close(done); f.runs("2") }()
 	f.waitLog("starting", 2)
@@ -103,9 +97,7 @@ func TestReplacedProgramInThePathIsNoticed(t *testing.T) {
 	dir := filepath.Dir(f.script)
 	install := func(version int) {
 		writeFile(t, filepath.Join(dir, "new"), "#!/bin/sh\n"+versioned(version))
-		if err := os.Rename(filepath.Join(dir, "new"), filepath.Join(dir, "my-agent")); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.Rename(filepath.Join(dir, "new"), filepath.Join(dir, "my-agent")))
 	}
 	install(1)
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
@@ -125,9 +117,7 @@ func TestReloadReplacesIdleAndBusyProcesses(t *testing.T) {
 	finish := f.hold("1")
 
 	f.saveByRename(2)
-	if err := f.Reload(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, f.Reload(t.Context()))
 	f.waitLog("agent process exited", 1)
 	finish()
 	f.waitLog("agent process exited", 2)
@@ -140,9 +130,7 @@ func TestReloadReplacesProcessesWithoutAnEdit(t *testing.T) {
 	for _, dev := range []bool{false, true} {
 		f := newReloadFixture(t, ExecOptions{Reload: dev})
 		f.runs("1")
-		if err := f.Reload(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, f.Reload(t.Context()))
 
 		f.waitLog("agent process exited", 1)
 		f.runs("1")
@@ -162,9 +150,7 @@ func TestFailedReloadKeepsTheOldProcesses(t *testing.T) {
 		f := newReloadFixture(t, ExecOptions{})
 		f.runs("1")
 		writeFile(t, f.script+".tmp", code)
-		if err := os.Rename(f.script+".tmp", f.script); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.Rename(f.script+".tmp", f.script))
 
 		checkError(t, f.Reload(t.Context()), want)
 		f.runs("1")
@@ -182,9 +168,7 @@ func TestFailedReloadSaysIfNoOldProcessIsLeft(t *testing.T) {
 func TestReloadedProcessMayExitBeforeItsFirstStep(t *testing.T) {
 	t.Parallel()
 	f := newReloadFixture(t, ExecOptions{})
-	if err := f.Reload(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, f.Reload(t.Context()))
 
 	f.idle[0].child.Kill(t.Context())
 	f.runs("1")
@@ -199,9 +183,7 @@ func TestCloseEndsAReload(t *testing.T) {
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := h.Close(ended); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, h.Close(ended))
 	testkit.Receive(t, "the reload to end", reloaded)
 	checkError(t, h.Reload(t.Context()), "shut down")
 	if started, exited := h.log.Count("process started"), h.log.Count("process exited"); started != 1 || exited != 1 {

@@ -14,6 +14,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"postrider/agent"
+	"postrider/internal/test/testkit"
 )
 
 // loadSchema compiles a published schema, which also checks it against the 2020-12 metaschema.
@@ -22,9 +23,7 @@ func loadSchema(t testing.TB, name string) *jsonschema.Schema {
 	c := jsonschema.NewCompiler()
 	c.AssertFormat()
 	schema, err := c.Compile("../../../docs/schemas/" + name + ".schema.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return schema
 }
 
@@ -57,9 +56,7 @@ func TestRequestSchemaDescribesTheRequest(t *testing.T) {
 	for _, s := range []agent.Step{step("x"), retry, continued, cancelled} {
 		frame := appendFrame(nil, s, true)
 		var request map[string]any
-		if err := json.Unmarshal(frame, &request); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, json.Unmarshal(frame, &request))
 		if err := validate(schema, frame); err != nil {
 			t.Errorf("%s%v", frame, err)
 		}
@@ -83,9 +80,7 @@ func TestRequestSchemaDescribesTheRequest(t *testing.T) {
 func TestDocumentedExamplesMatchTheSchemas(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/reference/agent-protocol.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	requests, replies, _ := bytes.Cut(page, []byte("\n## The reply\n"))
 	for name, text := range map[string][]byte{"request": requests, "reply": replies} {
 		examples := regexp.MustCompile("(?s)```json\n(.*?)```").FindAllSubmatch(text, -1)
@@ -173,9 +168,7 @@ func TestReplySchemaAgreesWithTheDecoder(t *testing.T) {
 	seen := map[string]int{}
 	for range 20_000 {
 		b, err := json.Marshal(g.object(schema))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		r, err := agent.DecodeReply(b)
 		accepted := err == nil && hasRequiredFields(r.Effects)
 		if schemaErr := validate(schema, b); accepted != (schemaErr == nil) {

@@ -119,9 +119,7 @@ func TestSharedWatchesASettingsFile(t *testing.T) {
 	s.Watch([]string{file}, time.Now())
 	wantEdit := func(what string, errs ...error) {
 		t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, errors.Join(errs...))
 		if want := s.watcher.version + 1; s.Version() != want {
 			t.Errorf("%s was not noticed", what)
 		} else if s.Version() != want {

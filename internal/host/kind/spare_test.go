@@ -32,9 +32,7 @@ func TestWaitingFunctionsLeaveAStartedProcessToOtherAgents(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 				defer cancel()
 				effects, err := h.Step(ctx, step("press"))
-				if err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, err)
 				return string(effects.State)
 			}
 			first := lamp()

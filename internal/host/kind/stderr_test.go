@@ -9,6 +9,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/test/testkit"
 )
 
 // perRequest returns an agent that runs body for each request, with the variables id (JSON) and run, and the function reply.
@@ -40,9 +41,7 @@ func TestStderrBeforeAReplyNamesItsRun(t *testing.T) {
 		ExecOptions{})
 	for i := range subprocess.MaxLogRate / 4 {
 		run := fmt.Sprint("r", i)
-		if err := h.stepOf(run); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, h.stepOf(run))
 
 		for _, text := range []string{"out", "log", "err", "rest"} {
 			want := fmt.Sprintf(`component=exec agent=agent-%s tenant=t run=%[1]s step=1 text="%s %[1]s"`, run, text)
@@ -66,9 +65,7 @@ func TestFailureHasOnlyItsOwnStderr(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHost(t, perRequest(`if [ "$run" = other ]; then printf 'secret\nsecret' >&2; reply; else `+c.body+"; fi"), ExecOptions{})
-			if err := h.stepOf("other"); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, h.stepOf("other"))
 			if err := h.stepOf("r"); err == nil || detailOf(err) != c.want || strings.Contains(err.Error(), "secret") {
 				t.Errorf("got error %v with the detail %q, want the detail %q", err, detailOf(err), c.want)
 			}

@@ -11,9 +11,7 @@ import (
 func TestErrorQuotesTextFromBeforeTheFirstStep(t *testing.T) {
 	t.Parallel()
 	p, err := NewExec("a", "echo hello", ExecOptions{}).startProcess()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	testkit.Receive(t, "the process has exited", p.child.Done)
 	got := p.invoke(t.Context(), new(step("1")), []byte("{}\n"), testkit.Timeout)
 	if got.fault == nil || !strings.Contains(got.fault.Error(), `plain text "hello"`) {

@@ -91,13 +91,9 @@ func newChatWith(t testingT, settings string, tools agent.Tools, model llmtest.M
 func newAgent(t testingT, url, settings string, o Options) *Agent {
 	t.Helper()
 	f, err := parseFile("agent.md", []byte("---\nmodel: m\nbase_url: "+url+"\n"+settings+"\n---\nYou look after pumps.\n"))
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
+	testkit.Must(t, err)
 	a, err := New("pumps", f, o)
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
+	testkit.Must(t, err)
 	a.wait = func(context.Context, time.Duration) bool { return true }
 	return a
 }

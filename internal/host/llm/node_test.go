@@ -34,9 +34,7 @@ func startNode(t *testing.T, settings string, model llmtest.Model, unattended ..
 	n, err := node.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"),
 		node.Options{Name: "n1", Agents: map[string]agent.Agent{"pumps": a}, Tools: tools,
 			Unattended: unattended, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := n.Run(t.Context()); err != nil {
@@ -94,9 +92,7 @@ func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 			}
 		}
 		var size int64
-		if err := h.Store().Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &size); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, h.Store().Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &size))
 		sizes = append(sizes, size)
 	}
 	first, second := sizes[1]-sizes[0], sizes[2]-sizes[1]

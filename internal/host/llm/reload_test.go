@@ -29,14 +29,10 @@ func newEditedAgent(t *testing.T, onRequest func(model string)) *editedAgent {
 	e.save("model: old")
 
 	f, err := Load(e.path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	o := Options{Tools: testTools()}
 	a, err := New("pumps", f, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 
 	e.Reloadable = NewReloadable("pumps", a, o)
 	t.Cleanup(func() { _ = e.Close(t.Context()) })
@@ -44,9 +40,7 @@ func newEditedAgent(t *testing.T, onRequest func(model string)) *editedAgent {
 }
 
 func (e *editedAgent) save(settings string) {
-	if err := os.WriteFile(e.path, []byte("---\nbase_url: "+e.url+"\n"+settings+"\n---\n"), 0o600); err != nil {
-		e.t.Fatal(err)
-	}
+	testkit.Must(e.t, os.WriteFile(e.path, []byte("---\nbase_url: "+e.url+"\n"+settings+"\n---\n"), 0o600))
 }
 
 func (e *editedAgent) answersAs(model string) {

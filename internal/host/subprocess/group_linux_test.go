@@ -29,9 +29,7 @@ func startGated(t *testing.T, command string) (*Process, <-chan struct{}) {
 		},
 		ReadStderr: func(io.Reader) {},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return p, printed
 }
 

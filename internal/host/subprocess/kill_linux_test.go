@@ -19,9 +19,7 @@ func TestKillEndsTheGroupsOfDescendants(t *testing.T) {
 		},
 		ReadStderr: func(io.Reader) {},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 
 	pid := testkit.Receive(t, "the descendant starts", started)
 	if _, ok := readStat(pid); !ok {

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -32,13 +34,9 @@ func hideShell(t *testing.T) {
 		"no-perl":   "#!/missing/perl\n",
 		"bare":      "echo no first line\n",
 	} {
-		if err := os.WriteFile(name, []byte(text), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(name, []byte(text), 0o755))
 	}
-	if err := os.WriteFile("data", nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile("data", nil, 0o644))
 }
 
 func runWithInput(t *testing.T, cmd *exec.Cmd, input string) string {
@@ -48,9 +46,7 @@ func runWithInput(t *testing.T, cmd *exec.Cmd, input string) string {
 		ReadStdout: func(r io.Reader) { stdout, _ = io.ReadAll(r) },
 		ReadStderr: func(r io.Reader) { stderr, _ = io.ReadAll(r) },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 
 	_, _ = io.WriteString(p.Stdin, input)
 	_ = p.Stdin.Close()

@@ -21,13 +21,9 @@ func TestReaperLeavesExitStatusesToSupervisors(t *testing.T) {
 
 	release := make(chan struct{})
 	p, err := Start(ShellCommand("exit 7"), Options{ReadStdout: discard, ReadStderr: discard, OnStart: func(*Process) { <-release }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	orphan := exec.Command("true") // nothing waits for it
-	if err := orphan.Start(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, orphan.Start())
 	awaitExit(p.PID)
 	awaitExit(orphan.Process.Pid)
 

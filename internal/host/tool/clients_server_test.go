@@ -20,6 +20,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"postrider/internal/freeport"
+	"postrider/internal/test/testkit"
 )
 
 // A fault is a way to answer a request. Words in its name select the protocol and the client's settings.
@@ -102,9 +103,7 @@ func (f fault) has(word string) bool { return strings.Contains(f.name, word) }
 // reserveAddress returns an address that refuses connections unless the test listens on it.
 func reserveAddress(t *testing.T) string {
 	address, release, err := freeport.Reserve()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(release)
 	return address
 }
@@ -116,9 +115,7 @@ func (f fault) serve(t *testing.T, certificates []tls.Certificate) string {
 		return "http://" + address
 	}
 	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 
 	var config *tls.Config
 	if f.has("tls") || f.has("h2") {

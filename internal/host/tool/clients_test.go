@@ -23,6 +23,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 var recordOutput = flag.Bool("record", false, "rewrite "+recordingFile)
@@ -195,9 +196,7 @@ func (e clientEnv) callApp(t *testing.T, client string) {
 
 		if app == nil || app.CheckAlive(bounded(t)) != nil { // an error event without a listener ends Node.js
 			started, err := StartApp(bounded(t), "app", e.shell(command, e.dir+"/ca.pem"), Options{Dir: t.TempDir()}.Share(), func(int) {})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			t.Cleanup(func() { started.Close(context.Background()) })
 			app = started
 		}
@@ -216,8 +215,6 @@ func writeRecording(t *testing.T, outputs []clientOutput) {
 
 	var b bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression)
-	if err := cmp.Or(json.NewEncoder(w).Encode(outputs), w.Close()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, cmp.Or(json.NewEncoder(w).Encode(outputs), w.Close()))
 	writeFile(t, recordingFile, b.String())
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/testkit"
 )
 
 func entry(settings string) string { return `{"mcpServers": {"a": {` + settings + `}}}` }
@@ -59,9 +61,7 @@ func TestTextThatMayBeLiteralIsKeptWithAWarning(t *testing.T) {
 
 func TestWorkspaceIsTheProjectOfTheFile(t *testing.T) {
 	working, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 
 	for file, want := range map[string]string{
 		"/srv/shop/.cursor/mcp.json": "/srv/shop",
@@ -76,9 +76,7 @@ func TestWorkspaceIsTheProjectOfTheFile(t *testing.T) {
 func TestValuesFromFiles(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "mcp.json")
-	if err := os.Chmod(writeFile(t, filepath.Join(dir, "token"), bom+"hunter2\r\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Chmod(writeFile(t, filepath.Join(dir, "token"), bom+"hunter2\r\n"), 0o600))
 	writeFile(t, filepath.Join(dir, ".env"),
 		bom+"# comment\r\nA=1 # one\r\n\r\nexport B = \"x # \\\"y\\\"\"\r\nC='$d'\rD=\nE=\"open hunter2\nF=a#b")
 

@@ -75,9 +75,7 @@ func TestCancelledExecIsUncertain(t *testing.T) {
 func TestExecThatCannotStartIsAnOutage(t *testing.T) {
 	t.Parallel()
 	link := filepath.Join(t.TempDir(), "true")
-	if err := os.Symlink("/usr/bin/true", link); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Symlink("/usr/bin/true", link))
 	tool := load(t, Options{Specs: []string{"t=exec:" + link}}).(*execTool)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -196,15 +196,11 @@ func TestHTTPToolSendsHeadersFromAFile(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "token")
 	setToken := func(token string) {
-		if err := os.WriteFile(file, []byte(token+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(file, []byte(token+"\n"), 0o600))
 	}
 	setToken("hunter2-first")
 	rule, err := endpoint.ParseHeaderRule("t=Authorization: Bearer ${file:" + file + "}")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	tool := load(t, Options{Specs: []string{"t=" + withSecrets(srv.URL)}, Headers: endpoint.HeaderRules{rule}}).(*httpTool)
 
 	setToken("rotated-once")

@@ -123,9 +123,7 @@ func noSecret(t *testing.T, text string) {
 
 func writeFile(t *testing.T, path, text string) string {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -152,8 +150,6 @@ func awaitRecord(t *testing.T, dir, name string) string {
 func awaitPID(t *testing.T, dir, name string) int {
 	t.Helper()
 	pid, err := strconv.Atoi(awaitRecord(t, dir, name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return pid
 }

@@ -39,9 +39,7 @@ func TestKilledNodeLeavesNoToolBehind(t *testing.T) {
 	dir := t.TempDir()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM=node", "COMMAND=echo $$ >'"+dir+"/pid'; exec sleep 180")
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, cmd.Start())
 	pid := awaitPID(t, dir, "pid")
 	cmd.Process.Kill()
 	cmd.Wait()

@@ -24,18 +24,14 @@ func installPythonSDK(t *testing.T) (python, script string) {
 // servePython starts the server over HTTP, and returns its URL.
 func servePython(t *testing.T, dir, python, script, mode string) string {
 	address, release, err := freeport.Reserve()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(release)
 	_, port, _ := strings.Cut(address, ":")
 
 	var out testkit.Log
 	cmd := exec.Command(python, script, mode, port)
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = dir, &out, &out, subprocess.ProcAttr()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()

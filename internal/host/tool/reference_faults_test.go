@@ -64,18 +64,14 @@ func TestReferenceMCPServers(t *testing.T) {
 
 	t.Run("everything over HTTP", func(t *testing.T) {
 		address, release, err := freeport.Reserve()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		t.Cleanup(release)
 		_, port, _ := strings.Cut(address, ":")
 		serve := func() (kill func()) {
 			var out testkit.Log
 			cmd := exec.Command("node", "-r", filepath.Join(dir, "loopback.cjs"), script("server-everything"), "streamableHttp")
 			cmd.Env, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = append(minimalEnv(nil), "PORT="+port), &out, &out, subprocess.ProcAttr()
-			if err := cmd.Start(); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, cmd.Start())
 			kill = func() { cmd.Process.Kill(); cmd.Wait() }
 			t.Cleanup(kill)
 			testkit.Eventually(t, "the server to listen", func() bool { return out.Count("port "+port+"\n") > 0 })

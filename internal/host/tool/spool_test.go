@@ -59,9 +59,7 @@ func wantSpilled(t *testing.T, s *spooler, call func() (int, loader, error), wan
 	s.used.Store(spoolBudget)
 
 	size, load, err := call()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	testkit.Eventually(t, "the result to be on disk", func() bool { return s.used.Load() <= spoolBudget+smallOutput })
 	if size <= smallOutput {
 		t.Errorf("the size is %d", size)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/internal/host/subprocess"
+	"postrider/internal/test/testkit"
 )
 
 // killNodeDuringCall kills a node once its tool has written the file started in dir, and returns the group files of
@@ -19,9 +20,7 @@ func killNodeDuringCall(t *testing.T, dir, started, setting string) *groupFiles 
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM=node", "DIR="+filepath.Join(dir, "tools"), setting)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, cmd.Start())
 	defer cmd.Wait()
 	defer cmd.Process.Kill()
 
@@ -114,9 +113,7 @@ func startSleeper(t *testing.T) *subprocess.Process {
 	discard := func(r io.Reader) { _, _ = io.Copy(io.Discard, r) }
 	p, err := subprocess.Start(subprocess.ShellCommand("sleep 180"),
 		subprocess.Options{ReadStdout: discard, ReadStderr: discard, KillOnExit: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { p.Kill(t.Context()) })
 	return p
 }
