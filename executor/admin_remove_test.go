@@ -59,9 +59,7 @@ func TestRemovedRunIsGone(t *testing.T) {
 	}
 	for _, q := range []string{"SELECT count(*) FROM checkpoint WHERE branch NOT IN (SELECT id FROM branch)", "SELECT count(*) FROM outbox WHERE branch NOT IN (SELECT id FROM branch)",
 		"SELECT count(*) FROM inbox WHERE run_name = 'r'", "SELECT count(*) FROM seen WHERE run_name = 'r'", "SELECT count(*) FROM remains", "SELECT count(*) FROM run WHERE name = 'r'"} {
-		if rows := n.value(q); rows != "0" {
-			t.Errorf("got %s rows, want 0: %s", rows, q)
-		}
+		n.wantValue(q, "0")
 	}
 	if now := n.show("other").RunInfo; now != other {
 		t.Errorf("the other run changed: got %+v, want %+v", now, other)
@@ -85,9 +83,7 @@ func TestEveryRemovedRunOfANameKeepsItsBranches(t *testing.T) {
 		n.ackPending(1000, nil)
 		n.must(admin.RemoveRun(t.Context(), n.store, "d", "r", ""))
 	}
-	if gens := n.value("SELECT group_concat(gen ORDER BY gen) FROM removed_branch"); gens != "1,2" {
-		t.Errorf("generations %s are kept, want 1,2", gens)
-	}
+	n.wantValue("SELECT group_concat(gen ORDER BY gen) FROM removed_branch", "1,2")
 }
 
 // The rows of a removed run are deleted in batches. Those deletes must not affect a new run of the same name.
@@ -107,9 +103,8 @@ func TestPendingDeletesSpareANewRunOfTheSameName(t *testing.T) {
 	if in := n.send("a", "r", "in1", `{"events": [{"type": "new"}]}`); !in.Duplicate {
 		t.Error("an input ID of the new run was freed")
 	}
-	if ids := n.value("SELECT group_concat(input_id) FROM (SELECT input_id FROM seen WHERE run_name = 'r' ORDER BY input_id)"); ids != "in1,later" {
-		t.Errorf("got IDs %s in use, want in1,later", ids)
-	}
+	n.wantValue("SELECT group_concat(input_id) FROM (SELECT input_id FROM seen WHERE run_name = 'r' ORDER BY input_id)",
+		"in1,later")
 }
 
 func TestRunIsNotRemovedWhileItIsNeeded(t *testing.T) {

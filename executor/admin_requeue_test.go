@@ -369,9 +369,7 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 			t.Fatalf("out of order: %+v comes after %+v", h, before)
 		}
 	}
-	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "0" {
-		t.Errorf("%s dead letters are left, want 0", got)
-	}
+	n.wantValue("SELECT count(*) FROM inbox WHERE outcome = 'dead'", "0")
 }
 
 // An input that is requeued ahead of an input awaiting a retry does not inherit that input's attempts.
@@ -409,7 +407,5 @@ func TestBulkRequeueAndDropSpanBatches(t *testing.T) {
 		t.Fatalf("%d requeued, %v", len(list), err)
 	}
 	n.settle()
-	if got := n.value("SELECT count(*) FROM checkpoint WHERE step > 0"); got != fmt.Sprint(many-many/3) {
-		t.Errorf("got %s steps, want %d", got, many-many/3)
-	}
+	n.wantValue("SELECT count(*) FROM checkpoint WHERE step > 0", fmt.Sprint(many-many/3))
 }

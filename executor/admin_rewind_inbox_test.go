@@ -161,12 +161,10 @@ func TestInjectedInputComesFirst(t *testing.T) {
 	if got, want := n.stepInputs("r"), []string{"in1", second, "in2", first, "in3", "waits"}; !slices.Equal(got, want) {
 		t.Errorf("steps consumed %v, want %v", got, want)
 	}
-	if got := n.value("SELECT group_concat(detail, ', ') FROM audit WHERE action = 'rewind' AND subject = 'd/r'"); got != "from step 3 to 2: a hint, from step 2 to 1: a hint" {
-		t.Errorf("audit: %s", got)
-	}
-	if got := n.value("SELECT count(*) FROM outbox WHERE type = 'postrider.branch.opened' AND CAST(data AS TEXT) LIKE '%\"reason\":\"a hint\"}'"); got != "2" {
-		t.Errorf("%s branch.opened events carry the reason, want 2", got)
-	}
+	n.wantValue("SELECT group_concat(detail, ', ') FROM audit WHERE action = 'rewind' AND subject = 'd/r'",
+		"from step 3 to 2: a hint, from step 2 to 1: a hint")
+	n.wantValue("SELECT count(*) FROM outbox WHERE type = 'postrider.branch.opened' AND CAST(data AS TEXT) LIKE '%\"reason\":\"a hint\"}'",
+		"2")
 }
 
 // A run that is paused at an input continues if the rewind removes that input. If the input stays, it is retried with its
@@ -188,9 +186,7 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 	n.mustBe("r", "paused", "2")
 	n.rewind("r", 2) // the step at which the run is paused
 	n.mustBe("r", "ready", "2")
-	if got := n.value("SELECT attempts || COALESCE(last_error, '') FROM inbox WHERE type = 'poison'"); got != "0" {
-		t.Errorf("got attempts and last error %s, want 0 and no error", got)
-	}
+	n.wantValue("SELECT attempts || COALESCE(last_error, '') FROM inbox WHERE type = 'poison'", "0")
 	n.settle()
 	n.mustBe("r", "paused", "2")
 	n.rewind("r", 1)
@@ -213,13 +209,13 @@ func TestTimersAcrossARewind(t *testing.T) {
 		}), Options{Poll: time.Minute})
 		n.send("a", "r", "1", `{"commands": [{"type": "kept", "in": "1h", "data": {"commands": [{"type": "of a timer", "in": "1h"}]}}, {"type": "later", "in": "4h"}]}`)
 		stop := n.start(t)
-		advanceTime(90 * time.Minute)
+		advance(90 * time.Minute)
 		n.send("a", "r", "2", `{"commands": [{"type": "gone", "in": "1h"}]}`)
 		n.Wake()
-		advanceTime(10 * time.Minute)
+		advance(10 * time.Minute)
 		n.rewind("r", 1)
 		n.Wake()
-		advanceTime(10 * time.Hour)
+		advance(10 * time.Hour)
 		stop()
 		d.want(t, "t 0s", "kept 1h0m0s", "t 1h30m0s", "kept 1h40m0s", "of a timer 2h40m0s", "later 4h0m0s")
 	})

@@ -32,7 +32,7 @@ func TestWatchdogFiresRepeatedly(t *testing.T) {
 		n := newNode(t, sameIDWatchdog(func() bool { return reject }), noBackoff)
 		after := func(d time.Duration, wantStep int64) {
 			t.Helper()
-			advanceTime(d)
+			advance(d)
 			n.settle()
 			if got := n.show("r"); got.Step != wantStep || got.Pending != 1 {
 				t.Fatalf("the run is at step %d with %d timers, want step %d with 1 timer", got.Step, got.Pending, wantStep)
@@ -53,7 +53,7 @@ func TestWatchdogFiresRepeatedly(t *testing.T) {
 		after(time.Minute, 4)
 
 		reject = true // the timer becomes a dead letter
-		advanceTime(time.Minute)
+		advance(time.Minute)
 		n.settle()
 		reject = false
 		n.send("a", "r", "", "1")
@@ -70,7 +70,7 @@ func TestCancelFreesTheIDOfAPrunedTimer(t *testing.T) {
 		const restart = `{"cancel": ["dog"], "commands": [{"type": "t", "id": "dog", "in": "1m", "data": {}}]}`
 		n.send("a", "r", "", restart)
 		n.settle()
-		advanceTime(time.Minute)
+		advance(time.Minute)
 		n.settle()
 		n.exec("DELETE FROM inbox WHERE command_id = 'dog'")
 		n.send("a", "r", "", restart)
@@ -98,12 +98,10 @@ func TestDuplicateCommandIsCountedAndLogged(t *testing.T) {
 			for range 3 {
 				n.send("a", "r", "", `{"cancel": [`+c.cancel+`], "commands": [{"type": "t", "id": "c", "data": {}, `+c.command+`}]}`)
 				n.settle()
-				advanceTime(time.Minute)
+				advance(time.Minute)
 				n.settle()
 			}
-			if got := n.value("SELECT count(*) FROM inbox WHERE command_id = 'c'"); got != "1" {
-				t.Errorf("the command was stored %s times, want once", got)
-			}
+			n.wantValue("SELECT count(*) FROM inbox WHERE command_id = 'c'", "1")
 			if got := testutil.ToFloat64(n.m.duplicateCommands); got != 2 {
 				t.Errorf("%g duplicates are counted, want 2", got)
 			}

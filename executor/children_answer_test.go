@@ -100,7 +100,7 @@ func TestExpiredOrConflictingQuestionIsNotAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, familyAgents(), noBackoff)
 		n.ask("b", "start", `{},"expires_in":"1s"`)
-		advanceTime(time.Minute)
+		advance(time.Minute)
 		n.wantAnswers()
 
 		n = parentWithChild(t)

@@ -82,7 +82,7 @@ func TestCancellationFencesAChildsFirstStep(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, familyAgents(), noBackoff)
 	n.ask("b", "start", startedChild)
-	c := n.claimRun(t, "c")
+	c := n.claimWith("c", n.claimInfo())
 	plan := n.plan(c)
 
 	n.parentDoes(`{"commands":[` + cancellationFor("b") + `]}`)

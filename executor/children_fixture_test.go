@@ -53,18 +53,11 @@ func newSecondNode(t *testing.T) *node {
 	return n
 }
 
-func (n *node) must(_ any, err error) {
-	n.t.Helper()
-	testkit.Must(n.t, err)
-}
-
 // parentDoes takes only the parent's steps.
 func (n *node) parentDoes(effects string) {
 	n.t.Helper()
 	n.send("a", "p", "", effects)
-	run, err := runByName(n, "p")
-	n.must(run, err)
-	n.work(context.Background(), run, &worker{pool: newPool(nil, 1, 1)})
+	n.workOn("p")
 }
 
 func questionFor(to, inputType, data string) string {

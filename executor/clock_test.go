@@ -54,7 +54,7 @@ func (n *batteryless) consume(ctx context.Context, s agent.Step) (agent.Effects,
 
 // reboot opens the database in a new boot, whose clock differs by the given time.
 func (n *batteryless) reboot(by time.Duration) {
-	advanceTime(time.Second)
+	advance(time.Second)
 	n.stop()
 	n.exec("SELECT 1")
 	n.machine.reboot()
@@ -99,7 +99,7 @@ func (n *batteryless) tickOn(text string) {
 // mustTake lets some seconds pass, and checks the steps since its last call.
 func (n *batteryless) mustTake(seconds int, want string) {
 	n.test.Helper()
-	advanceTime(time.Duration(seconds) * time.Second)
+	advance(time.Duration(seconds) * time.Second)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if got := strings.Join(n.steps, " "); got != want {
@@ -196,10 +196,10 @@ func TestCorrectedClockRevisesEarlierWork(t *testing.T) {
 		n.settle()
 		n.reboot(0)
 		n.serve()
-		advanceTime(10 * time.Second)
+		advance(10 * time.Second)
 		n.correct(threeDays)
 		for range 2 {
-			advanceTime(10 * time.Second)
+			advance(10 * time.Second)
 			if got := n.value(reportsQuery); got != valveReport {
 				t.Fatalf("the reports are %s, want %s", got, valveReport)
 			}

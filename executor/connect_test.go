@@ -110,8 +110,6 @@ func TestConnectInputs(t *testing.T) {
 		n.sendMany(70, 70)
 		n.start(t)
 		synctest.Wait()
-		if got := n.value("SELECT count(*) FROM inbox WHERE source = 'connect'"); got != "70" {
-			t.Errorf("%s connect inputs, want 70", got)
-		}
+		n.wantValue("SELECT count(*) FROM inbox WHERE source = 'connect'", "70")
 	})
 }

@@ -170,9 +170,7 @@ func TestRetentionPassesADamagedPage(t *testing.T) {
 			n.runRetention()
 			clock.Advance(day)
 			n.runRetention()
-			if left := n.value("SELECT count(*) FROM ship_log"); left != "0" {
-				t.Errorf("%s shipments are left", left)
-			}
+			n.wantValue("SELECT count(*) FROM ship_log", "0")
 			// The rows on the damaged page and on its neighbors stay, and so do the steps of a run that cannot be pruned.
 			if few := n.value("SELECT (SELECT count(*) FROM "+table+" WHERE id > seq / 2) < seq / 6 FROM sqlite_sequence WHERE name = ?", table); few != "1" {
 				t.Error("the rows after the damaged page are left")

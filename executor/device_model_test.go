@@ -62,15 +62,10 @@ func newQueueModel(t *testing.T, failures tester, deviceBroker bool) *queueModel
 	return m
 }
 
-func (m *queueModel) must(err error) {
-	m.t.Helper()
-	testkit.Must(m.t, err)
-}
-
 func (m *queueModel) route(deviceBroker bool) {
 	box := outbox.New(m.store, "n1")
 	_, err := box.Route(context.Background(), outbox.Routing{DeviceBroker: deviceBroker})
-	m.must(err)
+	testkit.Must(m.t, err)
 
 	m.boxes = []*outbox.Outbox{box}
 	if deviceBroker {
@@ -83,7 +78,7 @@ func (m *queueModel) step(run string, in queuedStep) {
 		in.Messages[i].Topic = strconv.Itoa(len(m.messages) + i)
 	}
 	data, err := json.Marshal(in)
-	m.must(err)
+	testkit.Must(m.t, err)
 	m.send("a", run, "", string(data))
 	m.settle()
 
@@ -123,11 +118,11 @@ func (m *queueModel) published(broker int, it *outbox.Item) *queuedMessage {
 func (m *queueModel) ship(broker, limit int, reject bool) (n int) {
 	ctx, box := context.Background(), m.boxes[broker]
 	fence, err := box.Lease(ctx, "test")
-	m.must(err)
+	testkit.Must(m.t, err)
 
 	for cursor := new(outbox.Cursor); n < limit; {
 		items, err := box.Drain(ctx, "", cursor, 20)
-		m.must(err)
+		testkit.Must(m.t, err)
 		if len(items) == 0 {
 			return n + m.shipRequeued(broker, fence)
 		}
@@ -143,7 +138,7 @@ func (m *queueModel) ship(broker, limit int, reject bool) (n int) {
 				m.published(broker, &it).state = "expired"
 				mark.Expired = []int64{it.LSN}
 			case reject:
-				m.must(box.Ack(ctx, fence, marks))
+				testkit.Must(m.t, box.Ack(ctx, fence, marks))
 				m.bury(broker, fence, &it)
 				reject = false
 				marks = nil
@@ -153,7 +148,7 @@ func (m *queueModel) ship(broker, limit int, reject bool) (n int) {
 			marks = append(marks, mark)
 			n++
 		}
-		m.must(box.Ack(ctx, fence, marks))
+		testkit.Must(m.t, box.Ack(ctx, fence, marks))
 	}
 	return n
 }
@@ -161,10 +156,10 @@ func (m *queueModel) ship(broker, limit int, reject bool) (n int) {
 // bury takes a message through probation.
 func (m *queueModel) bury(broker int, fence int64, it *outbox.Item) {
 	ctx, box := context.Background(), m.boxes[broker]
-	m.must(box.Hold(ctx, fence, it.Branch, it.LSN))
+	testkit.Must(m.t, box.Hold(ctx, fence, it.Branch, it.LSN))
 
 	held, err := box.Held(ctx, 10)
-	m.must(err)
+	testkit.Must(m.t, err)
 	suspect, err := box.Suspect(ctx, false)
 	if err != nil || suspect == nil || suspect.ID != it.ID || len(held) != 1 || held[0].ID != it.ID {
 		m.t.Fatalf("record %d is on probation, but got %+v, %+v, %v", it.ID, suspect, held, err)
@@ -178,14 +173,14 @@ func (m *queueModel) bury(broker int, fence int64, it *outbox.Item) {
 
 func (m *queueModel) shipRequeued(broker int, fence int64) int {
 	it, err := m.boxes[broker].Suspect(context.Background(), true)
-	m.must(err)
+	testkit.Must(m.t, err)
 	if it == nil {
 		return 0
 	}
 
 	msg := m.published(broker, it)
 	msg.state, msg.requeued = "shipped", false
-	m.must(m.boxes[broker].Requeued(context.Background(), fence, it, false))
+	testkit.Must(m.t, m.boxes[broker].Requeued(context.Background(), fence, it, false))
 	return 1
 }
 
@@ -202,7 +197,7 @@ func (m *queueModel) shipAll(broker int) {
 
 func (m *queueModel) list(states ...string) []outbox.Listed {
 	list, _, err := m.boxes[0].List(context.Background(), outbox.Filter{States: states, Limit: 10_000})
-	m.must(err)
+	testkit.Must(m.t, err)
 	return list
 }
 
@@ -279,7 +274,7 @@ func (m *queueModel) check() {
 	}
 
 	got, err := box.Stats(ctx, "")
-	m.must(err)
+	testkit.Must(m.t, err)
 	if slices.ContainsFunc(byState["pending"], func(l outbox.Listed) bool { return l.RecordedUS == got.OldestUS }) {
 		want.OldestUS = got.OldestUS // after a restore, a branch's first record is not its oldest
 	} else if want.Pending > 0 {
@@ -293,7 +288,7 @@ func (m *queueModel) check() {
 	}
 
 	summary, err := box.Summary(ctx)
-	m.must(err)
+	testkit.Must(m.t, err)
 	backlog, err := outbox.Backlog(ctx, m.store)
 	if err != nil || summary.Pending != want.Pending || summary.Dead != want.Dead || backlog["d"] != want.Pending {
 		m.t.Fatalf("summary %+v and backlog %v, %v; want %+v", summary, backlog, err, want)
@@ -338,7 +333,7 @@ func TestBothQueuesAgreeWithTheirModel(t *testing.T) {
 					i, _ := strconv.Atoi(l.Destination)
 					if msg := m.messages[i]; !msg.abandoned && !msg.expires {
 						_, err := admin.RequeueRecords(t.Context(), m.store, admin.Selection{Rows: []int64{l.ID}}, "")
-						m.must(err)
+						testkit.Must(m.t, err)
 						msg.requeued = true
 					}
 				}
@@ -443,7 +438,7 @@ func TestReshippedMessagesDoNotReachTheDeviceBroker(t *testing.T) {
 		m.step("r", queuedStep{Messages: make([]agent.Message, 1)})
 
 		_, err := m.boxes[0].Reship(t.Context(), func(context.Context, record.BranchKey) (int64, error) { return 0, nil })
-		m.must(err)
+		testkit.Must(m.t, err)
 		m.route(true)
 		m.shipAll(1)
 		m.ackPending(100, nil)

@@ -15,7 +15,6 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
-	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
 
@@ -188,21 +187,11 @@ func newCancellableNode(t *testing.T) (n *node, types *[]string) {
 	return n, types
 }
 
-// stopR pauses or cancels run r.
-func (n *node) stopR(stop func(context.Context, *sqlite.Store, string, string, string) (admin.Stopped, error)) admin.Stopped {
-	n.t.Helper()
-	out, err := stop(context.Background(), n.store, "d", "r", "")
-	if err != nil {
-		n.t.Fatalf("stop the run: %v", err)
-	}
-	return out
-}
-
 func TestDropKeepsACancellation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, types := newCancellableNode(t)
-		n.stopR(admin.Cancel)
+		n.stop(admin.Cancel, "r")
 		n.receive(readings("s/1", 2)...)
 		if out, err := admin.DropPending(t.Context(), n.store, "d", "r", ""); err != nil || out.Dropped != 2 {
 			t.Errorf("before its step: %+v, %v", out, err)
@@ -227,7 +216,7 @@ func TestOperatorsPauseEndsOnlyByName(t *testing.T) {
 	t.Parallel()
 	runInBubble(t, "dropping its inputs", func(t *testing.T) {
 		n, _ := newPausedNode(t, 3)
-		out := n.stopR(admin.Pause)
+		out := n.stop(admin.Pause, "r")
 		if out.Pending != 3 || time.Since(time.UnixMicro(out.OldestDueUS)) != time.Hour {
 			t.Errorf("the pause reports %+v", out)
 		}
@@ -258,9 +247,9 @@ func TestOperatorsPauseEndsOnlyByName(t *testing.T) {
 
 	runInBubble(t, "while a cancellation waits for its step", func(t *testing.T) {
 		n, _ := newCancellableNode(t)
-		n.stopR(admin.Pause)
+		n.stop(admin.Pause, "r")
 		n.receive(readings("s/1", 3)...)
-		n.stopR(admin.Cancel)
+		n.stop(admin.Cancel, "r")
 
 		out, err := admin.DropAndResume(t.Context(), n.store, "d", "r", "", 0)
 		if d := n.show("r"); err != nil || out.Dropped != 3 || d.Held || !d.Cancelling {

@@ -39,9 +39,7 @@ func (n *node) commits() int {
 
 func (n *node) mustHaveConsumed(t *testing.T, want string) {
 	t.Helper()
-	if got := n.value("SELECT count(consumed_step) || ' of ' || count(*) FROM inbox"); got != want {
-		t.Errorf("consumed %s inputs, want %s", got, want)
-	}
+	n.wantValue("SELECT count(consumed_step) || ' of ' || count(*) FROM inbox", want)
 }
 
 // gatedAgent counts its invocations, each of which waits for the gate to be closed.

@@ -147,11 +147,6 @@ func (n *chainNode) mustCost(run string, calls, commits int) {
 	n.mustHavePerformed(run, calls)
 }
 
-func idleAfter(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
-}
-
 func TestCallCostsOneCommit(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -171,9 +166,9 @@ func TestCallCostsOneCommit(t *testing.T) {
 			n.mustCost("first", 0, c.perStep)
 
 			if c.o.Crashed {
-				idleAfter(n.o.Alone)
+				advance(n.o.Alone)
 				n.mustCost("later", 10, 12)
-				idleAfter(resendPeriod)
+				advance(resendPeriod)
 				n.mustCost("last", 10, 11)
 			}
 		})
@@ -188,7 +183,7 @@ func TestTimerOfAWorkflowCostsOneCommit(t *testing.T) {
 		n.must(n.Submit(t.Context(), in))
 
 		before := n.commits()
-		idleAfter(in.In)
+		advance(in.In)
 		if n.mustHaveConsumed(t, "2 of 2"); n.commits() != before+1 {
 			t.Errorf("the timer took %d commits", n.commits()-before)
 		}
@@ -221,15 +216,15 @@ func TestSlowSuccessorDelaysOneCommit(t *testing.T) {
 			if n.begin("r", 1); stored("r") {
 				t.Error("the transaction is not held")
 			}
-			if idleAfter(sqlite.MaxHold); !stored("r") {
+			if advance(sqlite.MaxHold); !stored("r") {
 				t.Error("the transaction is held for too long")
 			}
 
-			idleAfter(3 * time.Second)
+			advance(3 * time.Second)
 			if n.begin("s", 1); !stored("s") {
 				t.Error("the transaction is held although its successor is known to be slow")
 			}
-			idleAfter(3 * time.Second)
+			advance(3 * time.Second)
 		})
 	}
 }
@@ -250,7 +245,7 @@ func TestLostWorkLeavesNoTrace(t *testing.T) {
 					n.reuseClaim()
 				}
 				n.fail.Store(fails)
-				idleAfter(time.Millisecond)
+				advance(time.Millisecond)
 
 				traces := n.value(`SELECT (SELECT count(*) FROM call WHERE error <> '' OR attempts > 0)
 					+ (SELECT count(*) FROM inbox WHERE run = 2 AND (attempts > 0 OR ? AND consumed_step))`, slow == "step")
@@ -259,7 +254,7 @@ func TestLostWorkLeavesNoTrace(t *testing.T) {
 				}
 
 				n.releaseRun(t.Context(), 2, &worker{})
-				idleAfter(time.Second)
+				advance(time.Second)
 				n.mustHavePerformed("r", 2)
 			})
 		}
@@ -271,11 +266,11 @@ func TestLostStepDoesNotLookAhead(t *testing.T) {
 		n := newChainNode(t, false, pureA, 0)
 		n.stepTime.Store(int64(2 * time.Millisecond))
 		n.begin("r", 0)
-		idleAfter(time.Millisecond) // so that the repeated input follows the lost one
+		advance(time.Millisecond) // so that the repeated input follows the lost one
 		n.rollBack()
 		n.reuseClaim()
 
-		idleAfter(time.Second)
+		advance(time.Second)
 		n.mustHaveConsumed(t, "1 of 2")
 	})
 }
@@ -289,7 +284,7 @@ func TestEndOfEarlyWorkWakesWhatWaitsForItsPlace(t *testing.T) {
 		n.begin("s", 0)
 		n.pools["a"].saturated.Store(false) // as if r ended before the scheduler has noted that
 
-		idleAfter(2 * time.Millisecond)
+		advance(2 * time.Millisecond)
 		n.mustHaveConsumed(t, "3 of 3")
 	})
 	runInBubble(t, "call", func(t *testing.T) {
@@ -298,7 +293,7 @@ func TestEndOfEarlyWorkWakesWhatWaitsForItsPlace(t *testing.T) {
 		n.begin("r", 1)
 		n.begin("s", 1)
 
-		idleAfter(4 * sqlite.MaxHold)
+		advance(4 * sqlite.MaxHold)
 		n.mustHavePerformed("s", 1)
 	})
 }
@@ -311,7 +306,7 @@ func TestLostStepThatHangsIsCancelled(t *testing.T) {
 		n.stepTime.Store(0)
 
 		n.rollBack()
-		idleAfter(discardGrace)
+		advance(discardGrace)
 		n.mustHavePerformed("r", 1)
 	})
 }
@@ -325,7 +320,7 @@ func TestHeldClaimIsNotTakenForFenced(t *testing.T) {
 		if again, err := n.cancelFenced(t.Context()); !again || err != nil {
 			t.Errorf("got %t and %v, want a later check", again, err)
 		}
-		idleAfter(2 * time.Millisecond)
+		advance(2 * time.Millisecond)
 		n.mustHaveConsumed(t, "3 of 3")
 	})
 }
@@ -339,7 +334,7 @@ func TestRewindFencesAnEarlyStepAndItsCachedState(t *testing.T) {
 
 		n.rewindWith(admin.Rewinding{Tenant: "d", Run: "first", To: 1})
 		n.rewind("r", 2)
-		idleAfter(time.Second)
+		advance(time.Second)
 
 		n.mustHavePerformed("first", 1)
 		if got := n.value("SELECT group_concat(CAST(args AS TEXT)) FROM call WHERE run = 2 AND undone = 0"); got != `"r 3","r 2","r 1"` {
@@ -366,7 +361,7 @@ func TestNoStepCountsAsAloneBesideAnEarlyOne(t *testing.T) {
 		if after := claims(); before != "1" || after != "000" || time.Since(begin) > 0 {
 			t.Errorf("claim_alone of the committed claims was %s and then %s, want 1 and 000 without a hold", before, after)
 		}
-		idleAfter(2 * time.Second)
+		advance(2 * time.Second)
 	})
 }
 
@@ -388,12 +383,12 @@ func TestChainsSurviveRandomRollbacks(t *testing.T) {
 				n.stepTime.Store(random.Int64N(int64(time.Millisecond)))
 				n.readyTime.Store(random.Int64N(int64(time.Millisecond)))
 				n.begin(fmt.Sprint("r", run), calls)
-				if idleAfter(time.Duration(random.IntN(2000)) * time.Microsecond); run == rollBackAt {
+				if advance(time.Duration(random.IntN(2000)) * time.Microsecond); run == rollBackAt {
 					n.rollBack()
 				}
 			}
 
-			idleAfter(150 * time.Millisecond)
+			advance(150 * time.Millisecond)
 			for run := range runs {
 				n.mustHavePerformed(fmt.Sprint("r", run), calls)
 			}

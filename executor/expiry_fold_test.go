@@ -36,22 +36,17 @@ func newExpiryFold(t *testing.T, n *expiringNode) *expiryFold {
 	f := &expiryFold{t: t, n: n}
 	var err error
 	f.Fold, err = fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Store: sqlite.Options{Create: true, Clocks: f.clock.Clocks()}})
-	f.must(err)
-	t.Cleanup(func() { f.must(f.Close()) })
-	return f
-}
-
-func (f *expiryFold) must(err error) {
-	f.t.Helper()
 	testkit.Must(f.t, err)
+	t.Cleanup(func() { testkit.Must(f.t, f.Close()) })
+	return f
 }
 
 func (f *expiryFold) tell(topic string, payload []byte) {
 	f.t.Helper()
 	a := fold.Arrive(record.Topics{}, topic, payload)
-	f.must(a.Err)
+	testkit.Must(f.t, a.Err)
 	_, err := f.Apply(f.t.Context(), []fold.Arrived{a})
-	f.must(err)
+	testkit.Must(f.t, err)
 }
 
 // sync ships the node's records, and applies its events and then its heads.
@@ -71,7 +66,7 @@ func (f *expiryFold) syncHeads() {
 	for part := range f.cursors {
 		for more := true; more; {
 			h, again, err := f.box.Heads(f.t.Context(), "d", part, f.cursors[part])
-			if f.must(err); h == nil {
+			if testkit.Must(f.t, err); h == nil {
 				break
 			}
 			more, h.Partial, f.cursors[part] = again, again, control.Cursor{Node: "n1", Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
@@ -84,7 +79,7 @@ func (f *expiryFold) syncHeads() {
 
 func (f *expiryFold) value(query string) (s string) {
 	f.t.Helper()
-	f.must(f.Reader().QueryRowContext(f.t.Context(), "SELECT coalesce(("+query+"), '')").Scan(&s))
+	testkit.Must(f.t, f.Reader().QueryRowContext(f.t.Context(), "SELECT coalesce(("+query+"), '')").Scan(&s))
 	return s
 }
 
@@ -95,7 +90,7 @@ func (f *expiryFold) mustShow(want string) {
 		f.t.Fatalf("the view events has %q, want %q", got, want)
 	}
 	v, err := f.Verify(f.t.Context())
-	if f.must(err); !v.OK() {
+	if testkit.Must(f.t, err); !v.OK() {
 		f.t.Fatalf("verify: %+v", v)
 	}
 	if c := f.n.compare(f.Fold); c.Faults > 0 {
@@ -107,9 +102,9 @@ func (f *expiryFold) mustShow(want string) {
 func (f *expiryFold) mustHaveRetracted(want string) {
 	f.t.Helper()
 	changes, err := f.Changes(f.t.Context(), "", 10_000)
-	f.must(err)
+	testkit.Must(f.t, err)
 	updates, _, err := f.Updates(f.t.Context(), "", 10_000)
-	f.must(err)
+	testkit.Must(f.t, err)
 	for _, list := range [][]fold.Change{changes, updates} {
 		var runs []string
 		for _, c := range list {
@@ -133,16 +128,16 @@ func (f *expiryFold) prune(hours int) {
 	f.exec("DELETE FROM doubt") // as a Subscriber does when it finds no gap
 	f.clock.Advance(time.Duration(hours) * time.Hour)
 	_, err := f.Prune(f.t.Context(), time.Hour)
-	f.must(err)
+	testkit.Must(f.t, err)
 }
 
 func (f *expiryFold) exec(statement string) {
 	f.t.Helper()
 	db, err := sql.Open("sqlite", f.value("SELECT file FROM pragma_database_list WHERE name = 'main'"))
-	f.must(err)
+	testkit.Must(f.t, err)
 	defer db.Close()
 	_, err = db.ExecContext(f.t.Context(), statement)
-	f.must(err)
+	testkit.Must(f.t, err)
 }
 
 func (f *expiryFold) mustHaveBranchesOf(want string) {
@@ -184,7 +179,7 @@ func TestExpiryRetractsNothing(t *testing.T) {
 	n.do("removed", "in1", event(4, andFinish))
 	f.sync()
 	_, err := admin.RemoveRun(t.Context(), n.store, "d", "removed", "")
-	f.must(err)
+	testkit.Must(f.t, err)
 	n.age(1)
 	n.mustHaveRuns("")
 	n.do("reused", "in2", event(5, ""))
@@ -249,7 +244,7 @@ func TestHoleOfAnExpiredBranchRetractsNothing(t *testing.T) {
 	n.age(1)
 	n.mustHaveRuns("")
 	a, err := f.box.Answer(t.Context(), "d", control.Range{Run: "r", Branch: child, From: 3, To: 3})
-	f.must(err)
+	testkit.Must(f.t, err)
 	f.tell(record.Topics{}.Resend("d", f.Name(), "n1", "r"), a.Hole.Append(nil))
 	if accepted, err := f.Accept(t.Context(), "n1"); err != nil || accepted != (fold.Accepted{Lost: 1}) {
 		t.Fatalf("accepted %+v, %v; want only the loss of the branch's first event", accepted, err)
@@ -281,7 +276,7 @@ func TestFoldForgetsOnlyExpiredRuns(t *testing.T) {
 	f.prune(1)
 	f.mustHaveBranchesOf("idle reused")
 	v, err := f.Verify(t.Context())
-	if f.must(err); v.Pruned != int64(len(n.arrived)) {
+	if testkit.Must(f.t, err); v.Pruned != int64(len(n.arrived)) {
 		t.Errorf("%d events count as pruned, want %d", v.Pruned, len(n.arrived))
 	}
 
@@ -328,7 +323,7 @@ func TestRestoreBringsBackAnExpiredRun(t *testing.T) {
 	n.do("r", "in1", event(1, andFinish))
 	f.sync()
 	_, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "")
-	f.must(err)
+	testkit.Must(f.t, err)
 	n.takeBackup(t)
 	n.age(1)
 	f.tick()
@@ -345,8 +340,8 @@ func TestFoldKeepsWhatASinkOrAConsumerNeeds(t *testing.T) {
 	n.do("r", "in1", event(1, ""))
 	f.sync()
 	beforeRewind, err := f.LastCursor(t.Context())
-	f.must(err)
-	f.must(f.SetSinkCursor(t.Context(), beforeRewind))
+	testkit.Must(f.t, err)
+	testkit.Must(f.t, f.SetSinkCursor(t.Context(), beforeRewind))
 	n.rewind("r", 0)
 	n.settle()
 	n.ship()
@@ -358,7 +353,7 @@ func TestFoldKeepsWhatASinkOrAConsumerNeeds(t *testing.T) {
 	f.syncHeads()
 	f.prune(2)
 	f.mustHaveBranchesOf("r r")
-	f.must(f.ForgetSink(t.Context()))
+	testkit.Must(f.t, f.ForgetSink(t.Context()))
 	f.prune(0)
 	f.mustHaveBranchesOf("")
 	if list, err := f.Changes(t.Context(), beforeRewind, 10); !errors.Is(err, fold.ErrCursorExpired) {

@@ -318,7 +318,7 @@ func TestExpiryReadsAWorkflowsStateOnce(t *testing.T) {
 		(&commandLink{t: t, from: n}).ship()
 		search := func() {
 			for range 3 {
-				advanceTime(2 * time.Hour)
+				advance(2 * time.Hour)
 				for n.runTask(t.Context(), "retention failed", n.cleaner.RunBatch) {
 				}
 			}

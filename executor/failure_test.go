@@ -83,12 +83,9 @@ func TestExhaustedAttemptsPauseTheRunAndEmitAnEvent(t *testing.T) {
 	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused" {
 		t.Errorf("records %s", got)
 	}
-	if got := n.value("SELECT CAST(data AS TEXT) FROM outbox WHERE type = 'postrider.run.paused'"); got != `{"reason":"3 failed attempts"}` {
-		t.Errorf("reason %s", got)
-	}
-	if got := n.value("SELECT attempts FROM inbox WHERE input_id = 'x'"); got != "3" {
-		t.Errorf("the input has %s attempts, want 3", got)
-	}
+	n.wantValue("SELECT CAST(data AS TEXT) FROM outbox WHERE type = 'postrider.run.paused'",
+		`{"reason":"3 failed attempts"}`)
+	n.wantValue("SELECT attempts FROM inbox WHERE input_id = 'x'", "3")
 	if notifications.Load() == 0 {
 		t.Error("Notify was not called for the new record")
 	}

@@ -119,8 +119,6 @@ func TestFailingStatementsInAGroupUseNoAttempt(t *testing.T) {
 		n.settle()
 
 		mustEqual(t, "pure", map[string]string{"checkpoint": n.value(steps)}, map[string]string{"checkpoint": ordinary.value(steps)})
-		if attempts := n.value("SELECT sum(attempts) FROM inbox"); attempts != "0" {
-			t.Errorf("%s failed attempts", attempts)
-		}
+		n.wantValue("SELECT sum(attempts) FROM inbox", "0")
 	})
 }

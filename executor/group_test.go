@@ -133,8 +133,7 @@ func TestSlowStepDoesNotDelayItsPredecessors(t *testing.T) {
 
 		begin := time.Now()
 		n.start(t)
-		<-time.After(time.Microsecond)
-		synctest.Wait()
+		advance(time.Microsecond)
 		if d := n.show("r"); d.Step != 3 {
 			t.Errorf("%d steps are committed after %s, want the 3 before the slow one", d.Step, time.Since(begin))
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,8 +91,7 @@ func TestIdleExecutorRarelyQueriesOrCommits(t *testing.T) {
 			n.sendFromOutside(Input{Agent: "a", Run: fmt.Sprint("idle", i)})
 		}
 		advance(3 * time.Second)
-		commits := func() int { seq, _ := strconv.Atoi(n.value("SELECT commit_seq FROM meta")); return seq }
-		before := commits()
+		before := n.commits()
 		// Scanning at each of the 300 polls would take over 1,200 queries.
 		if polls, others := n.reads.During(time.Minute); polls > 300 || others > 60 {
 			t.Errorf("got %d polls and %d other queries in a minute, want at most 300 and 60", polls, others)
@@ -101,12 +99,12 @@ func TestIdleExecutorRarelyQueriesOrCommits(t *testing.T) {
 		if err := n.Health(); err != nil {
 			t.Error(err)
 		}
-		if advance(2 * time.Minute); commits() != before {
-			t.Errorf("got %d commits in three minutes, want none", commits()-before)
+		if advance(2 * time.Minute); n.commits() != before {
+			t.Errorf("got %d commits in three minutes, want none", n.commits()-before)
 		}
 		n.clock.Advance(time.Hour)
 		advance(2 * time.Minute)
-		if got := commits() - before; got != 2 {
+		if got := n.commits() - before; got != 2 {
 			t.Errorf("got %d commits after an hour, want 2: the heartbeat and the retention watermarks", got)
 		}
 	})

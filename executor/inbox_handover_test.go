@@ -49,18 +49,10 @@ func (n *node) pending() []outbox.Item {
 }
 
 // inbox lists all inputs with their ID, their state, and whether they have a run here.
-func (n *node) inbox() (list []string) {
+func (n *node) inbox() []string {
 	n.t.Helper()
-	rows, err := n.store.Reader().Query(`SELECT i.input_id || ' ' || COALESCE(i.outcome, iif(i.consumed_branch IS NULL, iif(i.cancelled_branch IS NULL, 'pending', 'cancelled'), 'consumed'))
+	return n.column(`SELECT i.input_id || ' ' || COALESCE(i.outcome, iif(i.consumed_branch IS NULL, iif(i.cancelled_branch IS NULL, 'pending', 'cancelled'), 'consumed'))
 		|| iif(i.run IS NULL, ' nowhere', ' here') || COALESCE(': ' || i.reason, '') FROM inbox i ORDER BY id`)
-	testkit.Must(n.t, err)
-	defer rows.Close()
-	for rows.Next() {
-		var s string
-		testkit.Must(n.t, rows.Scan(&s))
-		list = append(list, s)
-	}
-	return list
 }
 
 func (n *node) want(what string, got, want []string) {
@@ -417,28 +409,12 @@ func TestCommandsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "second"}]}`)
 	n.send("b", "r", "first", "{}")
 	n.exec("UPDATE inbox SET due_us = 1 WHERE input_id = 'first'") // due before the command
-	c := n.claimRun(t, "s")
+	c := n.claimWith("s", n.claimInfo())
 	testkit.Must(t, n.store.Write(t.Context(), n.committing(c, n.plan(c), false)))
 	n.settle()
 	if got := n.sentCommandIDs(); got != "first pr:n1/d/s/second" {
 		t.Errorf("sent commands %s, want first pr:n1/d/s/second", got)
 	}
-}
-
-func (n *node) claimRun(t *testing.T, run string) (c *claim) {
-	t.Helper()
-	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		id, err := runByName(n, run)
-		if err != nil {
-			return err
-		}
-		c, err = n.claimAs(ctx, tx, id, n.claimInfo())
-		return err
-	})
-	if c == nil {
-		t.Fatalf("run %s has no step to claim", run)
-	}
-	return c
 }
 
 // A waiting backlog is read in bounded scans that eventually reach every input.

@@ -345,9 +345,7 @@ func TestIDsExpireWhileRoutingFails(t *testing.T) {
 	if n.maintain(t.Context()); log.Count("err=") != 1 || log.Count(fault.Error()) != 1 {
 		t.Errorf("want one hand-over error in the log:\n%s", &log)
 	}
-	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "k" {
-		t.Errorf("got remaining IDs %s, want k", got)
-	}
+	n.wantValue("SELECT group_concat(input_id) FROM seen", "k")
 }
 
 // An ID from schema 1 has no reference to its input. It is still freed by a rewind, and kept while its input is pending.
@@ -365,7 +363,5 @@ func TestInputIDsFromSchema1(t *testing.T) {
 	n.rewind("r", 0)
 	n.send("a", "r", "2", step)
 	n.settle()
-	if got := n.value("SELECT count(*) FROM inbox WHERE command_id = 'k'"); got != "1" {
-		t.Errorf("got %s timers, want 1", got)
-	}
+	n.wantValue("SELECT count(*) FROM inbox WHERE command_id = 'k'", "1")
 }

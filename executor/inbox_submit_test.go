@@ -158,9 +158,7 @@ func TestIDWithoutARunIsRefused(t *testing.T) {
 	if !errors.Is(err, ErrInvalid) {
 		t.Errorf("got %v, want ErrInvalid", err)
 	}
-	if got := n.value("SELECT count(*) FROM run"); got != "0" {
-		t.Errorf("got %s runs, want 0", got)
-	}
+	n.wantValue("SELECT count(*) FROM run", "0")
 }
 
 func TestInputForAnOpenRunQueuesBehindAnUnassignedOne(t *testing.T) {
@@ -169,7 +167,5 @@ func TestInputForAnOpenRunQueuesBehindAnUnassignedOne(t *testing.T) {
 	n.send("a", "r", "first", "{}")
 	n.exec("UPDATE inbox SET run = NULL")
 	n.send("a", "r", "second", "{}")
-	if assigned := n.value("SELECT count(run) FROM inbox"); assigned != "0" {
-		t.Errorf("%s inputs are assigned to the run, want none", assigned)
-	}
+	n.wantValue("SELECT count(run) FROM inbox", "0")
 }

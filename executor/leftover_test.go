@@ -75,14 +75,14 @@ func TestForcedCancelReportsInputsButNotTimersOrResults(t *testing.T) {
 		n.send("a", "r", "1", `{"commands": [{"type": "t", "in": "1h"}]}`)
 		advance(time.Second)
 
-		n.stopR(admin.Pause)
+		n.stop(admin.Pause, "r")
 		n.send("a", "r", "result", "{}")
 		n.exec("UPDATE inbox SET source = 'call', created_branch = 1, created_step = 1 WHERE input_id = 'result'")
 		for _, in := range []Input{{In: time.Second}, {Source: "call"}, {Source: "timer"}} { // a delay and two imitations
 			in.Tenant, in.Agent, in.Run, in.Type, in.Data = "d", "a", "r", "t", []byte("{}")
 			n.must(n.Submit(t.Context(), in))
 		}
-		n.stopR(admin.ForceCancel)
+		n.stop(admin.ForceCancel, "r")
 		advance(5 * time.Second)
 
 		left, err := query.ReadLeftovers(t.Context(), n.store, 1)

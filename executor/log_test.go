@@ -86,7 +86,7 @@ func TestEveryNewDeadLetterIsLogged(t *testing.T) {
 			n := newLoggingNode(t, &log, singleAgent(scripted), noBackoff)
 			cause(n)
 			n.settle()
-			advanceTime(2 * time.Second)
+			advance(2 * time.Second)
 			n.settle()
 			row := n.value("SELECT id FROM inbox WHERE outcome = 'dead'")
 			_, line, _ := strings.Cut(log.String(), "input stored as a dead letter")

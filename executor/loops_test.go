@@ -69,7 +69,7 @@ func TestLoopIsReportedIfTheRunYieldsItsWorker(t *testing.T) {
 	var log testkit.Log
 	n := newNode(t, singleAgent(countdown(agent.Command{})), Options{MaxContinue: 5, Logger: log.Logger()})
 	sent := n.send("a", "r", "1", "9")
-	run, _ := strconv.ParseInt(n.value("SELECT id FROM run WHERE name = ?", sent.Run), 10, 64)
+	run := n.runID(sent.Run)
 
 	for step := 1; step <= 9; step++ {
 		n.work(t.Context(), run, &worker{pool: newPool(nil, 1, 1), isolated: true})

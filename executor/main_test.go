@@ -184,16 +184,11 @@ func (n *node) settle() {
 				n.t.Fatalf("route inputs: %v", err)
 			}
 		}
-		rows, err := n.store.Query(context.Background(), `SELECT id FROM run WHERE status IN ('ready', 'waiting') AND wake_us <= ?
+		ids, err := sqlite.RowIDs(context.Background(), n.store, "list due runs",
+			`SELECT id FROM run WHERE status IN ('ready', 'waiting') AND wake_us <= ?
 			OR status = 'running' AND claim_alone IS NULL ORDER BY wake_us, id`, n.store.SteadyUS())
 		testkit.Must(n.t, err)
-		var ids []int64
-		for rows.Next() {
-			var id int64
-			testkit.Must(n.t, rows.Scan(&id))
-			ids = append(ids, id)
-		}
-		if rows.Close(); len(ids) == 0 {
+		if len(ids) == 0 {
 			return
 		}
 		for _, id := range ids {
@@ -236,6 +231,43 @@ func (n *node) value(query string, args ...any) string {
 		n.t.Fatalf("%s: %v", query, err)
 	}
 	return s.String
+}
+
+func (n *node) wantValue(query, want string) {
+	n.t.Helper()
+	if got := n.value(query); got != want {
+		n.t.Errorf("%s: got %q, want %q", query, got, want)
+	}
+}
+
+func (n *node) number(query string, args ...any) (v int64) {
+	n.t.Helper()
+	testkit.Must(n.t, n.store.Get(context.Background(), query, args, &v))
+	return v
+}
+
+func (n *node) column(query string, args ...any) []string {
+	n.t.Helper()
+	list, err := sqlite.Column[string](context.Background(), n.store, query, query, args...)
+	testkit.Must(n.t, err)
+	return list
+}
+
+func (n *node) runID(run string) int64 {
+	n.t.Helper()
+	return n.number("SELECT id FROM run WHERE name = ?", run)
+}
+
+// workOn takes the due steps of one run.
+func (n *node) workOn(run string) {
+	n.t.Helper()
+	n.work(context.Background(), n.runID(run), &worker{pool: newPool(nil, 1, 1)})
+}
+
+// must checks the error of a call whose result the test does not need.
+func (n *node) must(_ any, err error) {
+	n.t.Helper()
+	testkit.Must(n.t, err)
 }
 
 // send submits an input of type t.
@@ -304,15 +336,9 @@ func (n *node) exported(run string) (list []string) {
 	n.t.Helper()
 	branch, upTo := n.value("SELECT live FROM run WHERE name = ?", run), "9000000000000000000"
 	for branch != "" {
-		rows, err := n.store.Query(context.Background(), `SELECT o.lsn || ' ' || CASE o.kind WHEN 3 THEN o.topic WHEN 2 THEN o.to_agent || '@' || o.to_node ELSE o.type END
+		records := n.column(`SELECT o.lsn || ' ' || CASE o.kind WHEN 3 THEN o.topic WHEN 2 THEN o.to_agent || '@' || o.to_node ELSE o.type END
 			FROM outbox o JOIN branch b ON b.id = o.branch WHERE o.branch = ? AND o.lsn <= CAST(? AS INTEGER) ORDER BY o.lsn DESC`, branch, upTo)
-		testkit.Must(n.t, err)
-		for rows.Next() {
-			var s string
-			testkit.Must(n.t, rows.Scan(&s))
-			list = append(list, s)
-		}
-		rows.Close()
+		list = append(list, records...)
 		upTo, branch = n.value("SELECT fork_lsn FROM branch WHERE id = ?", branch), n.value("SELECT parent FROM branch WHERE id = ?", branch)
 	}
 	slices.Reverse(list)
@@ -338,17 +364,9 @@ func (n *node) stepInputs(run string) (list []string) {
 // generated input IDs and names branches by their row, so that dumps of two databases can be compared.
 func dump(t tester, s *sqlite.Store, plain bool) map[string]string {
 	t.Helper()
-	list := func(query string, args ...any) (out []string) {
-		rows, err := s.Query(context.Background(), query, args...)
-		if err != nil {
-			t.Fatalf("%s: %v", query, err)
-		}
-		defer rows.Close()
-		for rows.Next() {
-			var v string
-			testkit.Must(t, rows.Scan(&v))
-			out = append(out, v)
-		}
+	list := func(query string, args ...any) []string {
+		out, err := sqlite.Column[string](context.Background(), s, query, query, args...)
+		testkit.Must(t, err)
 		return out
 	}
 	var ulids []string

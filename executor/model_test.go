@@ -357,9 +357,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 		}
 		run := func(t *rapid.T) *mRun { return m.runs[rapid.IntRange(0, 2).Draw(t, "run")] }
 		take := func(r *mRun) {
-			id, err := runByName(n, r.name)
-			testkit.Must(t1, err)
-			n.work(context.Background(), id, &worker{pool: newPool(nil, 1, 1)})
+			n.workOn(r.name)
 			m.step(r)
 		}
 		crash := func() {
@@ -396,8 +394,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				alone := false // the flag of the last claim in flight
 				for _, r := range m.runs[:rapid.IntRange(1, 3).Draw(t, "in flight")] {
 					h := claimInfo{alone: rapid.Bool().Draw(t, "alone"), boot: boot}
-					id, err := runByName(n, r.name)
-					testkit.Must(t, err)
+					id := n.runID(r.name)
 					n.write(func(ctx context.Context, tx *sqlite.Tx) error {
 						_, err := n.claimAs(ctx, tx, id, h)
 						return err

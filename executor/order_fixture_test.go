@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"postrider/internal/record/control"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 
@@ -44,19 +44,12 @@ func (l *commandLink) replaceReceiver() {
 	l.to = newNode(l.t, agents, noBackoff)
 }
 
-func (l *commandLink) must(err error) {
-	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
-	}
-}
-
 func (n *node) newOutbox() *outbox.Outbox { return outbox.New(n.store, n.node) }
 
 func (l *commandLink) lease() (*outbox.Outbox, int64) {
 	box := l.from.newOutbox()
 	fence, err := box.Lease(l.t.Context(), "test")
-	l.must(err)
+	testkit.Must(l.t, err)
 	return box, fence
 }
 
@@ -70,20 +63,13 @@ func (l *commandLink) command(run, typ, extra string) {
 func (l *commandLink) handOver(run, typ string) {
 	l.from.send("valve", "v", "", "{}")
 	l.from.send("a", run, "", fmt.Sprintf(`{"commands":[{"agent":"valve","run":"v","type":%q}]}`, typ))
-	l.from.work(l.t.Context(), l.number(l.from, "SELECT id FROM run WHERE name = ?", run), &worker{pool: newPool(nil, 1, 1)})
+	l.from.workOn(run)
 	l.from.settle()
-}
-
-func (l *commandLink) number(n *node, query string, args ...any) int64 {
-	l.t.Helper()
-	v, err := strconv.ParseInt(n.value(query, args...), 10, 64)
-	l.must(err)
-	return v
 }
 
 // row selects the row of a table that has the given type.
 func (l *commandLink) row(n *node, table, typ string) admin.Selection {
-	return admin.Selection{Rows: []int64{l.number(n, "SELECT id FROM "+table+" WHERE type = ?", typ)}}
+	return admin.Selection{Rows: []int64{n.number("SELECT id FROM "+table+" WHERE type = ?", typ)}}
 }
 
 // transmissions are commands on their way to the receiver.
@@ -123,7 +109,7 @@ func (l *commandLink) drain() (list transmissions, acks []outbox.Shipped) {
 func (l *commandLink) ship() transmissions {
 	list, acks := l.drain()
 	box, fence := l.lease()
-	l.must(box.Ack(l.t.Context(), fence, acks))
+	testkit.Must(l.t, box.Ack(l.t.Context(), fence, acks))
 	return list
 }
 
@@ -131,8 +117,8 @@ func (l *commandLink) ship() transmissions {
 func (l *commandLink) resend() (list transmissions) {
 	box, fence := l.lease()
 	due, err := box.Unreceipted(l.t.Context(), 1000)
-	l.must(err)
-	l.must(box.SentAgain(l.t.Context(), fence, due))
+	testkit.Must(l.t, err)
+	testkit.Must(l.t, box.SentAgain(l.t.Context(), fence, due))
 
 	for _, u := range due {
 		if !u.Over {
@@ -158,13 +144,13 @@ func (l *commandLink) deliver(list transmissions) {
 	l.to.settle()
 
 	released, outcomes, err := l.to.newOutbox().TakeReleased(l.t.Context())
-	l.must(err)
+	testkit.Must(l.t, err)
 	l.receipt(released, outcomes)
 }
 
 func (l *commandLink) emptyReceipt() *record.Receipt {
 	s, err := l.to.newOutbox().Standing(l.t.Context())
-	l.must(err)
+	testkit.Must(l.t, err)
 	return &record.Receipt{From: "n2", Epoch: s.Epoch, DB: s.DB}
 }
 
@@ -179,7 +165,7 @@ func (l *commandLink) receipt(list []ingress.Inbound, outcomes []record.Outcome)
 		}
 	}
 	_, err := l.from.newOutbox().Receipted(l.t.Context(), m)
-	l.must(err)
+	testkit.Must(l.t, err)
 }
 
 // report reports each waiting stream once, and applies the answers.
@@ -188,7 +174,7 @@ func (l *commandLink) report() {
 	for w := (ingress.Waiting{}); ; {
 		var err error
 		w, err = box.NextWaiting(ctx, w)
-		l.must(err)
+		testkit.Must(l.t, err)
 		if w.Node == "" {
 			return
 		}
@@ -196,9 +182,9 @@ func (l *commandLink) report() {
 		m := l.emptyReceipt()
 		m.Waiting, m.Resend = &w.Position, true
 		release, err := l.from.newOutbox().AnswerWaiting(ctx, m)
-		l.must(err)
+		testkit.Must(l.t, err)
 		if release && !l.lose() {
-			l.must(box.EndWait(ctx, w))
+			testkit.Must(l.t, box.EndWait(ctx, w))
 		}
 	}
 }
@@ -214,27 +200,27 @@ func (l *commandLink) announce() {
 	m := l.emptyReceipt()
 	birth := control.Birth{Node: m.From, Epoch: m.Epoch, DB: m.DB, Online: true}
 	_, _, err := l.from.newOutbox().ReceiverAnnounced(l.t.Context(), &birth)
-	l.must(err)
+	testkit.Must(l.t, err)
 }
 
 // backUp backs up a node, and returns a function that restores it.
 func (l *commandLink) backUp(n *node) (restore func()) {
 	path := filepath.Join(l.t.TempDir(), "backup.db")
 	_, err := sqlite.Backup(l.t.Context(), n.path, path, nil)
-	l.must(err)
+	testkit.Must(l.t, err)
 	return func() { n.restore(l.t, path, n.agents, n.o) }
 }
 
 // rekey restores the sender in place, which gives its pending records new keys.
 func (l *commandLink) rekey() (newKeys int64) {
 	n := l.from
-	epoch := l.number(n, "SELECT epoch FROM meta")
-	l.must(n.store.Close())
+	epoch := n.number("SELECT epoch FROM meta")
+	testkit.Must(l.t, n.store.Close())
 
 	out, err := sqlite.Restore(l.t.Context(), n.path, n.path, RenewRestored, sqlite.RestoreOptions{
 		LookUpEpoch: func(context.Context, string) (int64, error) { return epoch, nil },
 	})
-	l.must(err)
+	testkit.Must(l.t, err)
 	n.open(l.t, n.agents, n.o)
 	return out.NewKeys
 }
@@ -256,7 +242,7 @@ func (l *commandLink) wantConsumed(want string) {
 
 func (l *commandLink) wantRows(n *node, from string, want int64) {
 	l.t.Helper()
-	if got := l.number(n, "SELECT count(*) FROM "+from); got != want {
+	if got := n.number("SELECT count(*) FROM " + from); got != want {
 		l.t.Fatalf("%s has %d rows, want %d", from, got, want)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 	"postrider/internal/test/testsize"
 	"postrider/outbox"
 )
@@ -48,8 +49,8 @@ func (l *commandLink) deliverEarly(list transmissions) {
 
 func (l *commandLink) bury(typ string) {
 	id := l.row(l.from, "outbox", typ).Rows[0]
-	branch := l.number(l.from, "SELECT branch FROM outbox WHERE id = ?", id)
-	lsn := l.number(l.from, "SELECT lsn FROM outbox WHERE id = ?", id)
+	branch := l.from.number("SELECT branch FROM outbox WHERE id = ?", id)
+	lsn := l.from.number("SELECT lsn FROM outbox WHERE id = ?", id)
 	l.from.write(func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, branch, lsn, id, false) })
 }
 
@@ -58,7 +59,7 @@ type operatorAction func(context.Context, *sqlite.Store, admin.Selection, string
 func (l *commandLink) operate(action operatorAction, n *node, table, typ string) {
 	l.t.Helper()
 	_, err := action(l.t.Context(), n.store, l.row(n, table, typ), "")
-	l.must(err)
+	testkit.Must(l.t, err)
 }
 
 func TestCommandsKeepTheirOrder(t *testing.T) {
@@ -282,7 +283,7 @@ func TestRequeuedCommandsAreExemptFromOrder(t *testing.T) {
 		l.ship()
 		l.operate(admin.RequeueRecords, l.from, "outbox", "B")
 		it, err := l.from.newOutbox().Suspect(l.t.Context(), true)
-		l.must(err)
+		testkit.Must(l.t, err)
 		l.deliver(transmissions{it.Record})
 		l.wantConsumed("B")
 	})
@@ -312,7 +313,7 @@ func TestWaitingCommandIsVisible(t *testing.T) {
 
 		filter := query.InputFilter{Run: "v", States: []string{query.InputWaiting}, Limit: 10}
 		list, _, err := query.Inputs(l.t.Context(), l.to.store, filter)
-		l.must(err)
+		testkit.Must(l.t, err)
 		const reason = "waits for an earlier command from run s of node n1"
 		if len(list) != 1 || list[0].Reason != reason || list[0].DueUS != list[0].ArrivedUS {
 			l.t.Errorf("listed %+v", list)
@@ -324,7 +325,7 @@ func TestWaitingCommandIsVisible(t *testing.T) {
 		const metric = `# HELP postrider_commands_waiting Commands from other nodes that wait for an earlier command.
 			# TYPE postrider_commands_waiting gauge
 			postrider_commands_waiting 1` + "\n"
-		l.must(testutil.CollectAndCompare(l.to.Executor, strings.NewReader(metric), "postrider_commands_waiting"))
+		testkit.Must(l.t, testutil.CollectAndCompare(l.to.Executor, strings.NewReader(metric), "postrider_commands_waiting"))
 		l.round()
 	})
 }
@@ -336,9 +337,9 @@ func TestLegacyTopicCannotReleaseANamedCommand(t *testing.T) {
 		l.deliverEarly(l.ship().only("B"))
 
 		w, err := l.to.newOutbox().NextWaiting(l.t.Context(), ingress.Waiting{})
-		l.must(err)
+		testkit.Must(l.t, err)
 		w.Named = false
-		l.must(l.to.newOutbox().EndWait(l.t.Context(), w))
+		testkit.Must(l.t, l.to.newOutbox().EndWait(l.t.Context(), w))
 		l.deliverEarly(nil)
 		l.round()
 	})
@@ -365,17 +366,17 @@ func TestCommandOrderQueryPlans(t *testing.T) {
 			}
 
 			rows, err := l.to.store.Reader().Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
-			l.must(err)
+			testkit.Must(l.t, err)
 			for rows.Next() {
 				var step string
-				l.must(rows.Scan(new(int), new(int), new(int), &step))
+				testkit.Must(l.t, rows.Scan(new(int), new(int), new(int), &step))
 				oneRow := step == "SCAN CONSTANT ROW" || step == "SCAN c" && strings.HasPrefix(q, "WITH c ")
 				if strings.HasPrefix(step, "SCAN ") && !oneRow || strings.Contains(step, "TEMP B-TREE") ||
 					strings.Contains(step, "command_stream") && !strings.Contains(step, "(epoch,n)<") {
 					l.t.Errorf("query plan has %s for:\n%s", step, q)
 				}
 			}
-			l.must(rows.Err())
+			testkit.Must(l.t, rows.Err())
 		}
 	})
 }

@@ -27,9 +27,7 @@ func TestPauseCodeKeepsTheInput(t *testing.T) {
 	if d := n.show("r"); d.Status != "paused" || d.Pending != 2 || d.Dead != 0 || len(requests) != 1 {
 		t.Fatalf("after %d requests, the run is %+v", len(requests), d)
 	}
-	if got := n.value("SELECT data FROM outbox WHERE type = 'postrider.run.paused'"); got != `{"reason":"why"}` {
-		t.Errorf("the paused event has the data %s", got)
-	}
+	n.wantValue("SELECT data FROM outbox WHERE type = 'postrider.run.paused'", `{"reason":"why"}`)
 
 	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
@@ -64,7 +62,7 @@ func TestCheckpointReproducesTheRequest(t *testing.T) {
 	check()
 	n.send("a", "r", "retried", "{}")
 	check()
-	n.stopR(admin.Cancel)
+	n.stop(admin.Cancel, "r")
 	check()
 	if !last.Cancelled {
 		t.Error("the last step is not the cancellation")

@@ -176,9 +176,7 @@ func TestPowerLossUsesNoAttempts(t *testing.T) {
 			t.Fatalf("after %d power cuts, these runs have failed attempts or have stopped: %s", i+1, got)
 		}
 	}
-	if got := n.value("SELECT count(*) FROM inbox WHERE outcome IS NOT NULL"); got != "0" {
-		t.Errorf("%s inputs were dead-lettered", got)
-	}
+	n.wantValue("SELECT count(*) FROM inbox WHERE outcome IS NOT NULL", "0")
 	if got := n.stepStatus("poison"); got != "running, 0" {
 		t.Errorf("poison run: got status and attempts %s, want running, 0", got)
 	}

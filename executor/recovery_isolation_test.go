@@ -159,9 +159,7 @@ func TestIsolatedRetriesDoNotOverlap(t *testing.T) {
 		}
 		last()
 		testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
-		if got := n.value("SELECT sum(attempts) FROM run"); got != "0" {
-			t.Errorf("got %s failed attempts, want 0", got)
-		}
+		n.wantValue("SELECT sum(attempts) FROM run", "0")
 	})
 }
 
@@ -199,9 +197,7 @@ func TestNoIsolatedRetryStartsLate(t *testing.T) {
 	if err != nil || delay != 0 || n.isolation.active {
 		t.Errorf("got delay %s, error %v, isolation active = %v; want 0, nil, false", delay, err, n.isolation.active)
 	}
-	if got := n.value("SELECT group_concat(DISTINCT status) FROM run"); got != "ready" {
-		t.Errorf("got run statuses %s, want ready", got)
-	}
+	n.wantValue("SELECT group_concat(DISTINCT status) FROM run", "ready")
 }
 
 // Another process may change a run that awaits an isolated retry. That must stall neither the run nor the other retries.

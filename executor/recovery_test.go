@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -42,8 +41,7 @@ func (n *node) claimAs(ctx context.Context, tx *sqlite.Tx, run int64, h claimInf
 // claimWith claims the next step of a run with the claim info h, and leaves it in flight.
 func (n *node) claimWith(run string, h claimInfo) *claim {
 	n.t.Helper()
-	id, err := strconv.ParseInt(n.value("SELECT id FROM run WHERE name = ?", run), 10, 64)
-	testkit.Must(n.t, err)
+	id := n.runID(run)
 	var c *claim
 	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		c, err = n.claimAs(ctx, tx, id, h)
@@ -191,9 +189,7 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 			if c.deadLetter && c.first != "continue" {
 				want = "dead: " + errCrashed.Error()
 			}
-			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE outcome IS NOT NULL"); got != want {
-				t.Errorf("got input outcome %q, want %q", got, want)
-			}
+			n.wantValue("SELECT outcome || ': ' || reason FROM inbox WHERE outcome IS NOT NULL", want)
 			outcome := "paused"
 			if want != "" {
 				outcome = "dead"
@@ -221,7 +217,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 			n.send("a", "r", "1", "{}")
 			n.start(t)
 			testkit.Eventually(t, "the step is in flight", func() bool { started, _ := old.seen(); return len(started) == 1 })
-			advanceTime(time.Second) // beyond the short deadline
+			advance(time.Second) // beyond the short deadline
 
 			next := New(n.openSecondStore(t), "n1", map[string]agent.Agent{"a": &blockingAgent{}}, noBackoff)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -291,9 +287,7 @@ func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 			n.Wake()
 			testkit.Eventually(t, "the step is in flight", func() bool { started, _ := g.seen(); return slices.Contains(started, run) })
 		}
-		if got := n.value("SELECT group_concat(claim_alone, ' ') FROM (SELECT * FROM run ORDER BY name)"); got != "1 0 0" {
-			t.Errorf("got claim_alone %s, want 1 0 0", got)
-		}
+		n.wantValue("SELECT group_concat(claim_alone, ' ') FROM (SELECT * FROM run ORDER BY name)", "1 0 0")
 		if got := n.value("SELECT group_concat(DISTINCT claim_boot = ?) FROM run", n.store.Boot()); got != "1" {
 			t.Errorf("claim_boot equals the current boot: got %s, want 1", got)
 		}
@@ -376,9 +370,7 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 			}
 			n.exec("UPDATE run SET status = 'ready', wake_us = 0 WHERE status = 'paused'")
 			n.settle()
-			if got := n.value("SELECT count(*) FROM run WHERE status = 'idle'"); got != "2" {
-				t.Errorf("got %s idle runs, want 2", got)
-			}
+			n.wantValue("SELECT count(*) FROM run WHERE status = 'idle'", "2")
 		})
 	}
 }

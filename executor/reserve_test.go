@@ -41,8 +41,7 @@ const (
 // mustHaveAfter lets simulated time pass, and checks the result of a query.
 func (n *node) mustHaveAfter(d time.Duration, query, want string) {
 	n.t.Helper()
-	<-time.After(d)
-	synctest.Wait()
+	advance(d)
 	if got := n.value(query); got != want {
 		n.t.Fatalf("%s: got %s, want %s", query, got, want)
 	}

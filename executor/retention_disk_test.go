@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -94,21 +93,14 @@ func (n *budgeted) mustFit() {
 	}
 }
 
-func (n *budgeted) number(query string) int {
-	n.t.Helper()
-	v, err := strconv.Atoi(n.value(query))
-	testkit.Must(n.t, err)
-	return v
-}
-
 // confirm makes a fold known that has all shipments so far.
 func (n *budgeted) confirm(folds *outbox.FoldTracker) {
 	n.t.Helper()
-	confirmed := control.Confirmed{Node: "n1", Epoch: int64(n.number("SELECT epoch FROM meta"))}
+	confirmed := control.Confirmed{Node: "n1", Epoch: n.number("SELECT epoch FROM meta")}
 	scope := control.Scope{Tenant: "d"}
 	for part := range record.Partitions {
 		scope.Parts = append(scope.Parts, part)
-		confirmed.Seqs = append(confirmed.Seqs, int64(n.number("SELECT COALESCE(max(ship_seq), 0) FROM branch")))
+		confirmed.Seqs = append(confirmed.Seqs, n.number("SELECT COALESCE(max(ship_seq), 0) FROM branch"))
 	}
 	folds.Observe("d", 0, &control.Sync{Fold: "f", Consumes: &scope, Confirmed: []control.Confirmed{confirmed}})
 	testkit.Must(n.t, folds.Refresh(n.t.Context()))
@@ -274,7 +266,7 @@ func TestBudgetDeletesLittleMoreThanTheExcess(t *testing.T) {
 				n.feed(70, true, func(i int) {
 					n.send("a", "heavy", "", "1")
 					n.send("a", "light", "", "0")
-					if kept := n.number("SELECT count(*) FROM inbox WHERE run_name = 'light'"); kept < min(i, 20) {
+					if kept := n.number("SELECT count(*) FROM inbox WHERE run_name = 'light'"); kept < int64(min(i, 20)) {
 						n.t.Fatalf("only %d of %d steps are left", kept, i)
 					}
 				})

@@ -62,9 +62,7 @@ func TestRestoreInTheMiddleOfPruningUnsentSteps(t *testing.T) {
 			j.step("r", 1)
 			j.runRetention()
 			j.checkStructure()
-			if rows := j.value("SELECT (SELECT count(*) FROM checkpoint) || ' ' || count(*) FROM inbox"); rows != "1 1" {
-				t.Errorf("steps and inputs: %s, want one of each", rows)
-			}
+			j.wantValue("SELECT (SELECT count(*) FROM checkpoint) || ' ' || count(*) FROM inbox", "1 1")
 			j.shipAndCompare(t)
 		})
 	}

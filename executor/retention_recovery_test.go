@@ -53,7 +53,7 @@ func (n *onCard) free() int64 { return max(0, cardSize-n.others.Load()-filesSize
 
 // leave lets another program take all but some bytes, which include those of the WAL.
 func (n *onCard) leave(free int64) {
-	n.others.Store(cardSize - free - int64(n.number("SELECT "+sqlite.UsedBytesSQL)))
+	n.others.Store(cardSize - free - n.number("SELECT "+sqlite.UsedBytesSQL))
 }
 
 func (n *onCard) refuses() bool {

@@ -140,7 +140,5 @@ func TestIDIsFreedAfterItsConsumerIsPruned(t *testing.T) {
 func TestRetentionPeriodIsStored(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{KeepShipped: day})
-	if got := n.value("SELECT keep_shipped_us FROM meta"); got != "86400000000" {
-		t.Errorf("keep_shipped_us is %s", got)
-	}
+	n.wantValue("SELECT keep_shipped_us FROM meta", "86400000000")
 }

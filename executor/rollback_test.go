@@ -424,9 +424,7 @@ func TestRetentionPassesBranchesWithoutSteps(t *testing.T) {
 	j.ship()
 	j.o.KeepSteps = 1
 	j.runRetention()
-	if oldest := j.value("SELECT oldest FROM run"); oldest != "3" {
-		t.Errorf("the oldest step is %s, want 3", oldest)
-	}
+	j.wantValue("SELECT oldest FROM run", "3")
 }
 
 func TestInterruptedRestoreMovesNothing(t *testing.T) {

@@ -18,11 +18,13 @@ import (
 var hourlyRetries = Options{BackoffMin: time.Hour, BackoffMax: time.Hour}
 
 // stop applies admin.Pause, Cancel or ForceCancel to a run.
-func (n *node) stop(action func(context.Context, *sqlite.Store, string, string, string) (admin.Stopped, error), run string) {
+func (n *node) stop(
+	action func(context.Context, *sqlite.Store, string, string, string) (admin.Stopped, error), run string,
+) admin.Stopped {
 	n.t.Helper()
-	if _, err := action(context.Background(), n.store, "d", run, ""); err != nil {
-		n.t.Fatalf("stop %s: %v", run, err)
-	}
+	out, err := action(context.Background(), n.store, "d", run, "")
+	testkit.Must(n.t, err)
+	return out
 }
 
 func (n *node) endRetryDelays() { n.exec("UPDATE run SET wake_us = 1 WHERE status = 'waiting'") }
@@ -93,9 +95,7 @@ func TestOperatorsPauseRepeatsThePublishedCause(t *testing.T) {
 
 	n.stop(admin.Pause, "r")
 	const want = `{"reason":"paused by an operator; before that: no bad"}`
-	if got := n.value("SELECT data FROM outbox ORDER BY id DESC"); got != want {
-		t.Errorf("the event has %s, want %s", got, want)
-	}
+	n.wantValue("SELECT data FROM outbox ORDER BY id DESC", want)
 }
 
 func TestOperatorsPauseKeepsTheReportOfDamage(t *testing.T) {
@@ -172,9 +172,7 @@ func TestRunStopsRetryingWhenItsInputIsGone(t *testing.T) {
 
 			remove(t, n)
 			n.settle()
-			if got := n.value("SELECT concat(attempts, last_error, error_detail, claim_input) FROM run"); got != "0" {
-				t.Errorf("the run still has %q", got)
-			}
+			n.wantValue("SELECT concat(attempts, last_error, error_detail, claim_input) FROM run", "0")
 		})
 	}
 }

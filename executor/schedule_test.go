@@ -111,9 +111,8 @@ func TestFinalStepsCommandToItsOwnRunIsADeadLetter(t *testing.T) {
 	if d.Status != "done" || d.Pending != 0 || d.Step != 1 {
 		t.Errorf("%+v", d.RunInfo)
 	}
-	if got := n.value("SELECT group_concat(reason) FROM inbox WHERE outcome = 'dead'"); got != "the run ended with the step that sent it" {
-		t.Errorf("dead letters: %q", got)
-	}
+	n.wantValue("SELECT group_concat(reason) FROM inbox WHERE outcome = 'dead'",
+		"the run ended with the step that sent it")
 }
 
 func TestExpiredCommandIsDeadLetteredAndItsRunContinues(t *testing.T) {
@@ -122,9 +121,8 @@ func TestExpiredCommandIsDeadLetteredAndItsRunContinues(t *testing.T) {
 	n.send("a", "r", "1", `{"commands": [{"type": "late", "expires_in": "1us", "in": "2ms", "data": {}}, {"type": "kept", "expires_in": "1h", "in": "3ms", "data": {}}]}`)
 	n.settle()
 	testkit.Eventually(t, "the unexpired command is consumed", func() bool { n.settle(); return n.show("r").Step == 2 })
-	if got := n.value("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'"); got != "late: expired before its step" {
-		t.Errorf("dead letters: %q", got)
-	}
+	n.wantValue("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'",
+		"late: expired before its step")
 }
 
 // A fast agent with one slot has several runs in flight, so that their steps share commits, but it is invoked for one step

@@ -55,9 +55,7 @@ func TestTimerFiresWhenDueUnlessCancelled(t *testing.T) {
 		if d := n.show("r"); d.Pending != 2 || time.Until(time.UnixMicro(d.WakeUS)).Round(time.Minute) != time.Hour {
 			t.Errorf("got %d pending inputs and a wake-up in %s, want 2 and 1h", d.Pending, time.Until(time.UnixMicro(d.WakeUS)))
 		}
-		if got := n.value("SELECT source || at_us FROM inbox WHERE command_id = 'later'"); got != "timer4102444800000000" {
-			t.Errorf("timer %s", got)
-		}
+		n.wantValue("SELECT source || at_us FROM inbox WHERE command_id = 'later'", "timer4102444800000000")
 		n.send("a", "r", "y", `{"cancel": ["late", "no such"]}`) // does not wait for the timer
 		n.settle()
 		if d := n.show("r"); d.Status != "waiting" || d.Pending != 1 || d.WakeUS != 4102444800000000 {
@@ -124,9 +122,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 			}
 			n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(receiver)}, o)
 			n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "poison", "id": "p", "data": {}}]}`)
-			id, err := runByName(n, "from")
-			testkit.Must(t, err)
-			n.work(t.Context(), id, &worker{pool: newPool(nil, 1, 1)})
+			n.workOn("from")
 			n.send("b", "to", "next", `{}`)
 			prepare(n)
 			if name != "in flight" {

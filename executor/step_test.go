@@ -199,8 +199,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 			}
 		},
 		"worker yields after each step": func(t *testing.T, n *node) {
-			id, err := runByName(n, "r")
-			testkit.Must(t, err)
+			id := n.runID("r")
 			for range 10 {
 				w := &worker{pool: newPool(nil, 1, 1)}
 				w.pool.saturated.Store(true)
@@ -436,9 +435,7 @@ func TestInvalidEffectsNameTheirFieldAndAreRetried(t *testing.T) {
 				if got := n.exported("r"); len(got) != 1 {
 					t.Errorf("got records %v after invalid effects, want only run.started", got)
 				}
-				if got := n.value("SELECT count(*) FROM inbox"); got != "1" {
-					t.Errorf("got %s inputs, want 1", got)
-				}
+				n.wantValue("SELECT count(*) FROM inbox", "1")
 				return agent.Effects{}, nil
 			})}, noBackoff)
 			n.send("a", "r", "x", "1")
@@ -465,16 +462,9 @@ func TestRecordsCarryCorrelationAndCausation(t *testing.T) {
 			"SELECT input_id = 'pr:' || (SELECT ulid FROM branch WHERE id = o.branch) || '/1/0' AND hops = 1 FROM outbox o WHERE to_run = 'y'":                                              "1",
 			"SELECT correlation FROM outbox WHERE to_run = 'y'": "in-1",
 		} {
-			if got := n.value(query); got != want {
-				t.Errorf("%s: %q, want %q", query, got, want)
-			}
+			n.wantValue(query, want)
 		}
 	})
-}
-
-func runByName(n *node, run string) (id int64, err error) {
-	err = n.store.Reader().QueryRow("SELECT id FROM run WHERE name = ?", run).Scan(&id)
-	return id, err
 }
 
 // The statements of these transactions find rows through indexes and never sort, so the size of the tables does not matter.

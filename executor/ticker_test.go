@@ -55,7 +55,7 @@ func (n *tickedNode) configure(t *testing.T, specs ...string) {
 
 // restartAfter restarts the node without any shutdown, after some downtime.
 func (n *tickedNode) restartAfter(t *testing.T, downtime time.Duration) {
-	advanceTime(downtime)
+	advance(downtime)
 	n.metrics = prometheus.NewRegistry()
 	n.options.Metrics = n.metrics
 	n.restart(t, singleAgent(n.consume), n.options)
@@ -84,7 +84,7 @@ func (n *tickedNode) consume(_ context.Context, s agent.Step) (e agent.Effects, 
 
 // runFor stores and consumes ticks now, and after each poll interval during d.
 func (n *tickedNode) runFor(d, poll time.Duration) {
-	for end := time.Now().Add(d); ; advanceTime(poll) {
+	for end := time.Now().Add(d); ; advance(poll) {
 		for busy := true; busy; {
 			n.settle()
 			stored, err := n.ticker.Tick(context.Background())
@@ -113,16 +113,14 @@ func TestScheduleTicksOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTickedNode(t, today, "@every 1.05s") // not a multiple of the poll interval
 		n.start(t)
-		advanceTime(1049 * time.Millisecond)
+		advance(1049 * time.Millisecond)
 		n.expect()
-		advanceTime(time.Millisecond)
+		advance(time.Millisecond)
 		n.expect("03-01T12:00:01.05Z")
-		advanceTime(1050 * time.Millisecond)
+		advance(1050 * time.Millisecond)
 		n.expect("03-01T12:00:02.1Z")
 		want := `schedule.tick schedule {"schedule":"@every 1.05s","time":"2026-03-01T12:00:01.05Z","missed":0}`
-		if got := n.value("SELECT type || ' ' || source || ' ' || CAST(data AS TEXT) FROM inbox ORDER BY id"); got != want {
-			t.Errorf("got the input %s, want %s", got, want)
-		}
+		n.wantValue("SELECT type || ' ' || source || ' ' || CAST(data AS TEXT) FROM inbox ORDER BY id", want)
 	})
 }
 
@@ -161,7 +159,7 @@ func TestTickSurvivesAFailureOfAnyStatement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newTickedNode(t, today, "@every 1m")
-		advanceTime(time.Minute)
+		advance(time.Minute)
 		for failing, done := 0, false; !done; failing++ {
 			statements := 0
 			n.before = func(string) error {
@@ -195,9 +193,7 @@ func TestTicksDoNotPileUpBehindAPausedRun(t *testing.T) {
 		n.reply = nil
 		n.must(admin.Resume(t.Context(), n.store, record.DefaultTenant, "r", ""))
 		n.stopping.Store(true) // one step at a time, so that the first schedule is free before the second
-		id, err := runByName(n.node, "r")
-		testkit.Must(t, err)
-		n.work(t.Context(), id, &worker{pool: newPool(nil, 1, 1)})
+		n.workOn("r")
 		n.must(n.ticker.Tick(t.Context()))
 		n.runFor(0, time.Second)
 		n.expect("03-01T22:00:00Z", "03-02T06:00:00Z", "03-04T06:00:00Z missed 1", "03-04T22:00:00Z missed 2")
@@ -310,7 +306,7 @@ func TestRemovedScheduleForgetsItsPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTickedNode(t, today, "@every 1h", "@every 90m")
 		n.configure(t, "@every 90m")
-		advanceTime(3 * time.Hour)
+		advance(3 * time.Hour)
 		n.configure(t, "@every 1h", "@every  90m")
 		n.expect("03-01T15:00:00Z missed 1")
 	})

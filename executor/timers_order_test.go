@@ -52,7 +52,7 @@ func TestTimersWithTheSameTimeFireInArrivalOrder(t *testing.T) {
 				n.must(Submit(t.Context(), n.store, in))
 				testkit.Must(t, n.watchClocks(t.Context()))
 			}
-			advanceTime(time.Hour + time.Second)
+			advance(time.Hour + time.Second)
 			n.settle()
 			if got := n.stepInputs("r"); !slices.Equal(got, want) {
 				t.Errorf("timers fired in the order %v", got)
@@ -74,9 +74,7 @@ func TestProcessesAgreeOnATimersDueTime(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := n.value("SELECT count(DISTINCT due_us) FROM inbox"); got != "1" {
-			t.Errorf("the timers have %s due times, want 1", got)
-		}
+		n.wantValue("SELECT count(DISTINCT due_us) FROM inbox", "1")
 	})
 }
 
@@ -104,8 +102,6 @@ func TestRescheduledTimersKeepTheirOrder(t *testing.T) {
 		n.settle()
 		w.set(w.now().Add(time.Minute))
 		testkit.Must(t, n.watchClocks(t.Context()))
-		if got := n.value("SELECT count(DISTINCT due_us) FROM inbox WHERE at_us IS NOT NULL"); got != "1" {
-			t.Errorf("the timers have %s due times, want 1", got)
-		}
+		n.wantValue("SELECT count(DISTINCT due_us) FROM inbox WHERE at_us IS NOT NULL", "1")
 	})
 }

@@ -27,7 +27,7 @@ func TestRearmingLeavesTheIndexByAgeAlone(t *testing.T) {
 		for range 100 {
 			n.rearm(dogTimer("t", "1h"))
 			ages[n.value("SELECT at_us FROM seen")] = true
-			advanceTime(time.Minute)
+			advance(time.Minute)
 		}
 
 		if len(ages) != 3 {
@@ -44,12 +44,12 @@ func TestRearmedTimerKeepsItsIDForTheWindow(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
 			for range 4 {
 				n.rearm(dogTimer("old", earlier))
-				advanceTime(time.Hour)
+				advance(time.Hour)
 			}
 			n.rearm(dogTimer("new", "1m"))
 
 			repeatAfter := func(d time.Duration, wantStored int) {
-				advanceTime(d)
+				advance(d)
 				n.settle()
 				n.must(inbox.ExpireIDs(t.Context(), n.store, window))
 				n.send("a", "r", "", `{"commands": [`+dogTimer("new", "1m")+`]}`)

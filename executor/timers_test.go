@@ -72,12 +72,6 @@ func (d *stepTimes) want(t *testing.T, want ...string) {
 	}
 }
 
-// advanceTime lets time pass in a bubble.
-func advanceTime(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
-}
-
 // newNodeOn opens a node on the machine, with its database in dir, which was created outside the bubble.
 func newNodeOn(t *testing.T, w *fakeMachine, dir string, agents map[string]agent.Agent, o Options) *node {
 	t.Helper()
@@ -183,7 +177,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		default:
 			f(w)
 			n.Wake()
-			advanceTime(time.Minute)
+			advance(time.Minute)
 			stop()
 			if mode == "machine restarted later" {
 				w.reboot()
@@ -191,17 +185,17 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 			start()
 		}
 	}
-	advanceTime(10 * time.Minute)
+	advance(10 * time.Minute)
 	d.want(t)
 	change(set)
-	advanceTime(time.Until(d.start.Add(25 * time.Minute)))
+	advance(time.Until(d.start.Add(25 * time.Minute)))
 	change(again)
-	advanceTime(time.Until(d.start.Add(27 * time.Minute)))
+	advance(time.Until(d.start.Add(27 * time.Minute)))
 	for typ, in := range map[string]time.Duration{"busy again": 0, "after": 50 * time.Minute} {
 		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: strings.ReplaceAll(typ, " ", "-"), Type: typ, Data: []byte("{}"), Source: "cli", In: in}))
 	}
 	n.Wake()
-	advanceTime(time.Until(d.start.Add(100*time.Minute + 30*time.Second)))
+	advance(time.Until(d.start.Add(100*time.Minute + 30*time.Second)))
 	want := []string{"busy 30m0s", "in 1h0m0s", "kept 1h30m0s", "busy again 57m0s", "after 1h17m0s"}
 	if mode == "running" {
 		want = append(want, "long 20m0s")
@@ -210,14 +204,13 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		want = append(want, at)
 	}
 	d.want(t, want...)
-	advanceTime(30 * time.Minute)
+	advance(30 * time.Minute)
 	if at == "at 2h0m0s" {
 		want = append(want, at)
 	}
 	d.want(t, want...)
-	if got := n.value("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'"); got != "late: expired before its step" {
-		t.Errorf("dead letters: %q", got)
-	}
+	n.wantValue("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'",
+		"late: expired before its step")
 	if got := n.value("SELECT expires_us - ? FROM outbox WHERE topic = 'lamp/set'", n.store.SteadyUS()); !strings.HasPrefix(got, "11") || len(got) != len("1180000000") {
 		t.Errorf("the message expires in %s µs, want about 19m30s", got)
 	}
@@ -259,14 +252,14 @@ func TestTimersSurviveRestart(t *testing.T) {
 				submit("r3", "past", 0, today.Add(-time.Hour))
 				submit("r4", "very past", 0, time.Unix(1, 0))
 				stop := n.start(t)
-				advanceTime(time.Minute)
+				advance(time.Minute)
 				stop()
 				w.set(w.now().Add(off))
 				w.reboot()
 				n.clocks = w.clocks()
 				n.restart(t, agents, o)
 				n.start(t)
-				advanceTime(time.Minute)
+				advance(time.Minute)
 				comes := max(time.Hour-off, time.Minute).String()
 				want := []string{"past 0s", "very past 0s"}
 				if off >= time.Hour {
@@ -274,7 +267,7 @@ func TestTimersSurviveRestart(t *testing.T) {
 				}
 				d.want(t, want...)
 				if off < time.Hour {
-					advanceTime(time.Hour - off)
+					advance(time.Hour - off)
 					want = append(want, "in "+comes, "at "+comes)
 				}
 				d.want(t, want...)
@@ -297,15 +290,15 @@ func TestTimerIsNotDueAtStartWhenTheClockWasSetBack(t *testing.T) {
 		n := newNodeOn(t, w, dir, agents, o)
 		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", Type: "at", Data: []byte("{}"), Source: "cli", AtUS: today.Add(time.Hour).UnixMicro()}))
 		stop := n.start(t)
-		advanceTime(time.Minute)
+		advance(time.Minute)
 		stop()
-		advanceTime(2 * time.Hour)
+		advance(2 * time.Hour)
 		w.set(today.Add(30 * time.Minute))
 		n.restart(t, agents, o)
 		n.start(t)
-		advanceTime(29 * time.Minute)
+		advance(29 * time.Minute)
 		d.want(t)
-		advanceTime(2 * time.Minute)
+		advance(2 * time.Minute)
 		d.want(t, "at 2h31m0s")
 	})
 }
@@ -422,21 +415,21 @@ func TestDowntimeCountsAsAtMostOneDay(t *testing.T) {
 			return d.Round(time.Hour)
 		}
 		stop := n.start(t)
-		advanceTime(5 * day)
+		advance(5 * day)
 		stop()
 		n.restart(t, agents, o)
 		if got := skipped(); got != 0 {
 			t.Errorf("after five days of uptime: skipped %v, want 0", got)
 		}
 		stop = n.start(t)
-		advanceTime(day)
+		advance(day)
 		stop()
-		advanceTime(20 * time.Hour)
+		advance(20 * time.Hour)
 		n.restart(t, agents, o)
 		if got := skipped(); got != 0 {
 			t.Errorf("after 20 hours of downtime: skipped %v, want 0", got)
 		}
-		advanceTime(5 * day)
+		advance(5 * day)
 		n.restart(t, agents, o)
 		if got := skipped(); got != 4*day {
 			t.Errorf("after five days of downtime: skipped %v, want four days", got)

@@ -178,9 +178,7 @@ func TestEndedRunKeepsNoAwaitedMessage(t *testing.T) {
 	n.settle()
 
 	n.publish("{listen}", "v/1", "{}", "unawaited")
-	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dropped'"); got != "3" {
-		t.Errorf("%s messages are dropped, want 3", got)
-	}
+	n.wantValue("SELECT count(*) FROM inbox WHERE outcome = 'dropped'", "3")
 }
 
 func TestRepeatedEventSatisfiesNoSecondWait(t *testing.T) {

@@ -41,7 +41,7 @@ func TestNodeContinuesFromASchema1Database(t *testing.T) {
 			t.Errorf("paused run %+v, records %q", paused.RunInfo, plain)
 		}
 		n.start(t)
-		advanceTime(time.Minute)
+		advance(time.Minute)
 		d.want(t, "pending 1 0s", "hand 1 0s")
 		n.mustBe("pending", "idle", `{"kept": 12345678901234567890}`)
 		for id, dup := range map[string]bool{"3": true, "4": false} {
@@ -56,11 +56,11 @@ func TestNodeContinuesFromASchema1Database(t *testing.T) {
 		if _, err := n.trySend("a", "done", "2", "{}"); err == nil {
 			t.Error("a done run accepted an input")
 		}
-		advanceTime(57 * time.Minute) // the hour began a minute before the bubble did
+		advance(57 * time.Minute) // the hour began a minute before the bubble did
 		d.want(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s")
-		advanceTime(2 * time.Minute)
+		advance(2 * time.Minute)
 		d.want(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s", "timers pr:n1/d/timers/soon 58m0s", "busy 1 58m0s")
-		advanceTime(time.Hour)
+		advance(time.Hour)
 		dead := n.value(`SELECT group_concat(run_name || ' ' || input_id || ' ' || reason, ', ')
 			FROM inbox WHERE outcome = 'dead' AND ended_us > ?`, int64(last))
 		if dead != "timers pr:n1/d/timers/brief expired before its step" {
