@@ -1,4 +1,4 @@
-// The requests and journals of aborts. testdata/sdk/scripted/abort.json has the cases that both SDKs share.
+// The requests and journals of aborts. testdata/sdk/scripted has the cases that both SDKs share.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -7,14 +7,13 @@ import { Shop, act, appWith, step, z } from "./support.js";
 
 const START = { type: "start", data: null };
 const CANCEL = { input: { type: "postrider.run.cancel", data: { reason: "" } }, cancelled: true };
-const edited = () => "OPEN 80";
 
-function valve({ text = () => "OPEN 100", rest = (ctx) => ctx.receive("never") } = {}) {
+function valve({ rest }) {
   return async (ctx) => {
     ctx.undo(ctx.publish, "valve", "CLOSE");
     ctx.undo("act", { what: "stop pump" });
     ctx.undo(ctx.publish, "valve", "SLOW");
-    ctx.publish("valve", text());
+    ctx.publish("valve", "OPEN 100");
     await rest(ctx);
   };
 }
@@ -26,27 +25,6 @@ test("a cancellation fits into a full state", async () => {
   const reply = await step(app, "w", { state, id: "2", ...CANCEL });
   assert.deepEqual([reply.messages.map(({ text }) => text), reply.calls.length], [["off", "SLOW"], 1]);
   assert.ok(JSON.stringify(reply).length < 5000);
-});
-
-test("a journal without a stored list waits for its code", async () => {
-  const { journal } = (await step(appWith(valve()), "w", { input: START })).state;
-  const reply = await step(appWith(valve({ text: edited })), "w", {
-    state: { postrider_journal: 1, journal },
-    ...CANCEL,
-  });
-  assert.equal(reply.error.code, "pause");
-});
-
-test("code that keeps crashing is not executed again", async () => {
-  const { state } = await step(appWith(valve()), "w", { input: START });
-  let runs = 0;
-  const request = { state, input: { type: "note", data: null }, unattended: true, attempt: 4 };
-  const { messages, calls } = await step(
-    appWith(() => runs++),
-    "w",
-    request,
-  );
-  assert.deepEqual([messages[0].text, calls.length, runs], ["SLOW", 1, 0]);
 });
 
 test("an unattended undo names the action that it follows", async () => {

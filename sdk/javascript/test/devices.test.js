@@ -7,7 +7,12 @@ const v = load("valibot");
 const DEAD = Symbol("dead letter");
 
 test("a payload is read as its validator asks", async () => {
-  for (const [validator, payload, want] of [
+  for (const [validator, payload, want, error] of [
+    [undefined, "ON", "ON"],
+    [undefined, "21.5", 21.5],
+    [undefined, Buffer.from([255]), Buffer.from([255])],
+    [z.string(), Buffer.from([255]), DEAD, "invalid input: payload: is binary"],
+    [z.string(), "21.5", "21.5"],
     [z.string(), "1.10", "1.10"],
     [z.coerce.string(), "4712E003", "4712E003"],
     [z.string(), '{ "a": 1 }\n', '{ "a": 1 }\n'],
@@ -28,6 +33,7 @@ test("a payload is read as its validator asks", async () => {
     [z.number().optional(), "", undefined],
     [z.number().nullable(), "", null],
     [z.boolean(), "OFF", false],
+    [z.object({ a: z.number() }), { a: 1, b: 2 }, { a: 1 }],
     [z.object({ a: z.int(), b: z.string() }), "a=1&b=2", { a: 1, b: "2" }],
     [z.object({ a: z.string() }), "a=K%C3%B6ln+40%", { a: "Köln 40%" }],
     [z.object({ a: z.string() }), "a=K%F6ln", DEAD],
@@ -40,8 +46,10 @@ test("a payload is read as its validator asks", async () => {
     const app = new App();
     let got = DEAD;
     app.agent("a").on("t/x", validator, (state, ctx, data) => void (got = data));
-    await new Sim(app).publish("t/x", payload);
-    assert.deepEqual(got, want, payload);
+    const sim = new Sim(app);
+    await sim.publish("t/x", payload);
+    assert.deepEqual(got, want, String(payload));
+    if (error) assert.equal(sim.deadLetters[0].error, error);
   }
 });
 

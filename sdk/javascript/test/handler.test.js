@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { App, Failure, Sim } from "../index.js";
+import { App, Sim } from "../index.js";
 import { step, z } from "./support.js";
 
 function appWith(options, ...handler) {
@@ -10,12 +10,6 @@ function appWith(options, ...handler) {
 }
 
 const go = (app, state = null, data = null) => step(app, "a", { state, input: { type: "go", data } });
-
-test("a timer replaces the one of its name", async () => {
-  const reply = await go(appWith({}, (state, ctx) => (ctx.timer("t", "1s"), ctx.timer("t", ctx.now, 1))));
-  assert.deepEqual(reply.cancel, ["t"]);
-  assert.deepEqual(reply.commands, [{ type: "t", id: "t", data: 1, at: "2030-01-01T00:00:00.000000Z" }]);
-});
 
 test("new fields get their defaults, which runs do not share, and unknown fields are kept", async () => {
   const app = appWith({ state: { n: 0, list: [] } }, (state) => state.list.push(Object.keys(state).length));
@@ -47,8 +41,6 @@ test("migrate converts an old state", async () => {
 
 test("a mistake in the state is found in its own step", async () => {
   const mistakes = [
-    [{ cuont: 1 }, /state.cuont would be lost/],
-    [{ count: "1" }, /state.count: expected number, got string/],
     [{ count: NaN }, /NaN cannot be stored/],
     [{ any: new Date() }, /Date cannot be stored as JSON without a validator/],
     [{ any: new Set() }, /convert it with \[...set\]/],
@@ -60,16 +52,10 @@ test("a mistake in the state is found in its own step", async () => {
   }
 });
 
-test("an exception is retried, and a Failure or an invalid input is a dead letter", async () => {
-  const app = appWith({}, z.object({ items: z.array(z.object({ name: z.string() })) }), (state, ctx, { items }) => {
-    throw items.length > 0 ? new RangeError("secret") : new Failure("empty");
-  });
-  const error = async (items) => (await go(app, null, { items })).error;
-
-  assert.deepEqual(await error([]), { code: "terminal", message: "empty" });
-  assert.match((await error([{ name: "" }, {}])).message, /^invalid input: data.items\[1\].name: /);
-  const { code, message } = await error([{ name: "" }]);
-  assert.match(`${code} ${message}`, /^retryable RangeError at handler.test.js:\d+$/);
+test("an invalid input names its field", async () => {
+  const app = appWith({}, z.object({ items: z.array(z.object({ name: z.string() })) }), Boolean);
+  const { error } = await go(app, null, { items: [{ name: "" }, {}] });
+  assert.match(error.message, /^invalid input: data.items\[1\].name: /);
 });
 
 test("an async validator, or a handler that returns a promise, is refused", async () => {
@@ -84,37 +70,6 @@ test("absent data gets the default", async () => {
   assert.equal((await go(appWith({}, z.number().default(6), emit))).events[0].data, 6);
 });
 
-test("payloads", async () => {
-  const bytes = Buffer.from([255]);
-  const cases = [
-    [undefined, "ON", "ON"],
-    [undefined, "21.5", 21.5],
-    [undefined, bytes, bytes],
-    [z.string(), "21.5", "21.5"],
-    [z.object({ a: z.number() }), { a: 1, b: 2 }, { a: 1 }],
-    [z.string(), bytes, "invalid input: payload: is binary"],
-  ];
-  for (const [validator, payload, want] of cases) {
-    let got;
-    const app = new App();
-    app.agent("a").on({ topic: "bell" }, validator, (state, ctx, data) => void (got = data));
-    const sim = new Sim(app);
-    await sim.publish("bell", payload);
-    assert.deepEqual(got ?? sim.deadLetters[0].error, want);
-  }
-});
-
-test("a call can expire, and an unhandled failure is reported", async () => {
-  const app = appWith({}, (state, ctx) => ctx.with({ timeout: "1m" }).call(gated, 1));
-  const gated = app.tool("gated", { approve: true }, (n) => n);
-  assert.deepEqual((await go(app)).calls, [{ tool: "gated", args: { n: 1 }, expires_in: "60000ms" }]);
-
-  const sim = new Sim(app);
-  await sim.send("a", "r", "go");
-  await sim.advance("1m");
-  assert.deepEqual(sim.events, [{ run: "r", type: "call.failed", data: { tool: "gated", status: "expired" } }]);
-});
-
 test("wrong declarations are refused at once", () => {
   const nothing = () => {};
   const mistakes = [
@@ -126,6 +81,9 @@ test("wrong declarations are refused at once", () => {
     [(app) => app.agent("a", { state: z.object({ n: z.number() }) }), /needs a default.*state.n/],
     [(app) => app.agent("a").on("go", async () => {}), /must not be async/],
     [(app) => app.agent("a").on(["go", "go"], nothing), /two handlers for go/],
+    [(app) => app.agent("a").on({ topic: "a", maxAge: 10 }, nothing), /maxAge: the duration 10 needs a unit/],
+    [(app) => app.agent("a").on({ topic: "a", max_age: "1s" }, nothing), /no option max_age; it has .*maxAge/],
+    [(app) => app.agent("a").on("a/b", { latest: true }, nothing), /belong in the trigger/],
     [(app) => app.agent("a").on("a/b+", nothing), /not an MQTT filter/],
     [(app) => app.agent("a").on("a/+", nothing).on({ topic: "a/#", run: "x" }, () => {}), /overlap/],
     [(app) => (app.agent("a").on({ result: nothing }, nothing), new Sim(app)), /is not a tool/],
@@ -136,21 +94,4 @@ test("wrong declarations are refused at once", () => {
     [(app) => (app.tool("t", nothing), app.tool("u", nothing)), /need different functions/],
   ];
   for (const [mistake, problem] of mistakes) assert.throws(() => mistake(new App()), problem);
-});
-
-test("failures keep their code and data", async () => {
-  const failure = { code: "stolen", data: 7 };
-  const app = new App();
-  app
-    .agent("a")
-    .on({ result: "charge" }, (state, ctx, { code, data }) => ctx.emit("got", { code, data }))
-    .on("ask", () => {
-      throw new Failure("no", failure);
-    });
-
-  const data = { id: "c", tool: "charge", status: "error", structured: { "postrider/failure": failure } };
-  assert.deepEqual((await step(app, "a", { input: { type: "postrider.call.result", data } })).events[0].data, failure);
-
-  const input = { type: "ask", data: null, from: { node: "n", agent: "b", run: "r", id: "ask:1" } };
-  assert.deepEqual((await step(app, "a", { input })).commands[0].data, { error: "no", failure });
 });

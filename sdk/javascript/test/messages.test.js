@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { App, Sim } from "../index.js";
 import { assertSameReplies } from "./pool.js";
-import { step, warningsOf, z } from "./support.js";
+import { warningsOf, z } from "./support.js";
 
 async function listening(flow) {
   const app = new App();
@@ -76,35 +76,8 @@ test("a replay gets the same generated defaults", async () => {
   }
 });
 
-test("a misuse pauses the run, and a missing await is reported", async () => {
-  for (const [flow, error] of [
-    [(ctx) => ctx.message("a/b"), /messages.test.js:\d+: no listen filter of the workflow covers a\/b/],
-    [(ctx) => ctx.message("a+"), /not an MQTT filter/],
-    [(ctx) => ctx.message("a", "10s"), /ctx.message/],
-    [(ctx) => ctx.message("a", { match: "OPEN" }), /must be a function/],
-    [(ctx) => ctx.message("a", { match: async () => false }), /not async/],
-    [(ctx) => ctx.status("x".repeat(16383)), /at most 16384 bytes/],
-  ]) {
-    await assert.rejects(listening(flow), error);
-  }
+test("a missing await is reported", async () => {
   assert.equal((await listening(async (ctx) => void ctx.message("a"))).events[0].type, "workflow.unawaited");
-});
-
-test("invalid declarations and an older node are refused", async () => {
-  const app = new App();
-  for (const [options, error] of [
-    [{ topic: "a/#/b" }, /not an MQTT filter/],
-    [{ listen: ["a", 7] }, /listen must be a string/],
-    [{ schedule: " " }, /schedule must be a string/],
-    [{ topic: "a", overlap: "no" }, /true or false/],
-    [{ listen: "a", overlap: true }, /applies only/],
-    [{ schedule: "@daily", maxAge: "1h" }, /ctx.late/],
-  ]) {
-    assert.throws(() => app.workflow("flow", options, async () => {}), error);
-  }
-
-  app.workflow("flow", { schedule: "@daily" }, async () => {});
-  assert.match((await step(app, "flow", {})).error.message, /uses a workflow with schedule, topic or listen/);
 });
 
 test("progress survives restarts, replays and the cache", () =>

@@ -1,4 +1,4 @@
-// Forgotten awaits, tools that are invoked directly, and replies that a node refuses.
+// Forgotten awaits, and tools that are invoked directly.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -160,46 +160,6 @@ test("a wait that is awaited later, or loses a race, is not reported", async () 
   assert.deepEqual([sim.status("r"), warnings(sim)], ["done", []]);
 });
 
-test("Sim refuses what a node refuses", async () => {
-  const app = new App();
-  const gated = app.tool("gated", { approve: true }, () => {});
-  app
-    .agent("a")
-    .on("both", (state, ctx) => (ctx.done(), ctx.call(gated)))
-    .on("call", (state, ctx) => ctx.call(gated))
-    .on("done", (state, ctx) => ctx.done())
-    .on("publish", (state, ctx, topic) => ctx.publish(topic, 1));
-
-  const sim = new Sim(app);
-  await assert.rejects(sim.send("a", "1", "both"), /requests a call, so ctx.done belongs in/);
-  await sim.send("a", "2", "call");
-  await assert.rejects(sim.send("a", "2", "done"), /unfinished calls/);
-  await assert.rejects(sim.send("a", "3", "publish", "postrider/x"), /is reserved/);
-  await assert.rejects(sim.send("a", "4", "publish", "$SYS/x"), /starts with \$/);
-});
-
-test("a call with a timeout of zero is not performed", async () => {
-  const sim = await start((ctx, _, { act }) => ctx.with({ timeout: "0s" }).call(act));
-  assert.deepEqual([sim.error("r"), sim.calls], ["call act timed out", []]);
-});
-
-test("one function may have a schedule or overlapping filters for several runs", async () => {
-  const app = new App();
-  const triggers = ["a", "b"].flatMap((run) => [
-    { schedule: "@daily", run },
-    { topic: run === "a" ? "hall/+" : "hall/#", run },
-  ]);
-  const count = (state) => void state.n++;
-  const agent = app.agent("counter", { state: { n: 0 } }).on(triggers, count);
-  assert.throws(() => agent.on(triggers[0], count), /two handlers/);
-  assert.throws(() => agent.on({ schedule: "@daily", run: "c" }, () => {}), /two handlers/);
-
-  const sim = new Sim(app);
-  await sim.advance("25h");
-  await sim.publish("hall/door", 1);
-  assert.deepEqual([sim.state("a"), sim.state("b")], [{ n: 2 }, { n: 2 }]);
-});
-
 test("main takes a CommonJS module", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "postrider-"));
   t.after(() => rmSync(directory, { recursive: true }));
@@ -220,9 +180,4 @@ test("pure is a boolean, and only for handlers", () => {
   assert.throws(() => app.agent("a", { pure: "no" }), /pure of the agent a must be true or false/);
   assert.throws(() => app.workflow("w", { pure: true }, async () => {}), /the workflow w cannot be pure/);
   assert.throws(() => app.workflow("w", async () => {}, { pure: true }), /the workflow w cannot be pure/);
-});
-
-test("an unknown agent names the known ones", async () => {
-  const sim = await start(async () => {});
-  await assert.rejects(sim.send("v", "r2", "start"), /no agent v; it has w;/);
 });

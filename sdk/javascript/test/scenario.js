@@ -5,16 +5,27 @@ import { build as garden } from "../../../testdata/sdk/javascript/garden.mjs";
 import { build as home } from "../../../testdata/sdk/javascript/home.mjs";
 import { build } from "../../../testdata/sdk/javascript/shop.mjs";
 import { Failure, Paused, Sim, currentCall } from "../index.js";
+import * as json from "../lib/base/json.js";
+import { programs } from "../lib/host/program.js";
 import * as script from "./script.js";
+import { step as replyTo } from "./support.js";
 
 const APPS = { garden, home };
-const METHODS = "advance approve cancel reconnect reject resolve resume retry send start stop".split(" ");
+const METHODS = "advance approve cancel reconnect reject resolve resume retry send settle start stop".split(" ");
 const REPORTS = ["aborted", "cancel_unconfirmed", "failed", "interrupted", "not_sent", "not_undone", "undo_failed"];
 
 const mapValues = (object, fn) => Object.fromEntries(Object.entries(object).map(([key, value]) => [key, fn(value, key)]));
 const eachKey = (check) => (want) => Object.entries(want).forEach(([key, value]) => check(key, value));
 const assertItems = (got, want) => assert.deepEqual(typeof want === "number" ? got.length : got, want);
 const pluck = (items, field) => items.map((item) => item[field]);
+
+function assertPaths(value, want) {
+  for (const [path, item] of Object.entries(want)) {
+    const got = path ? script.at(value, path.split(".")) : value;
+    if (item?.matches) assert.match(got, RegExp(item.matches, "s"));
+    else assert.deepEqual(got, item);
+  }
+}
 
 /** Yields the name and the steps of each combination of the alternatives in a file's scenarios. */
 export function* casesOf(scenarios) {
@@ -36,8 +47,9 @@ export class Scenario {
   lines = [];
   checked = 0;
   keys = [];
+  times = [];
   variables = { $bug_location: script.BUG_LOCATION };
-  parts = { child: null, parent: null, options: {}, handlers: {}, fakes: {} };
+  parts = { child: null, parent: null, home: null, options: {}, handlers: {}, fields: {}, tools: {}, fakes: {} };
   build = build;
   log = (line) => {
     this.lines.push(line);
@@ -47,7 +59,7 @@ export class Scenario {
 
   constructor({ mayPause, Scope }) {
     this.tolerate = (error) => (mayPause && error instanceof Paused) || Promise.reject(error);
-    this.scripted = (flow) => script.build({ ...this.parts, flow }, this.log, Scope);
+    this.scripted = (flow) => (this.app = script.build({ ...this.parts, flow, fakes: this.fakes }, this.log, Scope));
   }
 
   async play(steps) {
@@ -62,25 +74,35 @@ export class Scenario {
 
   expand = (value) => {
     if (Array.isArray(value)) return value.map(this.expand);
+    if (value?.python !== undefined) return this.expand(value.javascript);
+    if (value?.characters) return "x".repeat(value.characters);
     if (value?.constructor === Object) return mapValues(value, this.expand);
-    if (typeof value !== "string" || !/^\$\w+$/.test(value)) return value;
+    if (typeof value !== "string" || !/^\$[\w.]+$/.test(value)) return value;
 
-    assert.ok(value in this.variables, `unknown variable ${value}`);
-    return this.expand(this.variables[value]);
+    const [name, ...path] = value.split(".");
+    assert.ok(name in this.variables, `unknown variable ${name}`);
+    return script.at(this.expand(this.variables[name]), path);
   };
 
-  fake = (outcomes, name) => () => {
+  fake = (outcomes, name) => (args) => {
     if (name === "charge") this.keys.push(currentCall().key);
+    this.times.push((this.sim.now - script.START) / 1000);
 
     const outcome = outcomes.length > 1 ? outcomes.shift() : outcomes[0];
     const { failure, ...options } = outcome ?? {};
     if (outcome === "lost") throw new Error("no answer");
     if (failure) throw new Failure(failure, options);
-    return outcome;
+    if (outcome === "Infinity") return Infinity;
+    return outcome === "echo" ? args : outcome;
   };
 
+  declare(flow) {
+    this.fakes = mapValues(this.parts.fakes, this.fake);
+    this.sim = new Sim(this.scripted(flow), this.fakes);
+  }
+
   async start(flow) {
-    this.sim = new Sim(this.scripted(flow), mapValues(this.parts.fakes, this.fake));
+    this.declare(flow);
     if (this.parts.parent) await this.sim.send("parent", "p", "start");
     else if (flow) await this.sim.send("flow", "r", "start");
   }
@@ -93,6 +115,10 @@ export class Scenario {
     if (action === "app" || action === "replace") this.build = APPS[value[0]];
 
     if (action === "flow") await this.start(value);
+    else if (action === "declare") this.declare(value);
+    else if (action === "request") this.variables.$reply = await replyTo(this.app, ...value);
+    else if (action === "save") Object.assign(this.variables, value);
+    else if (action === "publish_with") await this.sim.publish(...value);
     else if (action === "edit") this.sim.deploy(this.scripted(value));
     else if (action === "reload") await this.sim.deploy([this.scripted(value)], { force: false });
     else if (action === "raises") await assert.rejects(this.play([value[0]]), RegExp(value[1]));
@@ -144,9 +170,15 @@ export class Scenario {
     }),
     messages: (want) => assert.deepEqual(this.sim.messages.map(Object.values), want),
     status: eachKey((run, want) => assert.equal(this.sim.status(run), want)),
-    state: eachKey((run, want) => {
-      for (const key of Object.keys(want)) assert.deepEqual(this.sim.state(run)[key] ?? null, want[key]);
-    }),
+    statuses: (want) => assert.deepEqual(this.sim.runs("flow").map(this.sim.status, this.sim), want),
+    state: eachKey((run, want) => assertPaths(this.sim.state(run), want)),
+    reply: (want) => assertPaths(this.variables.$reply, want),
+    equal: ([got, want]) => assert.deepEqual(got, want),
+    differ: ([first, second]) => assert.notDeepEqual(first, second),
+    invalid: (want) => assert.throws(() => this.scripted([]), RegExp(want)),
+    subscriptions: (want) => assert.deepEqual(json.encode(programs.get(this.app).subscriptions()), want),
+    all_events: (want) => assert.deepEqual(this.sim.events.map(Object.values), want),
+    times: (want) => assert.deepEqual(this.times, want),
     error: eachKey((run, want) => assert.ok(this.sim.error(run).includes(want), this.sim.error(run))),
     dead: (want) => {
       assert.equal(this.sim.deadLetters.length, want.length);

@@ -3,8 +3,18 @@
 import { Cancelled, Failure, Timeout, Uncertain } from "../index.js";
 import { lineOf, shopWith, z } from "./support.js";
 
-const TOOLS = { charge: { idempotent: true }, ship: { approve: true }, label: { concurrency: 1 } };
+const TOOLS = { charge: { idempotent: true }, ship: { approve: true }, check: {}, refund: {}, release: {} };
 const ERRORS = { Cancelled, Failure, Timeout, Uncertain };
+export const START = Date.UTC(2030, 0);
+const FIELDS = {
+  data: (s) => s.variables.get("data"),
+  error: (s) => s.error.message,
+  late: (s) => (s.ctx.late ? ` late ${s.ctx.late / 1000}` : ""),
+  now: (s) => s.ctx.now,
+  original_name: (s) => s.ctx.originalName,
+  seconds: (s) => (s.ctx.now - START) / 1000,
+  topic: (s) => s.ctx.topic,
+};
 const CONDITIONS = {
   "is true": Boolean,
   "is false": (value) => !value,
@@ -12,7 +22,7 @@ const CONDITIONS = {
   "has ok": (value) => value.ok,
   "is at least 50": (value) => value >= 50,
 };
-const METHODS = ["ask", "cancel", "emit", "message", "publish", "receive", "restart", "send", "sleep", "timer"];
+const METHODS = "ask cancel done emit message publish receive restart send sleep status timer".split(" ");
 const STATEMENTS = {
   ...Object.fromEntries(METHODS.map((name) => [name, (s, ...args) => s.ctx[name](...args)])),
   call: (s, ...args) => s.useTool("call", ...args),
@@ -23,7 +33,17 @@ const STATEMENTS = {
   "ask for an integer": (s, ...args) => s.ctx.ask(...args.slice(0, 4), { ...args[4], answer: z.int() }),
   select: async (s, ...args) => (await s.ctx.select(...args)).type,
   gather: (s, ...branches) => s.ctx.gather(...branches.map(s.evaluate)),
-  run: (s, body) => s.ctx.run(() => s.evaluate(body)),
+  run: (s, body, ...args) => s.ctx.run(() => s.evaluate(body), ...args),
+  "run a fake": (s, name, options) => s.ctx.with(options).run(async () => s.variables.get("fakes")[name]()),
+  "sleep until": (s, seconds) => s.ctx.sleep(new Date(START + seconds * 1000)),
+  "emit list": (s, type, ...items) => s.ctx.emit(type, items),
+  "receive an integer": (s, type) => s.ctx.receive(type, z.int()),
+  "message with an async match": (s, topic) => s.ctx.message(topic, { match: async () => false }),
+  "restart with the next number": (s) => s.ctx.restart(s.variables.get("data") + 1),
+  log: (s, line) => s.variables.get("log")(line),
+  set: (s, field, value) => (s.variables.get("state")[field] = value),
+  switch: (s, value, cases) => s.evaluate(cases[value] ?? cases.else),
+  read: (s, source) => s.evaluate(source).then((data) => void s.variables.set("data", data)),
   "act on": (s, source) => s.evaluate(source).then((what) => s.ctx.call("act", { what })),
   value: (s, value) => value,
   let: (s, name, body) => void s.variables.set(name, s.evaluate(body)),
@@ -31,7 +51,8 @@ const STATEMENTS = {
   start: (s, ...statements) => statements.forEach(s.evaluate),
   repeat: (s, count, body) => s.repeat(count, body),
   try: (s, body, { finally: cleanup, ...handlers }) => s.attempt(body, s.catcher(handlers), cleanup),
-  fail: (s, text) => raise(new Failure(text)),
+  fail: (s, ...args) => raise(new Failure(...args)),
+  "I/O error": () => raise(Object.assign(new Error(), { code: "EIO" })),
   wrap: (s, text) => raise(new Failure(text, { cause: s.error })),
   quote: (s, text) => raise(new Failure(`${text}: ${s.error.message}`)),
   rethrow: (s) => raise(s.error),
@@ -54,6 +75,11 @@ function find(table, name) {
   return table[name];
 }
 
+/** Follows a list of keys and indexes. */
+export const at = (value, path) => path.reduce((value, key) => value[key] ?? null, value);
+
+const withMaxAge = ({ max_age: maxAge, ...options }) => (maxAge === undefined ? options : { ...options, maxAge });
+
 function raise(error) {
   throw error;
 }
@@ -67,7 +93,16 @@ export class Awaiting {
   /** Returns a value, the SDK's own operation, or another promise. */
   evaluate = (statement) => {
     const [name, ...args] = statement;
-    return typeof name === "string" ? find(STATEMENTS, name)(this, ...args) : this.block(statement);
+    return typeof name === "string" ? find(STATEMENTS, name)(this, ...args.map(this.fill)) : this.block(statement);
+  };
+
+  fill = (argument) => {
+    const field = (placeholder) => {
+      const [name, ...path] = placeholder.slice(1, -1).split(".");
+      return at(find(FIELDS, name)(this), path);
+    };
+    if (typeof argument !== "string") return argument;
+    return /^{[\w.]+}$/.test(argument) ? field(argument) : argument.replace(/{[\w.]+}/g, field);
   };
 
   useTool(method, tool, ...args) {
@@ -128,11 +163,12 @@ export class Chaining extends Awaiting {
 
 export function build(parts, log, Scope) {
   const [app, data] = [shopWith(log), z.number().nullish()];
-  for (const name of [...Object.keys(TOOLS), "check", "refund", "release"]) app.tool(name, TOOLS[name] ?? {}, () => null);
+  const scope = (ctx, data, state) => new Scope(ctx, new Map(Object.entries({ data, state, log, fakes: parts.fakes })));
+  for (const [name, options] of Object.entries({ ...TOOLS, ...parts.tools })) app.tool(name, options, () => null);
 
-  for (const [name, options] of Object.entries({ flow: parts.options, child: data, parent: {} })) {
+  for (const [name, options] of Object.entries({ flow: withMaxAge(parts.options), child: data, parent: {} })) {
     const body = parts[name];
-    if (body) app.workflow(name, options, (ctx) => new Scope(ctx).evaluate(body));
+    if (body) app.workflow(name, options, (ctx, data) => scope(ctx, data).evaluate(body));
   }
 
   for (const [name, handlers] of Object.entries(parts.handlers)) {
@@ -140,6 +176,12 @@ export function build(parts, log, Scope) {
     for (const [trigger, body] of Object.entries(handlers)) {
       agent.on(trigger, data, (state, ctx) => new Scope(ctx).evaluate(body));
     }
+  }
+
+  const home = parts.home && app.agent("home", { ...parts.options, state: parts.fields });
+  for (const { on, do: statements } of parts.home ?? []) {
+    const triggers = on.map((trigger) => (typeof trigger === "string" ? trigger : withMaxAge(trigger)));
+    home.on(triggers, (state, ctx, data) => statements.forEach(scope(ctx, data, state).evaluate));
   }
   return app;
 }

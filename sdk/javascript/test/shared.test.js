@@ -1,21 +1,16 @@
 // Runs the scenarios and the fixtures that the Python SDK runs too.
 
 import assert from "node:assert/strict";
-import { appendFileSync, readFileSync, readdirSync } from "node:fs";
+import { appendFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 import { build } from "../../../testdata/sdk/javascript/shop.mjs";
-import { App } from "../index.js";
 import * as json from "../lib/base/json.js";
 import { programs } from "../lib/host/program.js";
 import { SimNode } from "../lib/sim/node.js";
 import { assertSameReplies } from "./pool.js";
 import { Scenario, casesOf } from "./scenario.js";
 import { Awaiting, Chaining } from "./script.js";
-import { step } from "./support.js";
-
-const TESTDATA = new URL("../../../testdata/sdk/", import.meta.url);
-
-const read = (path) => json.parse(readFileSync(new URL(path, TESTDATA), "utf8"));
+import { TESTDATA, read } from "./support.js";
 
 for (const file of readdirSync(new URL("scripted", TESTDATA))) {
   for (const [name, steps] of casesOf(read(`scripted/${file}`))) {
@@ -61,20 +56,6 @@ for (const file of readdirSync(new URL("journals", TESTDATA))) {
       assert.deepEqual(asVersion(parseInt(file), got), reply);
     });
   }
-}
-
-for (const [name, { data, result }] of Object.entries(read("results.json"))) {
-  test(`a result is the structured content: ${name}`, async () => {
-    const app = new App();
-    app.workflow("flow", async (ctx) => ctx.emit("got", [await ctx.call("plant.alarms").catch(() => null)]));
-    app.agent("handler", {}).on({ result: "plant.alarms" }, (state, ctx, outcome) => ctx.emit("got", [outcome.result]));
-
-    const { state, calls } = await step(app, "flow", { input: { type: "start", data: null } });
-    const input = { type: "postrider.call.result", data: { id: calls[0].id, tool: "plant.alarms", ...data } };
-    for (const reply of [await step(app, "flow", { state, input, step: 2 }), await step(app, "handler", { input })]) {
-      assert.deepEqual(reply.events[0].data, [result]);
-    }
-  });
 }
 
 test("checksums are those of every SDK", () => {

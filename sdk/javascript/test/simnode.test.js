@@ -1,14 +1,12 @@
 // Sim has a node's names, ticks and limits. The scenarios compare the rest with a real node.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { App, Sim } from "../index.js";
-import { appWith } from "./support.js";
+import { appWith, read } from "./support.js";
 
 process.env.TZ = "America/St_Johns";
 
-const vectors = (name) => JSON.parse(readFileSync(new URL(`../../../testdata/sdk/${name}`, import.meta.url), "utf8"));
 const ticksOf = (sim) => sim.events.map(({ data }) => data.time);
 
 function agent(trigger, handle = (ctx, data) => ctx.emit("got", data), name = "a") {
@@ -18,7 +16,7 @@ function agent(trigger, handle = (ctx, data) => ctx.emit("got", data), name = "a
 }
 
 test("either name selects a run, and lists show the original", async () => {
-  for (const [text, name] of vectors("names.json")) {
+  for (const [text, name] of read("names.json")) {
     const sim = new Sim(agent("message", (ctx) => ctx.emit("name", ctx.runName)));
     await sim.send("a", text);
     await sim.send("a", name);
@@ -37,7 +35,7 @@ test("a derived name in a topic warns once", async (t) => {
   }
 });
 
-for (const [schedule, start, ...times] of vectors("ticks.json")) {
+for (const [schedule, start, ...times] of read("ticks.json")) {
   test(`ticks of ${schedule}`, async () => {
     if (start === undefined) return assert.throws(() => new Sim(agent({ schedule })), /the schedule/);
 
@@ -57,20 +55,9 @@ test("time starts at local midnight only for a local schedule", async () => {
 });
 
 test("a rule that stops a node is refused", () => {
-  for (const [topic, run] of vectors("rules.json")) {
+  for (const [topic, run] of read("rules.json")) {
     assert.throws(() => new Sim(agent({ topic, run })), /the (filter|run) /);
   }
-});
-
-test("invalid inputs are refused", async () => {
-  const [sim, large] = [new Sim(agent("a/+")), "x".repeat(8 << 20)];
-  await assert.rejects(sim.send("a", ""), /run: /);
-  await assert.rejects(sim.send("a", "r", "a\n"), /type: /);
-  await assert.rejects(sim.send("a", "r", "t", large), /data: has/);
-  await assert.rejects(sim.publish("a/+", 1), /wildcard/);
-
-  await sim.publish("a/b", large);
-  assert.match(sim.deadLetters[0].error, /at most 8388608/);
 });
 
 test("the sizes follow the flags of the node", async () => {

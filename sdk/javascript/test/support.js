@@ -9,6 +9,9 @@ import { FEATURES, programs } from "../lib/host/program.js";
 
 export { z } from "../../../.ci/js/node_modules/zod/index.js";
 
+export const TESTDATA = new URL("../../../testdata/sdk/", import.meta.url);
+export const read = (path) => json.parse(readFileSync(new URL(path, TESTDATA), "utf8"));
+
 /** Loads a development dependency that only some tests need. */
 export const load = createRequire(new URL("../../../.ci/js/", import.meta.url));
 

@@ -99,19 +99,6 @@ test("inspecting Cancelled does not change the outcome", async () => {
   }
 });
 
-test("a catch block that throws Cancelled again may act", async () => {
-  const sim = await start(async (ctx) => {
-    try {
-      await ctx.receive("go");
-    } catch (error) {
-      if (error instanceof Cancelled) ctx.publish("log", "bye");
-      throw error;
-    }
-  });
-  await sim.cancel("r");
-  assert.deepEqual([sim.error("r"), payloads(sim)], ["cancelled", ["bye"]]);
-});
-
 test("a workflow that swallows Cancelled and returns in a later step is still compensated", async () => {
   const workflow = async (ctx, _, { act, revert }) => {
     ctx.undo(revert);
@@ -121,18 +108,6 @@ test("a workflow that swallows Cancelled and returns in a later step is still co
   await sim.cancel("r");
   await sim.resolve("act");
   assert.deepEqual([sim.error("r"), sim.calls], ["cancelled", ["act", "revert"]]);
-});
-
-test("a cancellation that comes during the last call does not undo it", async () => {
-  const workflow = async (ctx, _, { act, revert }) => {
-    ctx.undo(revert);
-    await Promise.race([ctx.sleep("1h"), "won"]);
-    return await ctx.call(act);
-  };
-  const sim = await start(workflow, { fakes: { act: lose } });
-  await sim.cancel("r");
-  await sim.resolve("act", "shipped");
-  assert.deepEqual([sim.result("r"), sim.calls], ["shipped", ["act"]]);
 });
 
 test("a caught restart pauses the run, and nothing acts", async () => {
@@ -174,15 +149,6 @@ test("a restart passes through finally and gather", async () => {
   assert.deepEqual([sim.result("r"), sim.calls, payloads(sim)], ["restarted", ["act"], ["closed"]]);
 });
 
-test("a bug performs no undo", async () => {
-  const sim = await start(async (ctx, data, { act, revert }) => {
-    await ctx.call(act);
-    ctx.undo(revert);
-    return data.secret; // bug
-  });
-  assert.deepEqual([sim.error("r"), sim.calls], [`TypeError at ${lineOf(import.meta, "bug")}`, ["act"]]);
-});
-
 test("a bug in any kind of branch pauses the run before another branch acts", async () => {
   const broken = async (ctx) => (await ctx.receive("go")).missing;
   const workflows = {
@@ -195,25 +161,6 @@ test("a bug in any kind of branch pauses the run before another branch acts", as
   for (const [name, workflow] of Object.entries(workflows)) {
     const sim = await start(workflow);
     await assert.rejects(sim.send("w", "r", "go"), /TypeError at traps.test.js/, name);
-  }
-});
-
-test("another order of arguments pauses the run", async () => {
-  const operations = [
-    (ctx, fruit, { act }) => ctx.call(act, fruit),
-    (ctx, fruit) => ctx.run(String, fruit),
-    (ctx, fruit) => ctx.publish("fruit", fruit),
-    (ctx, fruit) => ctx.send("other@far", "r", "fruit", fruit),
-    (ctx, fruit) => void ctx.ask("other@far", "r", "fruit", fruit),
-  ];
-  for (const operation of operations) {
-    const fruits = ["apples", "pears"];
-    const sim = await start(async (ctx, _, tools) => {
-      for (const fruit of fruits) await operation(ctx, fruit, tools);
-      await ctx.receive("go");
-    });
-    fruits.reverse();
-    await assert.rejects(sim.send("w", "r", "go"), /does not match/);
   }
 });
 
@@ -312,17 +259,6 @@ test("changing a value does not change the journal", async () => {
   assert.deepEqual(sim.result("r"), [["start"], ["start", "result"], ["input"]]);
 });
 
-test("an invalid early input does not cost the timer", async () => {
-  const sim = await start(async (ctx) => {
-    await ctx.sleep("1h");
-    return await ctx.receive("n", z.number());
-  });
-  await sim.send("w", "r", "n", "one");
-  await sim.send("w", "r", "n", 2);
-  await sim.advance("1h");
-  assert.deepEqual([sim.result("r"), sim.deadLetters, sim.events[0].type], [2, [], "workflow.input_rejected"]);
-});
-
 /** Returns the state of a run with that many entries, most of which are unread inputs. */
 async function stateWith(app, length, ...first) {
   const { state } = await step(app, "w", { input: { type: "start", data: null } });
@@ -382,19 +318,6 @@ test("the end waits for a branch's started call, and performs its undo", async (
   assert.equal(sim.status("r"), "idle");
   await sim.resolve("act");
   assert.deepEqual([sim.error("r"), sim.calls], ["receive never timed out", ["act", "revert"]]);
-});
-
-test("a call or a branch may fail in a step before the one that awaits it", async () => {
-  for (const wrap of [(call) => call, async (call) => await call]) {
-    const workflow = async (ctx, _, { act }) => {
-      const early = wrap(ctx.call(act));
-      await ctx.receive("go");
-      return await early.catch((error) => error.message);
-    };
-    const sim = await start(workflow, { fakes: { act: refuse } });
-    await sim.send("w", "r", "go");
-    assert.deepEqual(sim.events, [{ run: "r", type: "workflow.done", data: "refused" }]);
-  }
 });
 
 test("the failure of a branch that is never awaited is reported", async () => {

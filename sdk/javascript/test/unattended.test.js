@@ -20,8 +20,7 @@ function valve(handler = () => {}, options = {}) {
   app
     .agent("valve", { state: z.object({ flow: z.number().min(0).default(1) }), migrate, unattended: true, ...options })
     .on("go", handler)
-    .on("set", z.number(), (state, ctx, flow) => (state.flow = flow))
-    .on({ result: "act" }, (state, ctx, { status }) => ctx.emit(status));
+    .on("set", z.number(), (state, ctx, flow) => (state.flow = flow));
   return app;
 }
 
@@ -75,82 +74,6 @@ test("a broken deployment uses up no input", async () => {
       assert.equal(error.code, "broken");
     }
   }
-  assert.equal((await step(new App(), "valve", { input: GO, ...UNATTENDED })).error.code, "broken");
-  assert.equal((await step(new App(), "valve", { input: GO })).error.code, "pause");
-});
-
-test("a broken run continues with the next deployment", async () => {
-  const sim = new Sim(valve());
-  await sim.send("valve", "r", "set", 2);
-  sim.deploy(valve(undefined, { state: { flow: "" } }));
-  await assert.rejects(sim.send("valve", "r", "set", 3), /waits for other code/);
-
-  sim.deploy(valve());
-  await sim.settle();
-  assert.deepEqual([sim.state("r"), sim.deadLetters], [{ flow: 3 }, []]);
-});
-
-test("the declaration applies to earlier failures", async () => {
-  const handler = (state, ctx, data) => ctx.call("act", data.n);
-  const sim = new Sim(valve(handler, { unattended: false }), { act: (n) => 1 / n });
-  await sim.send("valve", "r", "go", { n: 0 });
-  await assert.rejects(sim.send("valve", "r", "go"), /is paused/);
-
-  sim.deploy(valve(handler));
-  await sim.settle();
-  assert.deepEqual([sim.events.map(({ type }) => type), sim.deadLetters.length], [["uncertain"], 1]);
-});
-
-test("exhausted retries leave a dead letter", async () => {
-  const sim = new Sim(valve(throwing(errorWith({ code: "EIO" }))));
-  await sim.send("valve", "r", "go");
-  assert.deepEqual([sim.status("r"), sim.deadLetters.length], ["idle", 1]);
-});
-
-test("later calls follow an uncertain result, and a parallel call passes an approval", async () => {
-  const app = valve((state, ctx) => {
-    ctx.call("act", 0);
-    ctx.call("unhandled");
-    ctx.call("act", 1);
-    ctx.call("gated");
-    ctx.call("act", 0);
-    ctx.with({ parallel: true }).call("act", 1);
-  });
-  app.tool("gated", { approve: true }, () => {});
-
-  const sim = new Sim(app, { act: (n) => 1 / n });
-  await sim.send("valve", "r", "go");
-  assert.deepEqual([sim.events.map(({ type }) => type), sim.uncertain], [["uncertain", "ok", "ok"], []]);
-});
-
-test("each run gets one connect input, before time passes", async () => {
-  const app = new App();
-  app
-    .agent("lamp")
-    .on({ connect: true, run: "*" }, (state, ctx) => ctx.emit("restored"))
-    .on({ connect: true }, (state, ctx) => ctx.emit(`announced at ${ctx.now.getUTCHours()}`))
-    .on("go", (state, ctx, end) => end && ctx.done());
-
-  const sim = new Sim(app);
-  await sim.advance("1h");
-  await sim.send("lamp", "hall", "go", false);
-  await sim.send("lamp", "ended", "go", true);
-  await sim.reconnect();
-
-  const events = sim.events.map(({ run, type }) => `${run} ${type}`);
-  assert.deepEqual([events, sim.deadLetters], [["lamp announced at 0", "lamp announced at 1", "hall restored"], []]);
-});
-
-test("a connect input without a handler does nothing", async () => {
-  const input = { type: "mqtt.connected", source: "connect", data: {} };
-  assert.deepEqual(Object.keys(await step(valve(undefined, { unattended: false }), "valve", { input })), ["id"]);
-});
-
-test("an older node is refused", async () => {
-  const app = valve();
-  app.tool("act", { concurrency: 2 }, () => {});
-  app.agent("lamp").on({ connect: true }, () => {});
-  assert.match((await step(app, "valve", { input: GO })).error.message, /0\.4\.0 .* unattended, connect, concurrency$/);
 });
 
 test("watch takes a path or a URL", () => {
@@ -170,10 +93,4 @@ test("wrong declarations", () => {
   for (const concurrency of [0, 1.5, true, "1"]) {
     assert.throws(() => app.tool("t", { concurrency }, () => {}), /at least 1/);
   }
-});
-
-test("a timer without a delay is still a timer", async () => {
-  const app = valve((state, ctx) => ctx.timer("go", "0"));
-  const { commands } = await step(app, "valve", { input: GO, ...UNATTENDED });
-  assert.equal(commands[0].in, "1ms");
 });

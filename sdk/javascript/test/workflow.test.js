@@ -35,26 +35,9 @@ test("a mismatch names the line", async () => {
   }
 });
 
-test("a replay check applies nothing", async () => {
-  let runs = 0;
-  const app = appWith(async (ctx) => await ctx.run(() => runs++));
-  const { id, state } = await step(app, "w", { input: START });
-  assert.deepEqual([await step(app, "w", { state, replay: "check" }), runs], [{ id }, 0]);
-
-  const changed = appWith(async (ctx) => await ctx.sleep("1s"));
-  assert.match(
-    (await step(changed, "w", { state, replay: "check" })).error.message,
-    /workflow.test.js:\d+ now does "sleep"/,
-  );
-});
-
-test("a foreign state, an unknown agent and an old node are refused", async () => {
-  const app = appWith(async () => {});
-  const message = async (agent, fields) => (await step(app, agent, { input: START, ...fields })).error.message;
-  assert.match(await message("w", { state: { count: 1 } }), /not the journal of a workflow/);
-  assert.match(await message("w", { state: { postrider_journal: 5 } }), /version 5; update this SDK/);
-  assert.match(await message("x"), /no agent x; it has w/);
-  assert.match(await message("w", { features: undefined }), /needs Postrider 0.3.0/);
+test("an old node is refused", async () => {
+  const { error } = await step(appWith(refuse), "w", { input: START, features: undefined });
+  assert.match(error.message, /needs Postrider 0.3.0/);
 });
 
 test("a bug's text stays out of the published message", async () => {
@@ -62,12 +45,6 @@ test("a bug's text stays out of the published message", async () => {
   const { error } = await step(app, "w", { input: START });
   assert.match(error.message, /^SyntaxError at workflow.test.js:\d+$/);
   assert.match(error.detail, /Unexpected token[^]*workflow.test.js/);
-});
-
-test("operation IDs differ on another branch", async () => {
-  const app = appWith(async (ctx, _, { act }) => await ctx.call(act));
-  const [a, b] = await Promise.all(["a", "b"].map((id) => step(app, "w", { id, input: START })));
-  assert.notEqual(a.calls[0].id, b.calls[0].id);
 });
 
 test("a misuse of ctx is a bug with a clear message", async () => {
@@ -97,17 +74,6 @@ test("a misuse of ctx is a bug with a clear message", async () => {
   }
 });
 
-test("retries back off, and now is the time of the entry", async () => {
-  const workflow = async (ctx, _, { act }) => {
-    const before = ctx.now;
-    const call = ctx.with({ retry: 4, backoff: "2m" }).call(act);
-    return await call.catch(() => (ctx.now - before) / 60_000);
-  };
-  const sim = await start(workflow, { fakes: { act: refuse } });
-  await sim.advance("1h");
-  assert.deepEqual([sim.result("r"), sim.calls.length], [2 + 4 + 5 + 5, 5]);
-});
-
 test("arguments and results are validated", async () => {
   const app = new App();
   const options = { params: [z.number()], result: z.coerce.date() };
@@ -129,50 +95,12 @@ test("a tool knows its call, and a tool of the node takes JSON", async () => {
   assert.throws(currentCall, /only inside a tool/);
 });
 
-test("an exception in run retries the step, and a Failure is recorded", async () => {
-  let attempts = 0;
-  const flaky = async () => {
-    if (++attempts === 1) throw new Error("offline");
-    return attempts === 2 ? refuse() : attempts;
-  };
-  const sim = await start((ctx) => ctx.with({ retry: 1 }).run(flaky));
-  assert.deepEqual([attempts, sim.state("r").waiting], [2, ["sleep"]]);
-  await sim.advance("1s");
-  assert.equal(sim.result("r"), 3);
-});
-
-test("a function in run cannot use the context", async () => {
-  for (const use of [(ctx) => ctx.sleep("1s"), (ctx) => ctx.emit("x"), (ctx) => ctx.undo("act")]) {
-    const sim = new Sim(appWith((ctx) => ctx.run(async () => (await null, use(ctx)))));
-    await assert.rejects(sim.send("w", "r", "start"), /must not use ctx/);
-  }
-});
-
 test("run sends heartbeats", async () => {
   let beat;
   const beaten = new Promise((resolve) => (beat = resolve));
   const app = appWith((ctx) => ctx.run(() => beaten));
   const { state } = await step(app, "w", { input: START });
   assert.match(await programs.get(app).step(request("w", { state }), () => beat("alive")), /"data":"alive"/);
-});
-
-test("restart drops the undo list and still answers; a cancellation overrides it", async () => {
-  const app = appWith(async (ctx, n, { gated, revert }) => {
-    if (n === 2) throw new Failure("two");
-    ctx.undo(revert);
-    ctx.call(gated);
-    ctx.restart(n + 1);
-  });
-  app.workflow("parent", (ctx) => ctx.ask("w", "child", "start", 1));
-
-  const sim = new Sim(app);
-  await sim.send("parent", "p", "start");
-  await sim.approve("gated");
-  assert.deepEqual([sim.error("p"), sim.calls, sim.state("child").journal.length], ["two", ["gated"], 1]);
-
-  await sim.send("w", "r", "start", 0);
-  await sim.cancel("r");
-  assert.deepEqual([sim.error("r"), sim.calls.at(-1)], ["cancelled", "revert"]);
 });
 
 test("Promise.all and Promise.race replay in the order of the journal", async () => {

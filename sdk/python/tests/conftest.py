@@ -108,9 +108,6 @@ class Shop:
         self.sim.send("flow", "r", "start", data)
         return self
 
-    def deploy(self, *workflows):
-        self.sim.deploy(self.build(*workflows))
-
     def events(self, type):
         return [event.data for event in self.sim.events if event[:2] == ("r", f"workflow.{type}")]
 

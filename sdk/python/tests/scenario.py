@@ -1,6 +1,7 @@
 """Plays a scenario on a Sim. testdata/sdk/README.md describes the steps."""
 
 import contextlib
+import functools
 import importlib
 import itertools
 import re
@@ -8,6 +9,7 @@ import re
 import pytest
 import script
 import shop
+from conftest import step as reply_to
 
 from postrider import Failure, Paused, Sim, current_call
 
@@ -36,13 +38,27 @@ def assert_items(got, want):
     assert (len(got) if isinstance(want, int) else got) == want
 
 
+def assert_paths(value, want):
+    for path, item in want.items():
+        got = script.at(value, path.split(".")) if path else value
+        if isinstance(item, dict) and item.keys() == {"matches"}:
+            assert re.search(item["matches"], got, re.S)
+        else:
+            assert got == item
+
+
 class Scenario:
     def __init__(self, may_pause=False):
         self.tolerated = [Paused] if may_pause else []
-        self.lines, self.checked, self.keys = [], 0, []
+        self.lines, self.checked, self.keys, self.times, self.fakes = [], 0, [], [], {}
         self.variables = {"$bug_location": script.BUG_LOCATION}
-        self.parts = {"child": None, "parent": None, "options": {}, "handlers": {}, "fakes": {}}
-        self.build, self.sim = shop.build, Sim(shop.build(1, self.log))
+        self.parts = dict.fromkeys(["child", "parent", "home"])
+        self.parts.update(options={}, handlers={}, fields={}, tools={}, fakes={})
+        self.build = shop.build
+
+    @functools.cached_property
+    def sim(self):
+        return Sim(shop.build(1, self.log))
 
     def play(self, steps):
         script.unknown.clear()
@@ -60,12 +76,17 @@ class Scenario:
         return self
 
     def expand(self, value):
+        if isinstance(value, dict) and value.keys() == {"python", "javascript"}:
+            return self.expand(value["python"])
+        if isinstance(value, dict) and value.keys() == {"characters"}:
+            return "x" * value["characters"]
         if isinstance(value, dict):
             return {key: self.expand(item) for key, item in value.items()}
         if isinstance(value, list):
             return [self.expand(item) for item in value]
-        if isinstance(value, str) and re.fullmatch(r"\$\w+", value):
-            return self.expand(self.variables[value])
+        if isinstance(value, str) and re.fullmatch(r"\$[\w.]+", value):
+            name, *path = value.split(".")
+            return script.at(self.expand(self.variables[name]), path)
         return value
 
     def log(self, line):
@@ -76,20 +97,30 @@ class Scenario:
         def function(*args):
             if name == "charge":
                 self.keys.append(current_call().key)
+            self.times.append((self.sim.now - script.START).total_seconds())
 
             outcome = outcomes.pop(0) if len(outcomes) > 1 else outcomes[0]
             if outcome == "lost":
                 raise TimeoutError("no answer")
+            if outcome == "SystemExit":
+                raise SystemExit
             if isinstance(outcome, dict):
                 options = dict(outcome)
                 raise Failure(options.pop("failure"), **options)
-            return outcome
+            return args[0] if outcome == "echo" else outcome
 
         return function
 
+    def scripted(self, flow):
+        self.app = script.build({**self.parts, "flow": flow, "fakes": self.fakes}, self.log)
+        return self.app
+
+    def declare(self, flow):
+        self.fakes = {name: self.fake(name, outcomes) for name, outcomes in self.parts["fakes"].items()}
+        self.sim = Sim(self.scripted(flow), **self.fakes)
+
     def start(self, flow):
-        fakes = {name: self.fake(name, outcomes) for name, outcomes in self.parts["fakes"].items()}
-        self.sim = Sim(script.build({**self.parts, "flow": flow}, self.log), **fakes)
+        self.declare(flow)
         if self.parts["parent"]:
             self.sim.send("parent", "p", "start")
         elif flow:
@@ -98,10 +129,18 @@ class Scenario:
     def act(self, action, value):
         if action == "flow":
             self.start(value)
+        elif action == "declare":
+            self.declare(value)
+        elif action == "request":
+            self.variables["$reply"] = reply_to(self.app, value[0], **value[1])
+        elif action == "save":
+            self.variables.update(value)
+        elif action == "publish_with":
+            self.sim.publish(*value[:2], **value[2])
         elif action == "edit":
-            self.sim.deploy(script.build({**self.parts, "flow": value}, self.log))
+            self.sim.deploy(self.scripted(value))
         elif action == "reload":
-            self.sim.deploy(script.build({**self.parts, "flow": value}, self.log), force=False)
+            self.sim.deploy(self.scripted(value), force=False)
         elif action in ("pauses", "raises"):
             with pytest.raises(Paused if action == "pauses" else ValueError, match=value[1]):
                 self.play(value[:1])
@@ -132,7 +171,7 @@ class Scenario:
         elif action in ("publish", "bytes"):
             for payload in value[1:]:
                 self.sim.publish(value[0], bytes.fromhex(payload) if action == "bytes" else payload)
-        else:
+        elif action != "settle":  # only JavaScript's deploy returns before the steps that it causes
             assert action in METHODS, f"unknown key {action}"
             getattr(self.sim, action)(*(value if isinstance(value, list) else [value]))
 
@@ -162,8 +201,34 @@ class Scenario:
     def check_status(self, want):
         assert {run: self.sim.status(run) for run in want} == want
 
+    def check_statuses(self, want):
+        assert [self.sim.status(run) for run in self.sim.runs("flow")] == want
+
     def check_state(self, want):
-        assert {run: {key: self.sim.state(run).get(key) for key in want[run]} for run in want} == want
+        for run, paths in want.items():
+            assert_paths(self.sim.state(run), paths)
+
+    def check_reply(self, want):
+        assert_paths(self.variables["$reply"], want)
+
+    def check_equal(self, want):
+        assert want[0] == want[1]
+
+    def check_differ(self, want):
+        assert want[0] != want[1]
+
+    def check_invalid(self, want):
+        with pytest.raises((TypeError, ValueError), match=want):
+            self.scripted([])
+
+    def check_subscriptions(self, want):
+        assert self.app._program.describe()["subscriptions"] == want
+
+    def check_all_events(self, want):
+        assert [list(event) for event in self.sim.events] == want
+
+    def check_times(self, want):
+        assert self.times == want
 
     def check_error(self, want):
         for run, text in want.items():

@@ -5,7 +5,6 @@ from decimal import Decimal
 from typing import Annotated, Literal, NewType, Optional, Union
 
 import pytest
-from conftest import step
 from pydantic import BaseModel, Field
 
 from postrider import App, Sim, on
@@ -46,6 +45,10 @@ def received(hint, payload, *default):
         *[(bytes, data, data) for data in (b"\x091", b'"\\u0061"', b"1.10", b"\xff", b"", b"1\0")],
         *[(Optional[bytes], data, data) for data in (b"\xff", b"abcd", b"12")],
         (str, '"quoted"', "quoted"),
+        (str, "ON", "ON"),
+        (str, "21.5", "21.5"),
+        (bytes, "ON", b"ON"),
+        (float, "21.5", 21.5),
         (NewType("Tag", str), "1.10", "1.10"),
         (Annotated[str, Field(max_length=4)], "1.10", "1.10"),
         (Optional[str], "1234", "1234"),
@@ -109,16 +112,3 @@ def test_a_workflow_reads_forms_also_after_a_restart(app, hint):
     sim.send("flow", "r", "report", form, form=True)
     sim.advance("1s")
     assert sim.result("r") == [68.9, {"alarm": True, "battery": 100, "tempf": 68.9, "tags": ["007"]}]
-
-
-@pytest.mark.parametrize("first, topic", [({"original_name": "küche"}, "küche"), ({}, "r")])
-def test_a_workflows_original_name_stays_the_same(app, first, topic):
-    @app.workflow
-    async def flow(ctx):
-        ctx.publish(ctx.original_name, "ON")
-        await ctx.receive("off")
-        ctx.publish(ctx.original_name, "OFF")
-
-    state = step(app, "flow", None, {"type": "start", "data": None}, **first)["state"]
-    reply = step(app, "flow", state, {"type": "off", "data": None}, original_name="küche")
-    assert reply["messages"] == [{"topic": topic, "text": "OFF"}]

@@ -88,62 +88,8 @@ def test_a_mismatch_names_the_line():
         assert (sim.status("r"), sim.messages, sim.dead_letters) == ("done", [("lamp", "on")], [])
 
 
-def test_events_durations_and_later_code_may_change():
-    async def old(ctx):
-        await ctx.receive("a", timeout="1h")
-        await ctx.receive("b")
-
-    async def new(ctx):
-        ctx.emit("started")
-        await ctx.receive("a", timeout="2h")
-        return await ctx.receive("c")
-
-    sim = Sim(app_of(old))
-    sim.send("flow", "r", "start")
-    sim.deploy(app_of(new))
-    sim.send("flow", "r", "a")
-    sim.send("flow", "r", "c", 3)
-    assert [e[1:] for e in sim.events] == [("workflow.done", 3)]
-
-
-def test_a_replay_check_applies_nothing():
-    ran = []
-
-    async def flow(ctx):
-        await ctx.run(lambda: ran.append(1))
-
-    async def other(ctx):
-        await ctx.sleep("1s")
-
-    state = step(app_of(flow), "flow", None, {"type": "start", "data": None})["state"]
-    assert step(app_of(flow), "flow", state, replay="check") == {"id": "default/r/b/1/i"}
-    assert "does not match" in step(app_of(other), "flow", state, replay="check")["error"]["message"]
-    assert step(app_of(flow), "flow", state, replay="step")["error"]["code"] == "pause"
-    assert ran == []
-
-
-@pytest.mark.parametrize(
-    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 5}, "version 5; update this SDK")]
-)
-def test_a_foreign_state_pauses_the_run(state, problem):
-    async def flow(ctx):
-        pass
-
-    error = step(app_of(flow), "flow", state, {"type": "start", "data": None})["error"]
-    assert error["code"] == "pause" and problem in error["message"]
-
-
 def test_an_old_node_is_refused():
     assert "0.3.0" in step(App(), "flow", features=[])["error"]["message"]
-
-
-def test_operation_ids_differ_on_another_branch():
-    async def flow(ctx):
-        await ctx.call("pay")
-
-    start = {"type": "start", "data": None}
-    ids = {step(app_of(flow), "flow", None, start, id=f"default/r/{branch}/1/i")["calls"][0]["id"] for branch in "aab"}
-    assert len(ids) == 2
 
 
 @pytest.mark.parametrize("kind", ["dataclass", "pydantic"])

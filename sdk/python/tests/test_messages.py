@@ -7,7 +7,7 @@ import uuid
 from dataclasses import dataclass, field
 
 import pytest
-from conftest import TESTDATA, Shop, line_of, step
+from conftest import TESTDATA, Shop, line_of
 
 from postrider import Paused, Sim, Timeout, on
 
@@ -105,51 +105,12 @@ def test_asyncio_ends_the_waits_that_it_gives_up():
     assert sim.result("r") == [1, 2]
 
 
-@pytest.mark.parametrize(
-    ("misuse", "error"),
-    [
-        (lambda ctx: ctx.message("a/#"), "no listen filter of the workflow covers a/#"),
-        (lambda ctx: ctx.message("a/b+"), "not an MQTT filter"),
-        (lambda ctx: ctx.message("a/b", "10s"), "10s"),
-        (lambda ctx: ctx.message("a/b", match="OPEN"), "must be a function"),
-        (lambda ctx: ctx.message("a/b", match=asyncio.sleep), "not async"),
-        (lambda ctx: ctx.message("a/b"), "no effect without await"),
-        (lambda ctx: ctx.status("x" * 16383), "at most 16384 bytes"),
-    ],
-)
-def test_a_misuse_pauses_the_run_even_if_it_is_caught(misuse, error):
-    async def flow(ctx):
-        with contextlib.suppress(Exception):
-            misuse(ctx)
-        ctx.publish("pump", "ON")
-
-    with pytest.raises(Paused, match=error):
-        Shop(flow, listen="a/+").start()
-
-
-@pytest.mark.parametrize(
-    ("options", "error"),
-    [
-        ({"topic": "a/#/b"}, "not an MQTT filter"),
-        ({"listen": ["a", 7]}, "listen must be a string"),
-        ({"schedule": " "}, "schedule must be a string"),
-        ({"topic": "a", "overlap": "no"}, "True or False"),
-        ({"listen": "a", "overlap": True}, "applies only"),
-        ({"schedule": "@daily", "max_age": "1h"}, "ctx.late"),
-    ],
-)
-def test_invalid_declarations(app, options, error):
-    with pytest.raises((TypeError, ValueError), match=error):
-        app.workflow(**options)
-
-
-def test_on_and_an_older_node_are_refused(app):
+def test_a_workflow_takes_no_on(app):
     @app.workflow(listen="a")
     async def flow(ctx): ...
 
     with pytest.raises(TypeError, match=r"write @app.workflow\(topic="):
         on("a/b")(flow)
-    assert "uses a workflow with schedule, topic or listen" in step(app, "flow")["error"]["message"]
 
 
 def test_progress_survives_restarts_replays_and_the_cache(use_pool, always_resume):

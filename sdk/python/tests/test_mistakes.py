@@ -18,22 +18,6 @@ def test_a_bugs_text_stays_out_of_the_published_message():
     assert "KeyError: 'secret'" in error["detail"] and "postrider/_" not in error["detail"]
 
 
-def test_a_bug_in_a_branch_stops_the_other_branches():
-    async def flow(ctx):
-        async def broken():
-            raise KeyError
-
-        async def acts():
-            ctx.publish("lamp", "on")
-
-        await ctx.gather(broken(), acts())
-
-    sim = Sim(app_of(flow))
-    with pytest.raises(Paused, match="KeyError"):
-        sim.send("flow", "r", "start")
-    assert sim.messages == []
-
-
 def test_wrong_arguments_are_a_bug_and_not_a_failure(app):
     @app.tool
     def charge(cents: int, timeout: int = 0):
@@ -69,15 +53,6 @@ def test_wrong_arguments_are_a_bug_and_not_a_failure(app):
         with pytest.raises(Paused, match=rf"(?m)^(?! ).*{problem}"):
             sim.send("flow", f"r{i}", "start", problem)
     assert sim.calls == []
-
-
-@pytest.mark.parametrize("use", [lambda ctx: ctx.emit("x"), lambda ctx: ctx.sleep("1s"), lambda ctx: ctx.undo("x")])
-def test_run_cannot_use_the_context(use):
-    async def flow(ctx):
-        await ctx.run(lambda: use(ctx))
-
-    with pytest.raises(Paused, match="must not use ctx"):
-        Sim(app_of(flow)).send("flow", "r", "start")
 
 
 def test_a_caught_mistake_still_pauses_the_run(app):
@@ -185,11 +160,3 @@ def test_pure_is_a_bool_and_only_for_handlers(app):
         app.agent(pure="no")
     with pytest.raises(TypeError, match="a workflow cannot be pure"):
         app.workflow(pure=True)
-
-
-def test_unknown_agent_names_the_known_ones():
-    async def flow(ctx):
-        pass
-
-    with pytest.raises(ValueError, match="no agent flwo; it has flow;"):
-        Sim(app_of(flow)).send("flwo", "r", "start")

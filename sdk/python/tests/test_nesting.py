@@ -3,13 +3,15 @@
 import json
 
 import pytest
-from conftest import Shop
+from conftest import TESTDATA
 from processes import frame
+from scenario import Scenario, cases_of
 
-from postrider import Paused, Sim, on
+from postrider import Sim, on
 from postrider._sim import node as _node
 from postrider._workflow._cache import cache as _cache
 
+CASES = dict(cases_of(json.loads((TESTDATA / "nesting.json").read_bytes())))
 LIMIT = 900
 TOO_DEEP = [LIMIT + 1, *range(920, 1000, 3), 1500, 9999]
 REASON = "nested more than 900 levels deep"
@@ -36,43 +38,11 @@ def deepen(monkeypatch, always_resume):
     cache.close()
 
 
-async def valve(ctx):
-    ctx.undo(ctx.publish, "valve", "CLOSE")
-    ctx.publish("valve", "OPEN")
-    await ctx.message("state", timeout="10s")
-    await ctx.sleep(1)
-
-
-@pytest.mark.parametrize("unattended", [True, False])
-def test_a_deep_message_blocks_neither_later_starts_nor_a_timeout(deepen, unattended):
-    for depth in TOO_DEEP:
+@pytest.mark.parametrize("name", CASES)
+def test_scenario(deepen, name):
+    for depth in [LIMIT - 2] if "deepest" in name else TOO_DEEP:
         deepen(depth)
-        shop = Shop(valve, topic="go", listen="state", unattended=unattended)
-        shop.sim.publish("go", '"DEEP"')
-        shop.sim.publish("go", 1)
-        shop.sim.publish("state", '"DEEP"')
-        assert shop.published == ["OPEN"]
-
-        shop.sim.advance("10s")
-        assert shop.published == ["OPEN", "CLOSE"]
-        assert [REASON in letter.error for letter in shop.sim.dead_letters] == [True, True]
-
-
-def test_a_deep_result_is_never_a_dead_letter_for_which_the_workflow_waits(app, deepen):
-    async def flow(ctx):
-        ctx.undo(ctx.publish, "valve", "CLOSE")
-        await ctx.call("read")
-
-    app.workflow(name="attended")(flow)
-    app.workflow(name="unattended", unattended=True)(flow)
-    for depth in TOO_DEEP:
-        deepen(depth)
-        sim = Sim(app, read=lambda _: "DEEP")
-        sim.send("unattended", "u", "start")
-        with pytest.raises(Paused, match=REASON):
-            sim.send("attended", "a", "start")
-        sim.cancel("a")
-        assert (sim.messages, sim.dead_letters) == ([("valve", "CLOSE")] * 2, [])
+        Scenario().play(CASES[name])
 
 
 def test_sim_makes_a_deep_payload_a_dead_letter(app):
@@ -98,12 +68,3 @@ def test_sim_makes_a_deep_payload_a_dead_letter(app):
         value = [value]
     with pytest.raises(ValueError, match="pass its JSON as text"):
         sim.publish("meter/report", value)
-
-
-def test_a_journal_can_hold_the_deepest_message(deepen):
-    deepen(LIMIT - 2)
-    shop = Shop(valve, topic="go", listen="state")
-    shop.sim.publish("go", '"DEEP"')
-    shop.sim.publish("state", '"DEEP"')
-    shop.sim.advance("1s")
-    assert shop.sim.status(*shop.sim.runs("flow")) == "done"

@@ -83,18 +83,6 @@ def test_a_rule_that_stops_a_node_is_refused(filter, run):
         Sim(agent(on(topic=filter, run=run)))
 
 
-def test_invalid_inputs_are_refused():
-    sim, large = Sim(agent(on("a/+"))), "x" * (8 << 20)
-    for arguments, problem in (([""], "run: "), (["r", "a\n"], "type: "), (["r", "t", large], "data: has")):
-        with pytest.raises(ValueError, match=problem):
-            sim.send("a", *arguments)
-    with pytest.raises(ValueError, match="wildcard"):
-        sim.publish("a/+", 1)
-
-    sim.publish("a/b", large)
-    assert "at most 8388608" in sim.dead_letters[0].error
-
-
 def test_the_sizes_follow_the_flags_of_the_node():
     async def flow(ctx):
         return await ctx.call("read")

@@ -85,49 +85,6 @@ def test_bare_except_does_not_spin_after_a_cancellation():
     assert sim.calls == ["poll"]
 
 
-def test_a_bug_runs_finally_but_not_undo():
-    app, refund, release = with_tools("refund", "release")
-
-    @app.workflow
-    async def order(ctx):
-        ctx.undo(release)
-        try:
-            raise KeyError("bug")
-        finally:
-            await ctx.call(refund)
-
-    sim = Sim(app)
-    with pytest.raises(Paused, match="KeyError"):
-        sim.send("order", "r", "start")
-    assert sim.calls == ["refund"]
-
-
-@pytest.mark.parametrize("operation", ["call", "run", "ask", "send", "publish"])
-def test_another_order_of_arguments_pauses_the_run(operation):
-    def version(fruits):
-        app, price = with_tools("price")
-
-        @app.workflow
-        async def basket(ctx):
-            for fruit in fruits:
-                {
-                    "call": lambda f: ctx.call(price, f),
-                    "run": lambda f: ctx.run(len, f),
-                    "ask": lambda f: ctx.ask("shop@hq", "r", "price", f),
-                    "send": lambda f: ctx.send("shop@hq", "r", "price", f),
-                    "publish": lambda f: ctx.publish("price", f),
-                }[operation](fruit)
-            await ctx.receive("go")
-
-        return app
-
-    sim = Sim(version(["apples", "pears"]))
-    sim.send("basket", "r", "start")
-    sim.deploy(version(["pears", "apples"]))
-    with pytest.raises(Paused, match=f'now does "{operation} '):
-        sim.send("basket", "r", "go")
-
-
 def test_a_new_optional_field_keeps_the_checksums():
     @dataclass
     class Old:
@@ -185,24 +142,6 @@ def test_changing_a_value_does_not_change_the_journal():
     assert sim.events[0].data == undone[-1] == {"items": ["x"]}
 
 
-def test_an_invalid_early_input_does_not_cost_the_timer(app):
-    @app.workflow
-    async def wait(ctx):
-        await ctx.sleep("1h")
-        return await ctx.receive("count", int)
-
-    sim = Sim(app)
-    sim.send("wait", "r", "start")
-    sim.send("wait", "r", "count", "three")
-    sim.send("wait", "r", "count", 3)
-    sim.advance("1h")
-    assert (sim.result("r"), sim.dead_letters) == (3, [])
-    assert sim.events[0][1:] == (
-        "workflow.input_rejected",
-        {"type": "count", "error": "invalid input: data: expected integer, got string"},
-    )
-
-
 def test_unread_inputs_are_shown_and_limited(app, monkeypatch):
     monkeypatch.setattr(_step, "MAX_UNREAD", 3)
 
@@ -219,42 +158,6 @@ def test_unread_inputs_are_shown_and_limited(app, monkeypatch):
 
     sim.send("wait", "r", "decision")
     assert sim.events[0][1:] == ("workflow.unread", {"decison": 3})
-
-
-def test_the_end_waits_for_a_call_without_await(app):
-    @app.tool(approve=True)
-    def notify():
-        pass
-
-    @app.workflow
-    async def forget(ctx):
-        ctx.call(notify)
-
-    sim = Sim(app)
-    sim.send("forget", "r", "start")
-    assert sim.status("r") == "idle"
-    sim.approve("notify")
-    assert (sim.status("r"), sim.calls) == ("done", ["notify"])
-
-
-def test_a_cancelled_branch_finishes_its_started_call_and_registers_its_undo():
-    app, reserve, release, ship = with_tools("reserve", "release", "ship")
-
-    @app.workflow
-    async def order(ctx):
-        async def acts():
-            await ctx.call(reserve)
-            ctx.undo(release)
-            await ctx.call(ship)
-
-        await ctx.gather(ctx.sleep("1d"), acts(), ctx.receive("never"))
-
-    sim = Sim(app, reserve=lambda item: 1 / 0)
-    sim.send("order", "r", "start")
-    sim.cancel("r")
-    assert (sim.status("r"), sim.calls) == ("idle", ["reserve"])
-    sim.resolve("reserve")
-    assert (sim.status("r"), sim.calls) == ("failed", ["reserve", "release"])
 
 
 def test_a_loop_around_a_failing_call_stops_at_the_journal_limit(monkeypatch):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from conftest import step
 
-from postrider import App, Failure, Paused, Sim, on
+from postrider import App, Failure, Sim, on
 from postrider._host.program import FEATURES
 
 UNATTENDED = {"features": [*FEATURES, "unattended"], "unattended": True}
@@ -102,55 +102,6 @@ def test_a_state_that_cannot_be_loaded_uses_up_no_input(state, type):
     assert error["code"] == "broken" and "secret" not in error["message"]
 
 
-def test_a_missing_agent_is_a_broken_deployment(app):
-    assert step(app, "valve", input=GO, **UNATTENDED)["error"]["code"] == "broken"
-    assert step(app, "valve", input=GO)["error"]["code"] == "pause"
-
-
-def test_a_broken_run_continues_with_the_next_deployment(app):
-    @app.agent(unattended=True)
-    class Valve:
-        flow: str = ""
-
-        @on("go")
-        def go(self, ctx): ...
-
-    sim = Sim(valve(print))
-    sim.send("valve", "r", "set", 2)
-    sim.deploy(app)
-    with pytest.raises(Paused, match="waits for other code"):
-        sim.send("valve", "r", "set", 3)
-
-    sim.deploy(valve(print))
-    assert (sim.state("r"), sim.dead_letters) == ({"flow": 3}, [])
-
-
-def test_the_declaration_applies_to_earlier_failures():
-    def handler(self, ctx, data):
-        ctx.call("act", data["n"])
-
-    sim = Sim(valve(handler, unattended=False), act=lambda n: 1 / n)
-    sim.send("valve", "r", "go", {"n": 0})
-    with pytest.raises(Paused):
-        sim.send("valve", "r", "go")
-
-    sim.deploy(valve(handler))
-    assert ([event.type for event in sim.events], len(sim.dead_letters)) == (["uncertain"], 1)
-
-
-def test_exhausted_retries_leave_a_dead_letter():
-    sim = Sim(valve(raising(OSError())))
-    sim.send("valve", "r", "go")
-    assert (sim.status("r"), len(sim.dead_letters)) == ("idle", 1)
-
-
-def test_later_calls_follow_an_uncertain_result():
-    app = valve(lambda self, ctx, data: [ctx.call("act", 0), ctx.call("unhandled"), ctx.call("act", 1)])
-    sim = Sim(app, act=lambda n: 1 / n)
-    sim.send("valve", "r", "go")
-    assert ([event.type for event in sim.events], sim.uncertain) == (["uncertain", "ok"], [])
-
-
 @pytest.mark.parametrize(
     "tool, args, unattended, want",
     [
@@ -171,41 +122,6 @@ def test_a_tool_keeps_its_own_argument_named_parallel(app, tool, args, unattende
 
     [call] = step(app, "valve", input=GO, **UNATTENDED)["calls"]
     assert (call["args"], call.get("parallel")) == want
-
-
-def test_each_run_gets_one_connect_input(app):
-    @app.agent
-    class Lamp:
-        @on(connect=True, run="*")
-        def restore(self, ctx):
-            ctx.emit("restored")
-
-        @on(connect=True)
-        def announce(self, ctx):
-            ctx.emit("announced")
-
-        @on("go")
-        def go(self, ctx, end):
-            if end:
-                ctx.done()
-
-    sim = Sim(app)
-    sim.send("lamp", "hall", "go", False)
-    sim.send("lamp", "ended", "go", True)
-    sim.reconnect()
-    assert [event[:2] for event in sim.events] == [("lamp", "announced"), ("lamp", "announced"), ("hall", "restored")]
-    assert sim.dead_letters == []
-    assert "0.4.0 or later, because it uses connect" in step(app, "lamp", input=GO)["error"]["message"]
-
-
-def test_a_connect_input_without_a_handler_does_nothing():
-    input = {"type": "mqtt.connected", "source": "connect", "data": {}}
-    assert step(valve(print, unattended=False), "valve", input=input).keys() == {"id"}
-
-
-def test_an_older_node_is_refused(app):
-    app.tool(name="act", concurrency=2)(lambda: None)
-    assert step(valve(print, app), "valve", input=GO)["error"]["message"].endswith("uses unattended, concurrency")
 
 
 def test_an_exclusive_coroutine_works_in_an_async_test(app):
@@ -241,9 +157,3 @@ def test_watch_reports_the_link_and_not_its_target(app, tmp_path, monkeypatch):
 def test_wrong_declarations(app, declare, text):
     with pytest.raises((TypeError, ValueError), match=text):
         declare(app)
-
-
-@pytest.mark.parametrize("delay", [0, -5, "100us"])
-def test_a_timer_without_a_delay_is_still_a_timer(delay):
-    app = valve(lambda self, ctx, data: ctx.timer("go", delay))
-    assert step(app, "valve", input=GO, **UNATTENDED)["commands"][0]["in"] == "1ms"
