@@ -59,7 +59,6 @@ func pages(t *testing.T) map[string]string {
 	all := map[string]string{}
 	for _, pattern := range []string{
 		"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "docs/*.md", "docs/*/*.md", "examples/*/README.md",
-		"sdk/README.md",
 	} {
 		files, err := fs.Glob(repository, pattern)
 		if err != nil || len(files) == 0 {
