@@ -70,6 +70,21 @@ func (tx *Tx) Hold() *Hold {
 	return t.holds[len(t.holds)-1]
 }
 
+// Join returns ErrLost unless the transaction of h is this one or was committed. Use WriteAfter, which also settles h.
+// Join is exported because it is part of the API of 0.4.0.
+func (tx *Tx) Join(h *Hold) error {
+	switch {
+	case h.Committed():
+		return nil
+	case h.of != tx.current:
+		return ErrLost
+	}
+
+	h.ended.Store(true)
+	h.of.joins++
+	return nil
+}
+
 // WriteAfter is Write for the successor of h. The unit joins the held transaction if that is still open. If that
 // transaction is lost, the unit changes nothing and the error is ErrLost. After any other result, h is committed.
 func (s *Store) WriteAfter(ctx context.Context, h *Hold, unit Unit) error {
@@ -78,10 +93,7 @@ func (s *Store) WriteAfter(ctx context.Context, h *Hold, unit Unit) error {
 	}
 
 	err := s.Write(ctx, func(ctx context.Context, tx *Tx) error {
-		if h.of == tx.current {
-			h.ended.Store(true)
-			h.of.joins++
-		} else if !h.Committed() {
+		if joined := tx.Join(h) == nil; !joined {
 			return nil // an error would roll back the other units, and lose their successors too
 		}
 		return unit(ctx, tx)
