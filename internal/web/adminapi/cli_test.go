@@ -179,7 +179,8 @@ func TestRefusedCancellationNamesForce(t *testing.T) {
 	contains(t, api.do(409, "POST", runs+"pay-x/cancel", ""), "has not declared", `send \"force\": true`)
 	contains(t, api.post(runs+"pay-x/cancel", `{"force":true}`), `"status":"failed"`, `"cancelled_calls":1`)
 
-	_, err := executor.Submit(t.Context(), api.store, executor.Input{Tenant: "default", Agent: "a", Run: "new", Type: "start"})
+	start := executor.Input{Tenant: "default", Agent: "a", Run: "new", Type: "start", Data: []byte("null")}
+	_, err := executor.Submit(t.Context(), api.store, start)
 	must(t, err)
 	contains(t, api.do(409, "POST", runs+"new/cancel", ""), `"code":"not_started"`)
 }
