@@ -399,7 +399,7 @@ func TestBudgetThinsTheDeadLettersOfUnattendedAgents(t *testing.T) {
 		deleted := 200 - n.number("SELECT count(*) FROM inbox WHERE input_id LIKE 'odd%'")
 		want := fmt.Sprintf("[+%d similar, deleted for --max-disk] agent says terminal: no reading 0", deleted)
 		b, err := query.ReadBounds(n.t.Context(), n.store)
-		if got := n.value("SELECT reason FROM inbox WHERE input_id = 'odd0'"); got != want || b.DeletedDeadLetters != int64(deleted)+1 {
+		if got := n.value("SELECT reason FROM inbox WHERE input_id = 'odd0'"); got != want || b.DeletedDeadLetters != deleted+1 {
 			n.t.Errorf("the first has the reason %q, want %q; the total is %d, %v", got, want, b.DeletedDeadLetters, err)
 		}
 
