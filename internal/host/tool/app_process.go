@@ -131,7 +131,7 @@ func (e *StartError) Error() string {
 var (
 	// sourceLine matches a frame of Python or Node.js, and the heading of the code that Node.js quotes.
 	sourceLine  = regexp.MustCompile(`^(?:\s+File "|(?:\s+at .*?)?(?:file://)?/)(.+\.(?:py|[cm]?[jt]s))(?:", line |:)(\d+)`)
-	libraryPath = regexp.MustCompile(`/(lib(64)?/python[\d.]*|site-packages|node_modules|postrider/_[a-z]+)/`)
+	libraryPath = regexp.MustCompile(`/(lib(64)?/python[\d.]*|site-packages|node_modules|postrider/(_|lib/)[a-z]+)/`)
 )
 
 // crashLocation returns " (at FILE:LINE)" for the innermost frame outside the libraries, or "". It takes the lines before

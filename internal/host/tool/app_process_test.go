@@ -40,6 +40,11 @@ Error: ENOENT
     at read (/app/node_modules/conf/index.js:9:1)
     at file:///app/a.mjs:4:25`,
 
+		"TypeError: not a function (at setup.js:5)": `file:///srv/postrider/postrider/lib/host/app.js:90
+TypeError: not a function
+    at App.tool (file:///srv/postrider/postrider/lib/host/app.js:90:13)
+    at file:///srv/postrider/lib/setup.js:5:5`,
+
 		"no settings": `  File "/app/a.py", line 1, in <module>
 KeyError: 'logged earlier'
 no settings`,
