@@ -74,3 +74,25 @@ func testUpdate(t *testing.T, p *project, r *released.Release, old stack, first 
 		t.Error("a step has failed")
 	}
 }
+
+// The old code goes on if a deployment writes the same SDK again, or if the reload for another one fails.
+func TestOldCodeRunsUnlessAnotherSDKLoads(t *testing.T) {
+	for name, c := range map[string]struct{ addition, old, replacement string }{
+		"same files":     {"", "2h", "3h"},
+		"refused reload": {"# another version\n", "OPEN 100", "OPEN 80"},
+		"syntax error":   {"# another version\n", "class Tank:", "class Tank"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newProject(t, python)
+			p.cli(0, "sdk", ".", "--lang", "python")
+			n := p.serveValves()
+
+			p.editValves(c.old, c.replacement)
+			p.write("postrider/__init__.py", p.read("postrider/__init__.py")+c.addition)
+			n.send("tank", "t1", "fill", nil)
+			n.settle()
+
+			p.wantLog(0, "fill old")
+		})
+	}
+}
