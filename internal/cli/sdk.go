@@ -25,9 +25,9 @@ copy with your project. pip and npm can also install it, by its path.
 
 The language is that of the existing copy, or else that of the files in DIR. With --lang, DIR is created if necessary.
 
-The copy is replaced as a whole, so a node may be running. Files that you have added to it are kept, and obsolete files
-of the SDK are removed. If you have edited a file of the SDK, or if DIR/postrider is something else, nothing changes,
-and the exit code is 4.`,
+The copy is replaced as a whole, so a node of this version may be running. Stop an older one first. Files that you have
+added to the copy are kept, and obsolete ones of the SDK are removed. If you have edited a file of the SDK, or if
+DIR/postrider is something else, nothing changes, and the exit code is 4.`,
 		Example: "  postrider sdk .\n  postrider sdk shop --lang node",
 		Args:    a.rejectFlags(a.args(1, "DIR"), "db", "tenant"),
 		RunE:    func(_ *cobra.Command, given []string) error { return a.installSDK(given[0], lang) },
