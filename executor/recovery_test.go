@@ -29,6 +29,8 @@ func (n *node) claimInfo() claimInfo { return claimInfo{n.hasOneWorker(), n.boot
 
 // claimAs is claimStep without a worker, in a process that h describes.
 func (n *node) claimAs(ctx context.Context, tx *sqlite.Tx, run int64, h claimInfo) (*claim, error) {
+	defer n.stopping.Store(n.stopping.Swap(false)) // tests set it to take single steps, and no claim is alone then
+
 	c, err := n.findStep(ctx, tx, run)
 	if c == nil {
 		return nil, err
