@@ -107,6 +107,7 @@ test("declarations", async (t) => {
   assert.equal(result.protocolVersion, "v");
   assert.deepEqual(result._meta["postrider/app"], {
     version: 1,
+    strict: false,
     agents: [
       { name: "light", kind: "handler", pure: true, results: [] },
       { name: "chatty", kind: "workflow", pure: false, journal: 4 },

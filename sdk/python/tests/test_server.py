@@ -96,6 +96,7 @@ def test_declarations(process, tmp_path):
     process.request(1, "initialize", protocolVersion="2025-06-18")
     assert process.read()["result"]["_meta"]["postrider/app"] == {
         "version": 1,
+        "strict": False,
         "agents": [{"name": "meter", "kind": "handler", "pure": True, "results": []}],
         "subscriptions": [{"filter": "meters/+", "agent": "meter", "run": "{1}"}],
         "schedules": [{"spec": "0 22 * * *", "agent": "meter", "run": "meter"}],

@@ -360,6 +360,11 @@ export class Tools {
   /** @type {Map<unknown, Tool>} */
   #byFunction = new Map();
 
+  /** @param {boolean} strict As the app has declared. */
+  constructor(strict = false) {
+    this.strict = strict;
+  }
+
   /** @param {Tool} tool */
   add(tool) {
     if (this.byName.has(tool.name)) throw new TypeError(`there are two tools named ${tool.name}`);

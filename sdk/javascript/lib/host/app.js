@@ -24,9 +24,18 @@ import { serve } from "./server.js";
 
 /** The agents, workflows and tools of a program. */
 export class App {
-  #program = new Program();
+  #program;
 
-  constructor() {
+  /**
+   * With strict, the SDK never guesses what the code means: gather waits for all branches unless it has failFast,
+   * validators convert only data from outside the app, and an invalid question throws Failure in its asker.
+   * @param {{ strict?: boolean }} [options]
+   */
+  constructor(options) {
+    const { strict = false } = options ?? {};
+    if (typeof strict !== "boolean") throw new TypeError("the option strict must be true or false");
+
+    this.#program = new Program(strict);
     programs.set(this, this.#program);
     inProcess.push(this.#program);
   }

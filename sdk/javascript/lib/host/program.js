@@ -25,11 +25,14 @@ export class Program {
   line = runningLine() ?? "the app";
   served = false;
   ignored = new Ignored();
-  tools = new Tools();
   /** @type {Map<string, AnyAgent>} */
   agents = new Map();
   /** @type {Set<string>} */
   watched = new Set();
+
+  constructor(strict = false) {
+    this.tools = new Tools(strict);
+  }
 
   /** @param {AnyAgent} agent */
   add(agent) {

@@ -98,6 +98,7 @@ class Server {
     const connects = program.rules("connect").map(({ agent, run }) => ({ agent, run }));
     const app = {
       version: 1,
+      strict: program.tools.strict,
       agents: [...program.agents.values()].map(describeAgent),
       subscriptions: program.subscriptions(),
       schedules: program.rules("schedule").map(({ rule, agent, run, mode }) => ({ spec: rule, agent, run, mode })),

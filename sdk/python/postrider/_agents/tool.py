@@ -195,7 +195,8 @@ class Request(NamedTuple):
 class Tools:
     """The tools of an app."""
 
-    def __init__(self) -> None:
+    def __init__(self, strict: bool = False) -> None:
+        self.strict = strict  # as the app has declared
         self.by_name: dict[str, Tool] = {}
         self.agents: Container[str] = ()
         self.validators: list[Any] = []  # those of Annotated through which the agents get their values

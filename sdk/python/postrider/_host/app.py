@@ -24,10 +24,16 @@ _programs: list[Program] = []  # so that main notices the declarations of anothe
 
 
 class App:
-    """The agents, workflows and tools of a program. Each is named like its function or class, unless it has name=."""
+    """The agents, workflows and tools of a program. Each is named like its function or class, unless it has name=.
 
-    def __init__(self) -> None:
-        self._program = Program()
+    With strict, the SDK never guesses what the code means: gather waits for all branches unless it has fail_fast,
+    validators convert only data from outside the app, and an invalid question raises Failure in its asker.
+    """
+
+    def __init__(self, *, strict: bool = False) -> None:
+        if not isinstance(strict, bool):
+            raise TypeError(f"strict must be True or False, not {strict!r}")
+        self._program = Program(strict)
         _programs.append(self._program)
         if sys._getframe(1).f_globals.get("__name__") == "__main__":
             _modules.share_main()

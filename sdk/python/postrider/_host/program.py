@@ -24,8 +24,8 @@ FEATURES = {"cancel_calls", "cancellable", "detail", "parallel", "pause", "reply
 
 
 class Program:
-    def __init__(self) -> None:
-        self.tools = Tools()
+    def __init__(self, strict: bool = False) -> None:
+        self.tools = Tools(strict)
         self.agents: dict[str, HandlerAgent | WorkflowAgent] = {}
         self.watched: set[str] = set()
         self.tools.agents = self.agents
@@ -76,6 +76,7 @@ class Program:
         connects = [{"agent": agent, "run": run} for agent, run in self.connects()]
         return {
             "version": 1,
+            "strict": self.tools.strict,
             "agents": [_describe_agent(agent) for agent in self.agents.values()],
             "subscriptions": [rule.describe() for rule in self.subscriptions()],
             "schedules": [rule.describe() for rule in self.schedules()],
