@@ -156,6 +156,9 @@ type Effects struct {
 	// CancelCalls, it leaves all others as they are, so an idempotent call keeps its retries.
 	Withdraw Withdraw
 
+	// CancelUnapproved acts as [WithdrawUnapproved] does, but only on the calls with these Call.ID values.
+	CancelUnapproved []string
+
 	// Cancellable declares that the agent handles [Step.Cancelled]. It applies to this run from now on.
 	Cancellable bool
 }

@@ -36,6 +36,8 @@ func (e *Effects) fields() fields {
 		"cancel":       list(&e.Cancel, decodeString),
 		"cancel_calls": list(&e.CancelCalls, decodeString),
 		"cancellable":  boolean(&e.Cancellable),
+
+		"cancel_unapproved": list(&e.CancelUnapproved, decodeString),
 		"withdraw": func(path string, raw json.RawMessage) error {
 			s, err := decodeString(path, raw)
 			if err != nil {

@@ -96,7 +96,8 @@ func (r *Reply) check(seen map[string]bool) error {
 	if isNull(e.State) {
 		delete(seen, "state")
 	}
-	items := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls)
+	items := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
+		len(e.CancelUnapproved)
 	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || e.Withdraw != "" || items > 0
 	switch {
 	case seen["log"] && len(seen) > 1:

@@ -85,6 +85,7 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 		hosted:    func(name string) bool { return name == c.agent || e.hosted(name) }, // see abortsWithoutAgent
 		runner:    e.o.Calls,
 		olderCopy: e.olderCopy,
+		strict:    a.traits.strict,
 		unattended: func(name string) bool {
 			if name == c.agent {
 				return a.traits.unattended

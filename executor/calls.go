@@ -44,8 +44,8 @@ func (e *unfinishedCallsError) Error() string {
 
 // planCalls validates a step's calls and adds them to p.
 func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call, steady int64) error {
-	if p.withdraw != "" && p.withdraw != agent.WithdrawUnstarted && p.withdraw != agent.WithdrawUnapproved {
-		return fmt.Errorf("withdraw: %q is not unstarted or unapproved", p.withdraw)
+	if all := p.withdraw.All; all != "" && all != agent.WithdrawUnstarted && all != agent.WithdrawUnapproved {
+		return fmt.Errorf("withdraw: %q is not unstarted or unapproved", all)
 	}
 	if len(list) == 0 {
 		return nil
@@ -89,14 +89,14 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call, steady int
 			Call:          call,
 			Unknown:       !exists,
 			NeedsApproval: needsApproval,
-			Withdrawn:     needsApproval && p.withdraw == agent.WithdrawUnapproved && !p.olderCopy,
+			Withdrawn:     needsApproval && p.withdraw.IfUnapproved(call.ID) && !p.olderCopy,
 			ExpiresUS:     expiryTime(steady, call.ExpiresIn),
 		})
 	}
 	return nil
 }
 
-// cancelCalls applies a step's cancel_calls and withdraw, and returns the number of results that this delivers. The
+// cancelCalls applies a step's cancel_calls and withdrawal, and returns the number of results that this delivers. The
 // events about the calls precede the step, because a rewind of the step does not revive them.
 func cancelCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (results int64, err error) {
 	if !c.hasCalls {

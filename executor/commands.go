@@ -99,7 +99,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	}
 	from := ingress.Sender{Node: pl.node, Agent: c.agent, Run: c.name, ID: cmp.Or(cmd.ID, id)}
 	a.Attributes = ingress.CommandAttributes(from, cmd.ReplyTo, restoreMark)
-	if ingress.IsQuestion(cmd.ID) && (pl.unattended(c.agent) || !a.Routed && pl.unattended(name)) {
+	if ingress.IsQuestion(cmd.ID) && (pl.strict || pl.unattended(c.agent) || !a.Routed && pl.unattended(name)) {
 		a.Attributes = ingress.WithUnattended(a.Attributes)
 	}
 	if a.Routed && run == c.name {

@@ -42,7 +42,7 @@
 //	early_claim.go  claims a run in the transaction that stores its input
 //	early_step.go   starts its step before that commit, on a state from state_cache.go
 //	start.go        starts and removes workers; pool.go limits them per agent
-//	traits.go       says whether an agent is pure, unattended or a workflow
+//	traits.go       says whether an agent is pure, unattended, strict or a workflow
 //	outage.go       holds the runs of an unavailable agent
 //	reserve.go      chooses the runs that may use the last disk space
 //	register.go     stores the agents, routes and limits at startup

@@ -42,7 +42,7 @@ type stepPlan struct {
 	pause    string // the agent's reason to pause the run
 
 	cancelCalls []string // call IDs
-	withdraw    agent.Withdraw
+	withdraw    calls.Withdrawal
 	olderCopy   bool // see calls.Cancel
 	cancellable bool
 
@@ -114,6 +114,7 @@ type planner struct {
 	maxRecord  int
 	hosted     func(agent string) bool
 	unattended func(agent string) bool
+	strict     bool       // of the step's agent
 	runner     CallRunner // may be nil
 	olderCopy  bool       // the epoch file says that the database is an older copy
 }
@@ -128,7 +129,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		pause:       e.Pause,
 		occurred:    occurred,
 		cancelCalls: e.CancelCalls,
-		withdraw:    e.Withdraw,
+		withdraw:    calls.NewWithdrawal(e.Withdraw, e.CancelUnapproved),
 		olderCopy:   pl.olderCopy,
 		cancellable: e.Cancellable,
 	}
@@ -207,7 +208,7 @@ func checkEffectLimits(e *agent.Effects, previousState []byte) error {
 
 	// A workflow cannot spread a gather, or its cancellation, over several steps.
 	limit, records := maxRecords, len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Calls)
-	if max(records, len(e.Cancel), len(e.CancelCalls)) > limit && journal.Is(e.State) {
+	if max(records, len(e.Cancel), len(e.CancelCalls), len(e.CancelUnapproved)) > limit && journal.Is(e.State) {
 		limit = maxWorkflowRecords
 	}
 
@@ -218,6 +219,8 @@ func checkEffectLimits(e *agent.Effects, previousState []byte) error {
 		return fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", len(e.Cancel), limit)
 	case len(e.CancelCalls) > limit:
 		return fmt.Errorf("cancel_calls: has %d IDs; at most %d per step are allowed", len(e.CancelCalls), limit)
+	case len(e.CancelUnapproved) > limit:
+		return fmt.Errorf("cancel_unapproved: has %d IDs; at most %d per step are allowed", len(e.CancelUnapproved), limit)
 	}
 	return nil
 }

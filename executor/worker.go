@@ -291,7 +291,8 @@ func (e *Executor) announceCommit(ctx context.Context, c *claim, plan *stepPlan,
 	e.warnOfEffects(c, plan)
 	e.announceSetbacks(c, plan)
 
-	callsChanged := len(plan.calls) > 0 && !callsStarted || len(plan.cancelCalls) > 0 || plan.withdraw != "" || c.cancelled
+	callsChanged := len(plan.calls) > 0 && !callsStarted || len(plan.cancelCalls) > 0 || !plan.withdraw.IsEmpty() ||
+		c.cancelled
 
 	// A local command may start a run, which appends a record.
 	if len(plan.records)+len(plan.local) > 0 || callsChanged || plan.pause != "" {

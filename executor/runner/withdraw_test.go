@@ -30,6 +30,15 @@ func TestWithdrawingUnapprovedCallsIncludesTheStepsOwn(t *testing.T) {
 	})
 }
 
+func TestCancellingUnapprovedCallsLeavesAllOthers(t *testing.T) {
+	test(t, runner.Options{Approve: []string{"refund"}}, func(w *world) {
+		w.send("r", callsOf("c1 refund", "c2 pay", "c3 refund parallel"))
+		w.send("r", with(callsOf("c4 refund", "c5 pay", "c6 refund"), `"cancel_unapproved":["c5","c4","c2","c1","c9"]`))
+		w.want("c1:cancelled c2:done c3:awaiting_approval c4:cancelled c5:done c6:awaiting_approval", "c2 c5",
+			"c1:cancelled c4:cancelled c2:ok c5:ok")
+	})
+}
+
 func TestReplyCanWithdrawItsCallsAndEndTheRun(t *testing.T) {
 	test(t, runner.Options{Approve: []string{"pay"}}, func(w *world) {
 		w.send("r", callsOf("c1 pay"))

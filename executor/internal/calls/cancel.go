@@ -18,19 +18,41 @@ var stopReasons = map[agent.CallStatus]string{
 
 const notPerformed = " before it was performed"
 
+// Withdrawal selects the calls that a step cancels if they have never reached their tools.
+type Withdrawal struct {
+	All        agent.Withdraw
+	unapproved []string // sorted
+}
+
+// NewWithdrawal combines a reply's withdraw and cancel_unapproved.
+func NewWithdrawal(all agent.Withdraw, unapproved []string) Withdrawal {
+	w := Withdrawal{All: all, unapproved: slices.Clone(unapproved)}
+	slices.Sort(w.unapproved)
+	return w
+}
+
+// IsEmpty reports whether w can select no call.
+func (w Withdrawal) IsEmpty() bool { return w.All == "" && len(w.unapproved) == 0 }
+
+// IfUnapproved reports whether w selects a call for awaiting approval. That includes the step's own calls.
+func (w Withdrawal) IfUnapproved(id string) bool {
+	_, named := slices.BinarySearch(w.unapproved, id)
+	return named || w.All == agent.WithdrawUnapproved
+}
+
 // Cancel cancels a run's unfinished calls to which the agent gave one of the IDs, and those that withdraw selects. It
 // returns the number of results that it has delivered. olderCopy is the evidence from the epoch file that the database
 // is an older copy.
 func Cancel(
-	ctx context.Context, tx *sqlite.Tx, run int64, ids []string, withdraw agent.Withdraw, olderCopy bool,
+	ctx context.Context, tx *sqlite.Tx, run int64, ids []string, withdraw Withdrawal, olderCopy bool,
 ) (results int64, err error) {
-	if len(ids) == 0 && withdraw == "" {
+	if len(ids) == 0 && withdraw.IsEmpty() {
 		return 0, nil
 	}
 
 	return cancel(ctx, tx, run, olderCopy, func(id string, unstarted, unapproved bool) bool {
 		return slices.Contains(ids, id) ||
-			unstarted && (withdraw == agent.WithdrawUnstarted || withdraw == agent.WithdrawUnapproved && unapproved)
+			unstarted && (withdraw.All == agent.WithdrawUnstarted || unapproved && withdraw.IfUnapproved(id))
 	})
 }
 

@@ -27,6 +27,8 @@ import (
 //	                                                  for an operator to requeue it or to reopen the run
 //	has expired                                       never, because the asker has timed out
 //
+// A question is unattended if either agent is, or if the asker's app is strict.
+//
 // The asker may compensate after that answer, so an answered question is never delivered.
 
 // answeredNote ends the reason of a dead letter that the node has answered.

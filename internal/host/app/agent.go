@@ -86,3 +86,9 @@ func (h hostedAgent) Slots() int { return h.app.pool.Slots() }
 
 // ExtraSlots is kind.Exec.ExtraSlots.
 func (h hostedAgent) ExtraSlots() int { return h.app.pool.ExtraSlots() }
+
+// InStrictApp reports whether the app declares itself strict.
+func (h hostedAgent) InStrictApp() bool {
+	strict := h.app.Declaration().Strict
+	return strict != nil && *strict
+}

@@ -30,6 +30,8 @@ type Declaration struct {
 	Files []string // the source files that the process has loaded; may be incomplete
 
 	Warnings []string // about the declarations that cannot take effect
+
+	Strict *bool // nil: the app has an older SDK, or none
 }
 
 // Layout is the part of a declaration that a running node cannot change.
@@ -147,12 +149,14 @@ func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declarati
 		Subscriptions   []subscription
 		Schedules       []struct{ Spec, Agent, Run, Mode string }
 		Files, Warnings []string
+		Strict          *bool
 	}
 	if err := json.Unmarshal(meta, &declared); err != nil {
 		return nil, typeError("postrider/app", err)
 	}
 
 	d := &Declaration{Layout: declared.Layout, Files: declared.Files, Warnings: distinct(declared.Warnings)}
+	d.Strict = declared.Strict
 	for _, s := range declared.Schedules {
 		run, err := runOrMode(s.Run, s.Mode, "start", "overlap")
 		if err != nil {

@@ -29,6 +29,8 @@ type statement struct {
 	// Asyncio makes Python use its counterpart: TaskGroup, gather, wait, sleep, or wait_for around a wait or a plain call.
 	Asyncio bool `json:"asyncio,omitempty"`
 
+	FailFast string `json:"fail_fast,omitempty"` // of a gather: always, or strict if an older rule stops its branches otherwise
+
 	Agent  string `json:"agent,omitempty"` // attended or unattended
 	Detach bool   `json:"detach,omitempty"`
 
@@ -230,6 +232,7 @@ func (g *generator) compound(depth int) *statement {
 		if g.oneIn(3) {
 			s.Body = append(s.Body, g.add("sequence", g.simple(), g.ending()))
 		}
+		s.FailFast = g.oneOf("", "", "always")
 	case "race":
 		s.Body = []*statement{g.timer("sleep"), g.mostlyWithUndo(g.call()), g.mostlyWithUndo(g.call())}[g.IntN(2):]
 		for _, branch := range s.Body {
@@ -250,6 +253,7 @@ func (g *generator) ending() *statement {
 	switch kind := g.oneOf("fail", "bug", "gather", "wait"); kind {
 	case "gather": // ends only if the failure stops the other branch
 		both := g.add(g.oneOf("gather", "all"), g.endless(), g.add("sequence", g.call(), g.add("fail")))
+		both.FailFast = g.oneOf("strict", "strict", "always")
 		return g.add("sequence", g.withUndo(g.add("publish")), g.call(), both) // a call from the failing step would stay
 	case "wait": // ends only if the cancellation reaches this run
 		signal := g.add("send")

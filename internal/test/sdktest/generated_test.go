@@ -22,9 +22,14 @@ func TestGeneratedWorkflows(t *testing.T) {
 	t.Parallel()
 	first := setting(t, "POSTRIDER_TEST_SEED", "1")
 	for i := range setting(t, "POSTRIDER_TEST_SEEDS", "1") {
-		t.Run(fmt.Sprint("seed=", first+i), func(t *testing.T) {
-			inBothLanguages(t, func(t *testing.T, p *project) { testGeneratedWorkflows(t, p, first+i) })
-		})
+		for _, strict := range []bool{false, true} {
+			t.Run(fmt.Sprintf("seed=%d,strict=%t", first+i, strict), func(t *testing.T) {
+				inBothLanguages(t, func(t *testing.T, p *project) {
+					p.write("strict", fmt.Sprint(strict))
+					testGeneratedWorkflows(t, p, first+i)
+				})
+			})
+		}
 	}
 }
 

@@ -48,6 +48,7 @@ function generate(next, depth) {
     (scope) => sequence(scope).finally(() => scope.ctx.emit("finally")),
     (scope) => sequence(scope).catch(handle),
     (scope) => scope.ctx.gather(...branches(scope)),
+    (scope) => scope.ctx.gather(...branches(scope), { failFast: true }),
     (scope) => scope.ctx.gather(...branches(scope)).catch(handle),
     (scope) => Promise.all(branches(scope)),
     (scope) => Promise.race(branches(scope)),
@@ -66,8 +67,8 @@ function handle(error) {
   return [error.message, error instanceof Declined, error.data?.push(2) ?? 0];
 }
 
-function build(next) {
-  const app = new App();
+function build(next, strict) {
+  const app = new App({ strict });
   const tools = {
     echo: app.tool("echo", (value = 5) => value),
     priced: app.tool("priced", { params: [Item] }, (item) => item.n),
@@ -90,9 +91,9 @@ function build(next) {
   return app;
 }
 
-async function play(seed) {
+async function play(seed, strict) {
   const next = random(Math.imul(seed, 0x9e3779b1));
-  const sim = new Sim(build(next));
+  const sim = new Sim(build(next, strict));
 
   for (let i = 0; i < 24 && (i === 0 || !["done", "failed", "cancelled"].includes(sim.status("r"))); i++) {
     try {
@@ -109,5 +110,7 @@ async function play(seed) {
 
 test("the cache changes no reply of a generated workflow", async (t) => {
   warningsOf(t);
-  for (let seed = 1; seed <= SEEDS; seed++) await assertSameReplies(seed, () => play(seed));
+  for (const strict of [false, true]) {
+    for (let seed = 1; seed <= SEEDS; seed++) await assertSameReplies(seed, () => play(seed, strict));
+  }
 });

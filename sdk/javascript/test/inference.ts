@@ -39,6 +39,9 @@ app.workflow("typed", Order, async (ctx, o) => {
   is<any>()(await ctx.receive("go", { timeout: ctx.now }));
   is<boolean>()(await ctx.ask("credit", "c", "check", 1, { answer: z.boolean() }));
   is<[string, void]>()(await ctx.gather(ctx.call(ship, o, 1), ctx.sleep("1s")));
+  is<[string, void]>()(await ctx.gather(ctx.call(ship, o, 1), ctx.sleep("1s"), { failFast: true }));
+  is<string[]>()(await ctx.gather(...[1, 2].map((n) => ctx.call(ship, o, n)), { failFast: true }));
+  is<string[]>()(await ctx.gather(...[1, 2].map((n) => ctx.call(ship, o, n))));
 
   // @ts-expect-error A wrong type
   ctx.call(charge, o, "1250");

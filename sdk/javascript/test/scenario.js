@@ -12,7 +12,7 @@ import { step as replyTo } from "./support.js";
 
 const APPS = { garden, home };
 const METHODS = "advance approve cancel reconnect reject resolve resume retry send settle start stop".split(" ");
-const REPORTS = ["aborted", "cancel_unconfirmed", "failed", "interrupted", "not_sent", "not_undone", "undo_failed"];
+const REPORTS = "aborted cancel_unconfirmed failed interrupted not_called not_sent not_undone undo_failed".split(" ");
 
 const mapValues = (object, fn) => Object.fromEntries(Object.entries(object).map(([key, value]) => [key, fn(value, key)]));
 const eachKey = (check) => (want) => Object.entries(want).forEach(([key, value]) => check(key, value));
@@ -49,7 +49,7 @@ export class Scenario {
   keys = [];
   times = [];
   variables = { $bug_location: script.BUG_LOCATION };
-  parts = { child: null, parent: null, home: null, options: {}, handlers: {}, fields: {}, tools: {}, fakes: {} };
+  parts = { strict: false, child: null, parent: null, home: null, options: {}, handlers: {}, fields: {}, tools: {}, fakes: {} };
   build = build;
   log = (line) => {
     this.lines.push(line);

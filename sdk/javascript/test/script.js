@@ -33,6 +33,7 @@ const STATEMENTS = {
   "ask for an integer": (s, ...args) => s.ctx.ask(...args.slice(0, 4), { ...args[4], answer: z.int() }),
   select: async (s, ...args) => (await s.ctx.select(...args)).type,
   gather: (s, ...branches) => s.ctx.gather(...branches.map(s.evaluate)),
+  "fail fast": (s, ...branches) => s.ctx.gather(...branches.map(s.evaluate), { failFast: true }),
   run: (s, body, ...args) => s.ctx.run(() => s.evaluate(body), ...args),
   "run a fake": (s, name, options) => s.ctx.with(options).run(async () => s.variables.get("fakes")[name]()),
   "sleep until": (s, seconds) => s.ctx.sleep(new Date(START + seconds * 1000)),
@@ -162,7 +163,7 @@ export class Chaining extends Awaiting {
 }
 
 export function build(parts, log, Scope) {
-  const [app, data] = [shopWith(log), z.number().nullish()];
+  const [app, data] = [shopWith(log, parts.strict), z.number().nullish()];
   const scope = (ctx, data, state) => new Scope(ctx, new Map(Object.entries({ data, state, log, fakes: parts.fakes })));
   for (const [name, options] of Object.entries({ ...TOOLS, ...parts.tools })) app.tool(name, options, () => null);
 

@@ -62,8 +62,8 @@ export async function start(workflow, { data, fakes, validator } = {}) {
 }
 
 /** Returns an app whose tools act and held log their argument, which may tell them to refuse or lose the call. */
-export function shopWith(log) {
-  const app = new App();
+export function shopWith(log, strict = false) {
+  const app = new App({ strict });
   for (const name of ["act", "held"]) {
     app.tool(name, { approve: name === "held" }, (what) => {
       log(what);

@@ -14,7 +14,16 @@ from conftest import step as reply_to
 from postrider import Failure, Paused, Sim, current_call
 
 METHODS = ("advance", "approve", "cancel", "reconnect", "reject", "resolve", "resume", "retry", "send", "start", "stop")
-REPORTS = ("aborted", "cancel_unconfirmed", "failed", "interrupted", "not_sent", "not_undone", "undo_failed")
+REPORTS = (
+    "aborted",
+    "cancel_unconfirmed",
+    "failed",
+    "interrupted",
+    "not_called",
+    "not_sent",
+    "not_undone",
+    "undo_failed",
+)
 
 
 def cases_of(scenarios):
@@ -53,7 +62,7 @@ class Scenario:
         self.lines, self.checked, self.keys, self.times, self.fakes = [], 0, [], [], {}
         self.variables = {"$bug_location": script.BUG_LOCATION}
         self.parts = dict.fromkeys(["child", "parent", "home"])
-        self.parts.update(options={}, handlers={}, fields={}, tools={}, fakes={})
+        self.parts.update(strict=False, options={}, handlers={}, fields={}, tools={}, fakes={})
         self.build = shop.build
 
     @functools.cached_property

@@ -38,6 +38,9 @@ STATEMENTS = {
     "ask for an integer": lambda s, *args, **options: s.ctx.ask(*args, **options, answer=int),
     "select": lambda s, *types, **options: then(s.ctx.select(*types, **options), lambda input: input.type),
     "gather": lambda s, *branches: s.ctx.gather(*map(s.evaluate, branches)),
+    "fail fast": lambda s, *branches: s.ctx.gather(*map(s.evaluate, branches), fail_fast=True),
+    "task": lambda s, body: asyncio.ensure_future(s.evaluate(body)),
+    "wait_for": lambda s, body: asyncio.wait_for(s.evaluate(body), 10**6),
     "run": lambda s, body, *args: s.ctx.run(lambda *_: s.evaluate(body), *args),
     "run a fake": lambda s, name, **options: s.ctx.run(as_async(s.variables["fakes"][name]), **options),
     "sleep until": lambda s, seconds: s.ctx.sleep(START + timedelta(seconds=seconds)),
@@ -185,7 +188,7 @@ def home_handler(spec, log):
     return method
 
 
-def shop_with(log):
+def shop_with(log, strict=False):
     """Returns an app with the tools act and held."""
 
     def act(what: str):
@@ -195,14 +198,14 @@ def shop_with(log):
         if what.startswith("lose"):
             raise ConnectionResetError
 
-    app = App()
+    app = App(strict=strict)
     app.tool(act)
     app.tool(name="held", approve=True)(lambda what: act(what))
     return app
 
 
 def build(parts, log):
-    app = shop_with(log)
+    app = shop_with(log, parts["strict"])
     for name, options in {**TOOLS, **parts["tools"]}.items():
         app.tool(name=name, **options)(lambda: None)
 

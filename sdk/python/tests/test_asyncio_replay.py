@@ -214,9 +214,10 @@ def test_the_cache_keeps_a_workflow_inside_the_blocks_of_asyncio(limit, join, us
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_generated_workflow_has_the_same_replies_with_the_cache(seed, use_pool, always_resume):
+@pytest.mark.parametrize("strict", [False, True])
+def test_a_generated_workflow_has_the_same_replies_with_the_cache(seed, strict, use_pool, always_resume):
     use_pool(seed if seed % 2 else None, compare=True)
-    play(seed, BLOCKS + ASYNCIO)
+    play(seed, BLOCKS + ASYNCIO, strict)
 
 
 def test_other_loops_run_around_and_within_a_workflow():

@@ -60,7 +60,7 @@ async def execute(ctx, block, seen):
 
 async def execute_block(ctx, kind, a, b, seen):
     if kind == "gather":
-        await ctx.gather(execute(ctx, a, seen), execute(ctx, b, seen))
+        await ctx.gather(execute(ctx, a, seen), execute(ctx, b, seen), fail_fast=len(a) == 1)
     elif kind == "loop":
         await execute(ctx, a * 2, seen)
     elif kind == "catch":
@@ -137,8 +137,8 @@ async def execute_statement(ctx, kind, n, seen):
         raise KeyError(n)
 
 
-def build(unattended):
-    app = App()
+def build(unattended, strict):
+    app = App(strict=strict)
     app.tool(name="held", approve=True)(lambda: None)
 
     @app.tool
@@ -167,9 +167,9 @@ def planned_pauses():
         assert "KeyError" in str(pause)
 
 
-def play(seed, blocks=BLOCKS):
+def play(seed, blocks=BLOCKS, strict=False):
     rng = random.Random(seed)
-    sim = Sim(build(unattended=rng.random() < 0.5))
+    sim = Sim(build(unattended=rng.random() < 0.5, strict=strict))
     with planned_pauses():
         sim.send("flow", "r", "start", generate(rng, blocks))
 
@@ -190,8 +190,9 @@ def play(seed, blocks=BLOCKS):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_cache_changes_no_reply(seed, use_pool, request):
+@pytest.mark.parametrize("strict", [False, True])
+def test_the_cache_changes_no_reply(seed, strict, use_pool, request):
     if seed % 3:
         request.getfixturevalue("always_resume")
     use_pool(seed if seed % 2 else None, compare=True)
-    play(seed)
+    play(seed, strict=strict)

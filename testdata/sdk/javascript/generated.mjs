@@ -10,7 +10,8 @@ import { probeCache } from "./lib/probe.mjs";
 /** @typedef {import("../../../sdk/javascript/index.js").Workflow} Workflow */
 /** @typedef {Record<string, any>} Statement */
 
-const app = new App();
+const strict = readFileSync("strict", "utf8") === "true";
+const app = new App({ strict });
 const version = Number(readFileSync(app.watch("version"), "utf8"));
 
 /** @type {(id: string) => string} */
@@ -77,7 +78,9 @@ function perform(ctx, s) {
     case "sequence":
       return sequence(ctx, body);
     case "gather":
-      return ctx.gather(...body.map((branch) => execute(ctx, branch)));
+      return ctx.gather(...body.map((branch) => execute(ctx, branch)), {
+        failFast: s.fail_fast === "always" || (strict && "fail_fast" in s),
+      });
     case "all":
       return Promise.all(body.map((branch) => execute(ctx, branch)));
     case "race":

@@ -18,7 +18,8 @@ from postrider import App, Context, Failure, Timeout, Uncertain, Workflow, curre
 
 Statement = dict[str, Any]
 
-app = App()
+strict = Path("strict").read_text() == "true"
+app = App(strict=strict)
 version = int(Path(app.watch("version")).read_text())
 
 
@@ -98,7 +99,8 @@ async def perform(ctx: Workflow, s: Statement) -> None:
     elif kind == "sequence":
         await sequence(ctx, body)
     elif kind in ("gather", "all"):
-        await ctx.gather(*(execute(ctx, branch) for branch in body))
+        fail_fast = s.get("fail_fast") == "always" or (strict and "fail_fast" in s)
+        await ctx.gather(*(execute(ctx, branch) for branch in body), fail_fast=fail_fast)
     elif kind == "race":  # Python has none, so the first branch wins
         branches = [ctx.gather(execute(ctx, branch)) for branch in body]
         await branches[0]

@@ -6,6 +6,7 @@ import * as json from "../base/json.js";
 import { isJournal } from "../base/limits.js";
 import { within } from "../base/scope.js";
 import { runningLine } from "../base/stack.js";
+import { PredictingGathers } from "../guesses/gathers.js";
 import { WorkflowAgent } from "../workflow/agent.js";
 import { Ignored } from "./ignored.js";
 
@@ -39,6 +40,7 @@ export class Program {
     if (this.agents.has(agent.name)) throw new TypeError(`there are two agents or workflows named ${agent.name}`);
     this.agents.set(checkName("agent", agent.name), agent);
     agent.peers = this.agents;
+    if (agent instanceof WorkflowAgent && !agent.tools.strict) agent.Gathers = PredictingGathers;
   }
 
   check() {
@@ -134,6 +136,7 @@ export class Program {
     const rules = this.subscriptions();
     const unattendedOptions = [
       [...this.agents.values()].some((agent) => agent.unattended) && "unattended",
+      this.tools.strict && "strict",
       this.rules("connect").length > 0 && "connect",
       [...this.tools.byName.values()].some((tool) => tool.options.concurrency) && "concurrency",
       rules.some((rule) => rule.max_age_ms) && "maxAge",

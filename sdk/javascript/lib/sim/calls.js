@@ -29,12 +29,14 @@ export class Calls {
    * @param {Run} run
    * @param {json.Fields} reply
    */
-  apply(run, { cancel_calls = [], withdraw, calls = [] }) {
+  apply(run, { cancel_calls = [], cancel_unapproved = [], withdraw, calls = [] }) {
     this.cancel(run.calls.filter((call) => cancel_calls.includes(call.fields.id)));
     if (withdraw === "unstarted") this.cancel(run.calls.filter((call) => !this.#hasStarted(call)));
 
     for (const [i, fields] of calls.entries()) this.#add(run, { id: `${run.step}.${i}`, ...fields });
-    if (withdraw === "unapproved") this.cancel(run.calls.filter((call) => call.status === "awaiting_approval"));
+
+    const unapproved = run.calls.filter((call) => call.status === "awaiting_approval");
+    this.cancel(unapproved.filter((call) => withdraw === "unapproved" || cancel_unapproved.includes(call.fields.id)));
   }
 
   /** @param {SimCall[]} calls */

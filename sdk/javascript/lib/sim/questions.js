@@ -61,7 +61,9 @@ export class Questions {
 
     const parties = [run, this.#node.runs.get(`${asker.run}@${asker.node}`)];
     const unattended = parties.some((party) => party && this.#node.isUnattended(party));
-    if (input.type === "start" || unattended) this.#fail(run, asker, problem);
+    const agent = this.#node.program.agents.get(asker.agent);
+    const strict = agent && "tools" in agent && agent.tools.strict;
+    if (input.type === "start" || strict || unattended) this.#fail(run, asker, problem);
     else run.unanswered.push(asker);
   }
 

@@ -8,6 +8,7 @@ import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { MAX_STATE } from "../base/limits.js";
 import { assignsShared } from "./cache/isolation.js";
+import { Gathers } from "./gathers.js";
 import { Step } from "./step.js";
 
 /** @import { Workflow } from "./context.js" */
@@ -19,6 +20,7 @@ const ATTEMPTS_OF_RUN = 5;
 export class WorkflowAgent {
   kind = "workflow";
   pure = false;
+  Gathers = Gathers;
   /** @type {import("../agents/effects.js").Peers | undefined} The agents of the app. */
   peers;
   declaration = new Error();

@@ -42,6 +42,17 @@ const MAX_PROGRESS = 16 << 10;
  */
 
 /**
+ * @template T
+ * @typedef {T extends [...infer B, { failFast: boolean }]
+ *   ? T extends PromiseLike<unknown>[] ? Results<T> : Results<B> : Results<T>} Gathered
+ */
+
+/**
+ * @template T
+ * @typedef {{ [I in keyof T]: Awaited<T[I]> }} Results
+ */
+
+/**
  * What a workflow can do. Any step may run the function again from its start, and replay the recorded results.
  *
  * So the function must do the same each time. Get times from now, and everything else that varies from call or run.
@@ -288,21 +299,28 @@ export class Workflow extends Effects {
   /**
    * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
    *
-   * If the workflow will not handle that error, and cleans up with undo, the other branches get Cancelled meanwhile.
-   * @template {PromiseLike<unknown>[]} T
+   * In a strict app, the other branches continue after a failure, but their calls that await approval are withdrawn.
+   * A last argument { failFast: true } declares that a failure ends the workflow: the other branches stop, and the undo
+   * list is performed.
+   * @template {PromiseLike<unknown>[] | [...PromiseLike<unknown>[], { failFast: boolean }]} T
    * @param {T} branches
-   * @returns {Promise<{ [I in keyof T]: Awaited<T[I]> }>}
+   * @returns {Promise<Gathered<T>>}
    */
   gather(...branches) {
     return this.#operation(() => {
-      for (const branch of branches) {
+      const promises = /** @type {any[]} */ (branches);
+      const hasOptions = Object.keys(promises.at(-1) ?? {}).some((key) => /^fail_?fast$/i.test(key));
+      const { failFast = false } = hasOptions ? checkOptions("ctx.gather", promises.pop(), ["failFast"]) : {};
+      if (typeof failFast !== "boolean") throw new TypeError("the option failFast must be true or false");
+
+      for (const branch of promises) {
         if (typeof branch?.then === "function") continue;
         const advice = Array.isArray(branch) ? "write ctx.gather(...branches)" : "pass promises, without await";
         throw new TypeError(
           `ctx.gather cannot wait for a value of type ${Object(branch).constructor?.name}: ${advice}`,
         );
       }
-      return this.#execution.gathers.add(branches);
+      return this.#execution.gathers.add(promises, failFast);
     });
   }
 
@@ -392,7 +410,8 @@ export class Workflow extends Effects {
     return this.#operation(() => {
       checkOptions("ctx.call", options, ["timeout", "retry", "backoff"]);
       const { call, checksum, declared } = this.#prepare(tool, args, options.timeout);
-      const attempt = () => this.#execution.call(call, checksum, { validator: declared?.result });
+      const attempt = () => this.#execution.call(call, checksum, { validator: declared?.result, whole: () => operation });
+      /** @type {Operation} */
       const operation = this.#withRetries(`call ${call.tool}`, attempt, options);
       this.#execution.branches.refuseBlindRetry(call.tool, checksum, operation);
       this.#execution.races.addCall(operation, `${call.tool} ${checksum}`, declared?.options.idempotent);
@@ -442,7 +461,7 @@ export class Workflow extends Effects {
     if (execution.unattended && execution.acted.length > 0) undo.after = execution.acted.pop();
     execution.undo.push(undo);
     if (execution.reply.enabled) execution.registered.push(undo);
-    execution.gathers.interrupt();
+    execution.gathers.afterUndo();
   }
 
   /**

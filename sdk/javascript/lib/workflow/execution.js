@@ -16,16 +16,17 @@ import { decodeEntry } from "./edits/defaults.js";
 import { Fingerprints } from "./edits/fingerprints.js";
 import { Signatures } from "./edits/signatures.js";
 import { TIMER, cancellationText } from "./entries.js";
-import { DOOMED, Gathers, INTERRUPTED } from "./gathers.js";
+import { DOOMED, INTERRUPTED } from "./gathers.js";
 import { Inputs } from "./inputs.js";
 import { deliver } from "./messages.js";
 import { Combinators } from "./runtime/combinators.js";
 import { Races } from "./runtime/races.js";
-import { Operation } from "./scheduler.js";
+import { Operation, Withdrawn } from "./scheduler.js";
 
 /** @import { Fields } from "../base/json.js" */
 
 const MAX_REFUSALS = 10_000;
+const MAX_NOT_CALLED = 1000; // events, because a step's effects are limited
 const MAX_BACKOFF = 300; // in seconds
 const LONG_SLEEP_MS = 60_000;
 
@@ -40,6 +41,7 @@ const LONG_SLEEP_MS = 60_000;
  * @property {import("../agents/tool.js").AnyFunction} [fn] Of a run.
  * @property {unknown[]} [args] Of a run.
  * @property {Fields} [call] Of a call: its tool and arguments.
+ * @property {() => Operation} [whole] Of a call: the operation that includes its retries.
  * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
@@ -58,7 +60,6 @@ export class Execution {
   inputs = new Inputs(this);
   children = new Children(this);
   branches = new Branches(this);
-  gathers = new Gathers(this);
   /** @type {string | undefined} Why new operations throw Cancelled. */
   stopped;
   compensating = false;
@@ -76,25 +77,31 @@ export class Execution {
   #request;
   #tools;
   #refusals = 0;
+  #notCalled = 0;
   /** @type {{ line: string, trace?: import("./runtime/causes.js").Trace }[]} What was published or sent after a Cancelled. */
   #lateActs = [];
 
   /**
    * @param {Fields} request
-   * @param {import("../agents/tool.js").Tools} tools
+   * @param {import("./agent.js").WorkflowAgent} agent
    * @param {import("./journal.js").Journal} journal
    * @param {import("../agents/effects.js").Reply} reply
    * @param {import("./scheduler.js").Scheduler} scheduler
    */
-  constructor(request, tools, journal, reply, scheduler) {
+  constructor(request, { tools, Gathers }, journal, reply, scheduler) {
     this.#request = request;
     this.#tools = tools;
     this.journal = journal;
     this.reply = reply;
     this.scheduler = scheduler;
     this.unattended = Boolean(request.unattended);
-    this.canWithdraw = Boolean(request.features?.includes("withdraw"));
+    /** @type {string[]} */
+    this.features = request.features ?? [];
+    this.canWithdraw = this.features.includes("withdraw");
 
+    /** @type {import("./gathers.js").Gathers} */
+    this.gathers = new Gathers(this);
+    scheduler.flow.keepsLineage = this.gathers.strict;
     this.fingerprints = new Fingerprints(journal, scheduler);
     this.signatures = new Signatures(journal, scheduler, tools, Boolean(request.replay));
     this.races = new Races(scheduler, journal);
@@ -182,6 +189,14 @@ export class Execution {
     return new Cancelled(this.stopped);
   }
 
+  /** @param {string} operation */
+  reportNotCalled(operation) {
+    if (this.scheduler.fatal) this.#lateActs = []; // a finally block may publish before it tries the call
+    if (++this.#notCalled <= MAX_NOT_CALLED && (this.gathers.strict || this.scheduler.fatal)) {
+      this.warn("workflow.not_called", { operation });
+    }
+  }
+
   /**
    * Opens an operation. Without an ID, it has not been opened: it throws Cancelled, or never finishes.
    * @param {Wait} wait
@@ -191,6 +206,7 @@ export class Execution {
   start(wait, detail = "") {
     const operation = new Operation(this.scheduler);
     if (this.stopped !== undefined && !wait.compensation) {
+      if (["call", "ask"].includes(wait.kind)) this.reportNotCalled(`${wait.kind} ${wait.name}`);
       operation.reject(this.refusal());
       return { operation };
     }
@@ -270,7 +286,7 @@ export class Execution {
    * @param {string} reason
    */
   stop(reason, { children = true } = {}) {
-    if (!this.#isEnding) this.stopped = reason;
+    if (!this.isEnding) this.stopped = reason;
     if (children) for (const ask of this.children.timedOut.splice(0)) this.reopen(ask);
 
     for (const [id, waiting] of this.open) {
@@ -279,7 +295,7 @@ export class Execution {
     }
   }
 
-  get #isEnding() {
+  get isEnding() {
     return this.stopped !== undefined && this.stopped !== INTERRUPTED;
   }
 
@@ -294,7 +310,7 @@ export class Execution {
    * @param {string} reason
    */
   fail(reason) {
-    if (this.#isEnding) return;
+    if (this.isEnding) return;
     this.stop(reason);
 
     const calls = [...this.open].filter(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
@@ -438,6 +454,7 @@ export class Execution {
     if (status === "error") return restore(text, failure, this.fingerprints.classTest());
     if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
     if (status === "expired") return new Timeout(`${label} timed out`);
+    if (status === "cancelled" && !this.stopped && this.gathers.strict) return new Withdrawn(`${label} was cancelled`);
     if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);
     return new Failure(`${label} was ${status}${text ? `: ${text}` : ""}`, { retry: false });
   }

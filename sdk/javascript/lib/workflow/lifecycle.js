@@ -62,7 +62,7 @@ export class Lifecycle {
     if (entry.kind === "cancel" && !this.started) this.#fail(new Cancelled(execution.stopped));
 
     await scheduler.run();
-    if (execution.gathers.doom) await execution.gathers.advance();
+    if (execution.gathers.isDue) await execution.gathers.advance();
     if (execution.stopped === undefined || this.#succeeding) execution.races.check(this.restart !== undefined);
   }
 
@@ -121,6 +121,11 @@ export class Lifecycle {
     } else {
       execution.record("return", where);
       await this.#finishBranches();
+      if (scheduler.fatal) {
+        this.#succeeding = false;
+        execution.record("fail", where);
+        return this.#compensate(scheduler.fatal);
+      }
       this.ending = { result: result?.data };
       this.#resultTypes = result?.types;
     }
@@ -173,7 +178,7 @@ export class Lifecycle {
     await execution.branches.drain();
 
     await performUndo(execution, options);
-    this.#fail(error, cause);
+    this.#fail((error instanceof Cancelled && this.scheduler.fatal) || error, cause);
   }
 
   /**
@@ -210,7 +215,9 @@ export class Lifecycle {
   /** If the code waits for no open operation, then no input could ever wake it. */
   checkProgress() {
     if (!this.started || this.ending || this.restart) return;
-    const awaitsAll = this.returned || (this.execution.gathers.doom && this.execution.stopped !== undefined);
+
+    const { gathers, stopped } = this.execution;
+    const awaitsAll = this.returned || this.scheduler.fatal || (gathers.doom && stopped !== undefined);
     for (const { operation } of this.execution.open.values()) if (awaitsAll || operation.waiters > 0) return;
     throw new Untraced(`after ${this.scheduler.promisedAt()}: ${FOREIGN_AWAIT}`);
   }

@@ -14,6 +14,11 @@ const MAX_PROMISES = 64;
 
 const ignore = () => {};
 
+/** Ends a branch whose call was withdrawn. The workflow has not stopped, so it may recover. */
+export class Withdrawn extends Cancelled {}
+
+const isStop = (/** @type {unknown} */ error) => error instanceof Cancelled && !(error instanceof Withdrawn);
+
 /** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
 export class Operation {
   done = false;
@@ -50,6 +55,7 @@ export class Operation {
     scheduler.operations++;
     this.origin = scheduler.latest;
     this.trace = scheduler.flow.trace(this.promise);
+    this.trace.isOperation = true;
   }
 
   /** The line that has created it. */
@@ -69,11 +75,11 @@ export class Operation {
   reject(error) {
     this.done = true;
     this.error = error;
-    if (error instanceof Cancelled) this.#scheduler.cancelled.push(this);
+    if (isStop(error)) this.#scheduler.cancelled.push(this);
     if (isFailed(error)) this.#scheduler.failures.add(error);
     this.settled(); // the workflow may await it in a later step
     this.#reject(error);
-    this.trace.cancelled = error instanceof Cancelled;
+    this.trace.cancelled = isStop(error) || error === this.#scheduler.fatal;
   }
 
   /** Returns the promise for code that waits. After a halt it never settles: a rejection would let a retry loop spin. */
@@ -83,7 +89,7 @@ export class Operation {
     this.observed = true;
     this.waiters++;
     if (this.#scheduler.ended) this.#scheduler.flow.disturbed = true;
-    if (this.error instanceof Cancelled) this.#scheduler.cancelled.push(this);
+    if (isStop(this.error)) this.#scheduler.cancelled.push(this);
     if (onWait && !this.#scheduler.halted) this.#scheduler.guard(onWait);
     return this.#scheduler.halted ? new Promise(ignore) : this.promise;
   }
@@ -167,6 +173,8 @@ export class Scheduler {
   cancelled = [];
   /** @type {unknown} The first Cancelled that the code was thrown in an earlier entry. */
   earlierCancellation;
+  /** @type {Error | undefined} The failure with which failFast has stopped the workflow. */
+  fatal;
   /** @type {Restart | undefined} A restart on its way to the top of the workflow. */
   restarting;
   /** @type {Error} Has the stack of the latest operation, or of the declaration. */

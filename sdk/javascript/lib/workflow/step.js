@@ -15,13 +15,11 @@ import { changesCaller } from "./cache/isolation.js";
 import { CHILDREN } from "./children.js";
 import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
 import { Execution } from "./execution.js";
-import { DOOMED } from "./gathers.js";
 import { Journal } from "./journal.js";
 import { Lifecycle } from "./lifecycle.js";
 import { MESSAGE, offer, triggerOf } from "./messages.js";
 import { isolate } from "./runtime/patches.js";
 import { Scheduler } from "./scheduler.js";
-import { isDoomed } from "./trial.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
@@ -52,7 +50,7 @@ export class Step {
     this.journal = new Journal(request.state, request.original_name);
     this.reply = new Reply(request, agent.peers);
     this.scheduler = new Scheduler(agent.declaration);
-    this.execution = new Execution(request, agent.tools, this.journal, this.reply, this.scheduler);
+    this.execution = new Execution(request, agent, this.journal, this.reply, this.scheduler);
     this.lifecycle = new Lifecycle(agent, request, this.execution);
     this.scheduler.sideEffect = (action, line) => this.#warnSideEffect(action, line);
     this.scheduler.flow.keepsSites = this.#hasInputs();
@@ -133,16 +131,12 @@ export class Step {
     });
 
     const { execution, journal, reply } = this;
-    if (journal.live && (await this.#isDoomed())) {
-      journal.next = { kind: DOOMED };
-      reply.fields.withdraw = execution.gathers.withdrawal();
-    }
+    if (journal.live) await execution.gathers.afterInput?.(this);
 
     // A step with an input could become a dead letter if the function fails, and effects should not wait for it.
     if (this.request.input === null && Object.keys(reply.fields).length === 0) await this.#executeRun(heartbeat);
 
-    // The branches continue, but nobody may approve them.
-    if (execution.gathers.doom && execution.stopped === undefined) reply.fields.withdraw = "unapproved";
+    execution.gathers.withdrawUnapproved();
     return this.#conclude();
   }
 
@@ -318,15 +312,13 @@ export class Step {
     within({}, () => log(`workflow.side_effect: ${line} ${action} in a workflow; ${REMEDY}`));
   }
 
-  /** Reports whether a gather has begun to wait only to throw an error that the workflow will not handle. */
-  async #isDoomed() {
-    const { stopped, gathers, canWithdraw } = this.execution;
-    if (stopped !== undefined || gathers.doom || !canWithdraw || gathers.failing().length === 0) return false;
-
-    return await isDoomed(this.agent.fn, async (body) => {
-      const step = new Step(this.agent, { ...this.request, state: json.copy(this.journal.state({})) });
-      await step.#execute(() => step.#replay().then(() => body(step.lifecycle))).catch(() => {});
-    });
+  /**
+   * Replays the journal in a step without effects, and then runs the body there.
+   * @param {(lifecycle: Lifecycle) => Promise<void>} body
+   */
+  async tryOut(body) {
+    const step = new Step(this.agent, { ...this.request, state: json.copy(this.journal.state({})) });
+    await step.#execute(() => step.#replay().then(() => body(step.lifecycle))).catch(() => {});
   }
 
   /** @param {json.Fields} entry */

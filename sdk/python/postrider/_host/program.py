@@ -13,6 +13,7 @@ from .._base import errors as _errors, json as _json, stack as _stack
 from .._base.errors import Broken, Refused, StepError, Stuck
 from .._base.json import Object
 from .._base.limits import VERSION_KEY
+from .._guesses.gathers import PredictingGathers
 from .._values import hints as _hints, jsonschema as _jsonschema, pydantic as _pydantic
 from .._workflow import journal as _journal
 from .._workflow._cache.cache import Cache
@@ -37,6 +38,8 @@ class Program:
         if agent.name in self.agents:
             raise ValueError(f"there are two agents or workflows named {agent.name}")
         self.agents[agent.name] = agent
+        if isinstance(agent, WorkflowAgent) and not agent.tools.strict:
+            agent.gathers = PredictingGathers
 
     def names(self) -> set[str]:
         return {*(f"the agent {name}" for name in self.agents), *(f"the tool {name}" for name in self.tools.by_name)}
@@ -145,6 +148,7 @@ class Program:
         options = [rule.options for rule in self.subscriptions()]
         uses = {
             "unattended": any(agent.unattended for agent in self.agents.values()),
+            "strict": self.tools.strict,
             "connect": bool(self.connects()),
             "concurrency": any(tool.concurrency for tool in self.tools.by_name.values()),
             "max_age": any(o.max_age_ms for o in options),

@@ -33,8 +33,11 @@ class Calls:
 
         for i, fields in enumerate(reply.get("calls", [])):
             self._add(run, {"id": f"{run.step}.{i}", **fields})
-        if reply.get("withdraw") == "unapproved":
-            self.cancel(run, [call.fields["id"] for call in run.calls if call.status == "awaiting_approval"])
+
+        named, withdraws_all = set(reply.get("cancel_unapproved", ())), reply.get("withdraw") == "unapproved"
+        for call in list(run.calls):
+            if call.status == "awaiting_approval" and (withdraws_all or call.fields["id"] in named):
+                self._stop(call, "cancelled")
 
     def cancel(self, run: Run, ids: list[str]) -> None:
         for call in list(run.calls):

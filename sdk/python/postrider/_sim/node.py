@@ -321,7 +321,7 @@ class Node:
             "state": run.state,
             "input": input and {"id": str(id), "at": _time.timestamp(arrived), **input},
             "late_ms": (self.now - arrived) // timedelta(milliseconds=1),
-            "features": sorted({*FEATURES, "topics", "types", "unattended", "withdraw"}),
+            "features": sorted({*FEATURES, "cancel_unapproved", "topics", "types", "unattended", "withdraw"}),
         }
 
     def _step(self, run: Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:

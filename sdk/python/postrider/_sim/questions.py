@@ -49,7 +49,8 @@ class Questions:
             return
 
         sender = node.runs[asker["node"], asker["run"]]
-        if input["type"] == "start" or node.is_unattended(run) or node.is_unattended(sender):
+        strict = sender.agent in node.program.agents and node.program.agents[sender.agent].tools.strict
+        if input["type"] == "start" or strict or node.is_unattended(run) or node.is_unattended(sender):
             self._fail(run, asker, problem)
         else:
             run.unanswered.append(asker)

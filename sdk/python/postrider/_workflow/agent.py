@@ -21,6 +21,7 @@ from . import messages as _messages, undo as _undo
 from ._cache import isolation as _isolation
 from ._edits import defaults as _defaults
 from .execution import Execution
+from .gathers import Gathers
 from .step import RunFailed, Step
 
 # After this many failed attempts of a step, such as crashes or timeouts, the code is not executed again.
@@ -31,6 +32,7 @@ _ATTEMPTS_OF_RUN = 5
 class WorkflowAgent:
     kind = "workflow"
     pure = False
+    gathers: type[Gathers] = Gathers
 
     def __init__(
         self,

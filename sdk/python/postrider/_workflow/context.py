@@ -407,17 +407,23 @@ class Workflow(Effects):
         return operation
 
     @overload
-    def gather(self, a: Awaitable[T], b: Awaitable[U], /) -> Operation[tuple[T, U]]: ...
+    def gather(self, a: Awaitable[T], b: Awaitable[U], /, *, fail_fast: bool = ...) -> Operation[tuple[T, U]]: ...
     @overload
-    def gather(self, a: Awaitable[T], b: Awaitable[U], c: Awaitable[V], /) -> Operation[tuple[T, U, V]]: ...
+    def gather(
+        self, a: Awaitable[T], b: Awaitable[U], c: Awaitable[V], /, *, fail_fast: bool = ...
+    ) -> Operation[tuple[T, U, V]]: ...
     @overload
-    def gather(self, *branches: Awaitable[T]) -> Operation[tuple[T, ...]]: ...
+    def gather(self, *branches: Awaitable[T], fail_fast: bool = ...) -> Operation[tuple[T, ...]]: ...
     @_halts_on_misuse
-    def gather(self, *branches: Awaitable[Any]) -> Operation[Any]:
+    def gather(self, *branches: Awaitable[Any], fail_fast: bool = False) -> Operation[Any]:
         """Waits for all operations, coroutines and tasks. It then returns their results, or raises the first one's error.
 
-        If the workflow will not handle that error, and cleans up with undo, the other branches get Cancelled meanwhile.
+        In a strict app, the other branches continue after a failure, but their calls that await approval are withdrawn.
+        fail_fast declares that a failure ends the workflow: the other branches stop, and the undo list is performed.
         """
+        if not isinstance(fail_fast, bool):
+            raise TypeError(f"fail_fast must be True or False, not {fail_fast!r}")
+
         operations = []
         for branch in branches:
             if hasattr(type(branch), "add_done_callback"):
@@ -429,7 +435,7 @@ class Workflow(Effects):
                 raise TypeError(f"ctx.gather cannot wait for a {branch.__class__.__name__}: {advice}")
             branch._observed = True
             operations.append(branch)
-        return self._execution.gathers.add(operations)
+        return self._execution.gathers.add(operations, fail_fast)
 
     def changed(self, name: str) -> bool:
         """Guards a change of the code. It is false in a run that had already passed this line, and otherwise true."""
@@ -463,7 +469,9 @@ class Workflow(Effects):
         execution, scheduler = self._execution, self._execution.scheduler
         if execution.stopped is None or scheduler.halted:
             return
-        if execution.journal.decide(f"unsent {action}", bool(execution.undo) and not scheduler.branch_saw_cancelled):
+
+        cleans_up = scheduler.branch_saw_cancelled or execution.gathers.is_handling_fatal()
+        if execution.journal.decide(f"unsent {action}", bool(execution.undo) and not cleans_up):
             execution.record(f"unsent {action}")
             execution.warn("workflow.not_sent", {"operation": action})
             raise scheduler.show(Cancelled(execution.stopped))
@@ -477,7 +485,7 @@ class Workflow(Effects):
             execution.undo.append(undo)
             if self._reply.enabled:
                 execution.registered.append(undo)
-            execution.gathers.interrupt()
+            execution.gathers.after_undo()
 
     def _prepare(self, request: Request, timeout: Duration | None, later: bool) -> tuple[Object, str]:
         """Returns a call and its checksum. The arguments are copied now, because the workflow may change them.

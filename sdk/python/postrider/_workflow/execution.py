@@ -31,7 +31,7 @@ from ._edits import defaults as _defaults
 from ._edits.fingerprints import Fingerprints
 from .gathers import DOOMED, INTERRUPTED, Gathers
 from .journal import Journal
-from .scheduler import DEADLINE, Operation, Scheduler, Wait, settled, source_line
+from .scheduler import DEADLINE, Branch, Operation, Scheduler, Wait, Withdrawn, settled, source_line
 
 if TYPE_CHECKING:
     from ._runtime.loop import Loop
@@ -40,6 +40,7 @@ TIMER = "workflow.timer"
 CHILDREN = "children"  # the ID of the one timer for all cancelled children, because a step's commands are limited
 
 _MAX_REFUSALS = 10_000
+_MAX_NOT_CALLED = 1000  # events, because a step's effects are limited
 _MAX_BACKOFF = 300
 _MAX_TIMED_OUT = 100
 _LONG_SLEEP_SECONDS = 60
@@ -73,6 +74,7 @@ class Open:
     cancelling: bool = False
     withdrawal: BaseException | None = None  # what it raises if withdraw has come in time
     brief: bool = False  # its entry is likely to come within a minute
+    creator: Branch | None = None  # of a call
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".rstrip()
@@ -128,10 +130,11 @@ class Listing:
 
 
 class Execution:
-    def __init__(self, request: Object, journal: Journal, reply: Reply) -> None:
+    def __init__(self, request: Object, journal: Journal, reply: Reply, gathers: type[Gathers]) -> None:
         self.journal, self.reply = journal, reply
         self.unattended = bool(request.get("unattended"))
-        self.can_withdraw = "withdraw" in request.get("features", ())
+        self.features = request.get("features", ())
+        self.can_withdraw = "withdraw" in self.features
         self.defaults, self.fingerprints = _defaults.Defaults(journal), Fingerprints(journal)
 
         self.scheduler = Scheduler()
@@ -140,7 +143,7 @@ class Execution:
         self.sites: Sites | None = None  # set if the workflow may be kept
         self.unread: list[Object] = []
         self.work: list[tuple[str, Operation[Any]]] = []  # what the end of the workflow waits for
-        self.gathers = Gathers(self)
+        self.gathers = gathers(self)
         self.undo: list[Object] = []
         self.registered: list[Object] = []  # the items that this step has added to undo
         self.acted: list[str] = []  # the calls and asks that have succeeded, and that no undo has followed
@@ -151,7 +154,7 @@ class Execution:
         self.in_run = False
         self._kinds: dict[str, int] = {}  # the number of open operations of each
         self._entered = False
-        self._refusals = 0
+        self._refusals = self._not_called = 0
         self._actions = 0
         self._forgotten: Stuck | None = None
         self._timed_out: deque[Object] = deque(maxlen=_MAX_TIMED_OUT)  # the asks whose children may still be running
@@ -217,6 +220,8 @@ class Execution:
             self._refusals += 1
             if self._refusals > _MAX_REFUSALS:
                 self.scheduler.halt(Stuck(f"the loop at {self.caller()} catches Cancelled; catch only Failure"))
+            if kind in ("call", "ask"):
+                self.report_not_called(f"{kind} {name}")
             return None, self.scheduler.failed(Cancelled(self.stopped))
 
         self.refuse_forgotten_wait()
@@ -232,6 +237,11 @@ class Execution:
             self._add(id, waiting)
         return id, operation
 
+    def report_not_called(self, operation: str) -> None:
+        self._not_called += 1
+        if self._not_called <= _MAX_NOT_CALLED and (self.gathers.strict or self.gathers.fatal is not None):
+            self.warn("workflow.not_called", {"operation": operation})
+
     def _add(self, id: str, waiting: Open) -> None:
         self.open[id] = self.listing.changed[id] = waiting
         self._kinds[waiting.kind] = self._kinds.get(waiting.kind, 0) + 1
@@ -239,6 +249,7 @@ class Execution:
     def call(self, call: Object, checksum: str, **fields: Any) -> Operation[Any]:
         id, operation = self.start("call", call["tool"], checksum, arguments=call["args"], **fields)
         if id is not None:
+            self.open[id].creator = self.scheduler.running
             self.reply.add("calls", {"id": id, **call})
         return operation
 
@@ -345,9 +356,13 @@ class Execution:
             print(f"{type}: {', '.join(f'{k} {v}' for k, v in data.items() if k != 'error')}", file=sys.stderr)
             self.reply.emit(type, data)
 
+    @property
+    def is_ending(self) -> bool:
+        return self.stopped not in (None, INTERRUPTED)
+
     def stop(self, reason: str, children: bool = True) -> None:
         """Makes every wait and every new operation raise Cancelled. Calls and children stay open: they may be acting."""
-        if self.stopped in (None, INTERRUPTED):
+        if not self.is_ending:
             self.stopped = reason
         while children and self._timed_out:
             self.track("ask", self.reopen(self._timed_out.popleft()))
@@ -362,7 +377,7 @@ class Execution:
 
     def fail(self, reason: str) -> None:
         """Is like stop, and also withdraws the unstarted calls of earlier steps."""
-        if self.stopped not in (None, INTERRUPTED):
+        if self.is_ending:
             return
         self.stop(reason)
 
@@ -567,6 +582,8 @@ class Execution:
             return Timeout(f"{waiting} timed out")
         if status == "cancelled" and self.stopped is None and waiting.withdrawal is not None:
             return waiting.withdrawal
+        if status == "cancelled" and self.stopped is None and self.gathers.strict:
+            return Withdrawn(f"{waiting} was cancelled")
         if status == "cancelled":
             return Cancelled(self.stopped or f"{waiting} was cancelled")
         return Failure(f"{waiting} was {status}" + (f": {text}" if text else ""), retry=False)

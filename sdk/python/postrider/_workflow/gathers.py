@@ -1,80 +1,85 @@
-"""Waits for the branches of ctx.gather, and interrupts them once a failure is certain to end the workflow.
+"""Waits for the branches of ctx.gather, and decides what the failure of one means for the others.
 
-A gather raises its error only when all branches have ended, so the workflow cannot fail earlier by itself. A step therefore
-tries out what that error would do; see trial.py. If the workflow would fail, the next entry has the kind DOOMED.
-
-An interruption is a stop that ends when nothing is open any more. The gather then raises its error in a running workflow,
-whose except and finally blocks can still make calls.
+They continue, but their calls that await approval are withdrawn. With fail_fast, the workflow stops instead.
 """
 
 from __future__ import annotations
 
-from itertools import takewhile
+import sys
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .._base.errors import Cancelled, Failure, Uncertain
 from .._base.json import Object
-from .scheduler import Operation, settled
+from .scheduler import Branch, Operation, settled
 
 if TYPE_CHECKING:
     from .execution import Execution
+    from .step import Step
 
+# The kind of an entry and a value of Execution.stopped, which only _guesses/gathers.py writes.
 DOOMED = "doomed"
-INTERRUPTED = "a parallel branch has failed"  # as Execution.stopped
+INTERRUPTED = "a parallel branch has failed"
 
-_MESSAGES = ("publish ", "send ")
-_ACTIONS = ("call ", "ask ", *_MESSAGES)
+_FAILED_FAST = "a branch has ended the workflow"
 
 
-class _Gather(NamedTuple):
+class Gather(NamedTuple):
     operation: Operation[Any]
     branches: list[Operation[Any]]
+    sources: list[Any]  # of the branches, which forget them when they end
     entry: Object  # that has started it
+    fail_fast: bool
 
     @property
     def failures(self) -> list[BaseException]:
-        return [branch._error for branch in self.branches if isinstance(branch._error, (Failure, Uncertain))]
+        return _failures(self.branches)
 
 
 class Gathers:
+    strict = True
+    interrupted_by: BaseException | None = None  # has cut a branch short, so the workflow cannot succeed
+
     def __init__(self, execution: Execution) -> None:
         self._execution = execution
-        self.interrupted_by: BaseException | None = None  # has cut a branch short, so the workflow cannot succeed
-        self._all: list[_Gather] = []
+        self.fatal: BaseException | None = None  # the failure with which fail_fast has stopped the workflow
+        self._all: list[Gather] = []
+        self._may_fail_fast = False
         self._sound_at = 0  # the scheduler's count of failures when no gather was failing
-        self._doomed: list[_Gather] = []
-        self._interruption: Operation[None] | None = None
 
-    @property
-    def doomed(self) -> bool:
-        return bool(self._doomed) and any(not gather.operation._done for gather in self._doomed)
-
-    def add(self, branches: list[Operation[Any]]) -> Operation[Any]:
+    def add(self, branches: list[Operation[Any]], fail_fast: bool) -> Operation[Any]:
         execution = self._execution
-
-        async def wait() -> tuple[Any, ...]:
-            for branch in branches:
-                await settled(branch)
-            if self._interruption is not None and any(gather.branches is branches for gather in self._doomed):
-                await settled(self._interruption)
-
-            # A Failure must not hide an unknown outcome, nor be hidden by a call that it has withdrawn.
-            failed = [b for b in branches if b._error is not None and not isinstance(b._error, Cancelled)]
-            if failed and execution.stopped is None:
-                await next((b for b in failed if isinstance(b._error, Uncertain)), failed[0])
-            return tuple([await branch for branch in branches])
-
-        gather = execution.spawn("gather", wait())
+        gather = execution.spawn("gather", self._wait(branches, fail_fast))
         if not gather._done:
             gather._source = branches
+
         while self._all and self._all[-1].operation._done:
             self._all.pop()
         if any(branch._error is not None for branch in branches):
             self._sound_at = -1
-        self._all.append(_Gather(gather, branches, execution.journal.entry))
+        self._may_fail_fast |= fail_fast
+        self._all.append(Gather(gather, branches, [b._source for b in branches], execution.journal.entry, fail_fast))
         return gather
 
-    def failing(self) -> list[_Gather]:
+    async def _wait(self, branches: list[Operation[Any]], fail_fast: bool) -> tuple[Any, ...]:
+        await self._settle(branches)
+        if fail_fast:
+            self._fail_fast(branches)
+
+        # A Failure must not hide an unknown outcome, nor be hidden by a call that it has withdrawn.
+        failed = [b._error for b in branches if b._error is not None and not isinstance(b._error, Cancelled)]
+        uncertain = next((error for error in failed if isinstance(error, Uncertain)), None)
+        if failed and self.fatal is not None:
+            self.fatal = uncertain or self.fatal
+            raise self.fatal
+        if failed and self._execution.stopped is None:
+            raise uncertain or failed[0]
+        return tuple([await branch for branch in branches])
+
+    async def _settle(self, branches: list[Operation[Any]]) -> None:
+        for branch in branches:
+            await settled(branch)
+
+    def failing(self) -> list[Gather]:
         """Returns each gather that still waits although a branch has failed."""
         failures = self._execution.scheduler.failures
         if failures == self._sound_at:
@@ -85,63 +90,94 @@ class Gathers:
         self._sound_at = -1 if failing else failures
         return failing
 
-    def mark_doomed(self) -> None:
-        self._doomed = self.failing()
+    def advance(self) -> None:
+        """Is called when all code waits."""
+        if not self._may_fail_fast or self._execution.is_ending:
+            return
+
+        for gather in self.failing():
+            if gather.fail_fast:
+                self._fail_fast(gather.branches)
+        self._execution.scheduler.run()
+
+    def _fail_fast(self, branches: list[Operation[Any]]) -> None:
+        execution = self._execution
+        if execution.is_ending or not (failures := _failures(branches)):
+            return
+
+        self.fatal = failures[0]
+        execution.record("interrupt")
+        execution.warn("workflow.interrupted", {"operations": len(execution.open)})
+        execution.fail(_FAILED_FAST)
+
+        # A call that nothing awaits, such as a last notification, is still made.
+        for id, waiting in list(execution.open.items()):
+            if waiting.kind == "call" and execution.is_new(id) and getattr(waiting.operation(), "_observed", False):
+                execution.report_not_called(str(waiting))
+                execution.withdraw(id, Cancelled(execution.stopped))
+
+    def is_handling_fatal(self) -> bool:
+        """Reports whether an except or finally block for that failure is running."""
+        return self.fatal is not None and follows(sys.exc_info()[1], self.fatal)
+
+    def withdraw_unapproved(self) -> None:
+        """Ends each step. It names all calls of the failing gathers, because only the node knows which need approval."""
+        execution = self._execution
+        if execution.stopped is not None or not (failing := self.failing()) or not (calls := self._calls_of(failing)):
+            return
+
+        if "cancel_unapproved" in execution.features:
+            execution.reply.fields["cancel_unapproved"] = calls
+        elif execution.can_withdraw:
+            execution.reply.fields.setdefault("withdraw", "unapproved")
+
+    def _calls_of(self, gathers: list[Gather]) -> list[str]:
+        """Returns the IDs of the open calls that the branches have started or wait for, also through other branches."""
+        execution = self._execution
+        started: dict[Branch | None, dict[Any, None]] = {}
+        for part, creator in [*((b, b.parent) for b in execution.scheduler.branches), *self._creators()]:
+            while creator is not None:
+                started.setdefault(creator, {})[part] = None
+                part, creator = creator, creator.parent
+
+        found, seen = [source for gather in gathers for source in gather.sources], set()
+        for item in found:
+            if id(item) in seen:
+                continue
+            seen.add(id(item))
+            if isinstance(item, Branch):
+                found += [*started.get(item, ()), item.awaited, item.task and item.task.parts()]
+            elif isinstance(item, Operation):
+                found.append(item._source)
+            elif isinstance(item, list):
+                found += item
+            elif hasattr(item, "branch"):  # a task
+                found.append(item.branch)
+
+        ids = {item for item in found if isinstance(item, str)}
+        return [id for id, _ in self._creators() if id in ids]
+
+    def _creators(self) -> list[tuple[Any, Branch | None]]:
+        return [(id, waiting.creator) for id, waiting in self._execution.open.items() if waiting.kind == "call"]
+
+    # Only an app that is not strict reacts to these.
+
+    def after_input(self, step: Step) -> None: ...
+
+    def after_undo(self) -> None: ...
+
+    def mark_doomed(self) -> None: ...
 
     def interrupted(self) -> list[Operation[Any]]:
-        return [gather.operation for gather in self._doomed]
+        return []
 
-    def withdrawal(self) -> str:
-        """Returns the reply's field withdraw for the step that dooms the workflow. Only unapproved covers its own calls."""
-        execution = self._execution
-        has_new_call = any(w.kind == "call" and execution.is_new(id) for id, w in execution.open.items())
-        return "unstarted" if not has_new_call and (self._has_undo() or self._is_untouched()) else "unapproved"
 
-    def interrupt(self) -> None:
-        """Stops the branches of a doomed workflow, unless their later lines may be its only way to clean up."""
-        execution = self._execution
-        if execution.stopped is not None or not self.doomed:
-            return
+def _failures(branches: list[Operation[Any]]) -> list[BaseException]:
+    return [branch._error for branch in branches if isinstance(branch._error, (Failure, Uncertain))]
 
-        acting = any(w.kind in ("call", "ask") and not w.child for w in execution.open.values())
-        if execution.journal.decide("interrupt", self._has_undo() or (not acting and self._is_untouched())):
-            execution.record("interrupt")
-            execution.warn("workflow.interrupted", {"operations": len(execution.open)})
-            self._interruption = Operation(execution.scheduler)
-            execution.stop(INTERRUPTED)
 
-    def advance(self) -> None:
-        """Begins or ends an interruption. It is called when all code waits."""
-        execution, scheduler = self._execution, self._execution.scheduler
-        if not self._doomed:
-            return
-
-        self.interrupt()
-        scheduler.run()
-        if self._interruption is None or execution.is_busy():
-            return
-
-        if execution.stopped == INTERRUPTED:
-            errors = (branch._error for gather in self._doomed for branch in gather.branches)
-            if scheduler.cancelled or any(isinstance(error, Cancelled) for error in errors):
-                self.interrupted_by = self._doomed[0].failures[0]
-            execution.stopped = None
-            scheduler.forget_cancellation()
-        interruption, self._interruption = self._interruption, None
-        scheduler.finish(interruption)
-        scheduler.run()
-
-    def _has_undo(self) -> bool:
-        """Reports whether the workflow relies on its undo list. An unattended one has nothing else."""
-        return bool(self._execution.undo) or self._execution.unattended
-
-    def _is_untouched(self) -> bool:
-        """Reports whether nothing has acted before the gather, and the other branches are still at their first wait."""
-        execution = self._execution
-        start = next(g.entry for g in self._all if not g.operation._done)
-        earlier = takewhile(lambda entry: entry is not start, execution.journal.entries)
-        return (
-            all(id.startswith(start["tag"]) for id in execution.open)
-            and not any(op.startswith(_MESSAGES) for op in start.get("ops", ()))
-            and not any(op.startswith(_ACTIONS) for entry in earlier for op in entry.get("ops", ()))
-        )
+def follows(error: BaseException | None, cause: BaseException) -> bool:
+    """Reports whether an error is the cause itself, or was raised while that was handled."""
+    while error is not None and error is not cause:
+        error = error.__context__
+    return error is cause

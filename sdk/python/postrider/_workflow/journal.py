@@ -9,8 +9,9 @@
 #
 # In an unattended workflow, an item of undo has after: the action that it follows. No SDK reads waiting or unread.
 #
-# An entry's kind is start, input, message, result, timer, cancel, doomed (see gathers.py) or abort. An abort has its own
-# undo and open, and a replay begins there. Entries of earlier versions replay as they were recorded. An entry may have:
+# An entry's kind is start, input, message, result, timer, cancel, doomed (see _guesses/gathers.py) or abort. An abort
+# has its own undo and open, and a replay begins there. Entries of earlier versions replay as they were recorded.
+# An entry may have:
 #
 #   ops             the operations that it has caused, with checksums, as in "call charge ca1ab0b9c83a". In Python,
 #                   "sleep timeout", "withdraw ID" and "expire ID" record asyncio's timeouts and cancellations.

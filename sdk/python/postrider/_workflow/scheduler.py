@@ -36,6 +36,10 @@ class Restart(BaseException):
         self.data = data
 
 
+class Withdrawn(Cancelled):
+    """Ends a branch whose call was withdrawn. The workflow has not stopped, so it may recover."""
+
+
 # The exceptions that are no bugs. Of several, the first in this order counts.
 OUTCOMES = (Uncertain, Failure, Cancelled, Restart)
 
@@ -58,7 +62,7 @@ class Operation(Generic[T]):
         self._observed = True
         while not self._done or self._scheduler.halted:
             yield self
-        if isinstance(self._error, Cancelled):
+        if isinstance(self._error, Cancelled) and not isinstance(self._error, Withdrawn):
             raise self._scheduler.show(self._error)
         if self._error is not None:
             raise self._error
@@ -109,10 +113,10 @@ class settled:
 class Branch:
     """A coroutine that the scheduler runs: the workflow's function, a part of a gather, a retry loop or a task."""
 
-    __slots__ = ("awaited", "context", "coroutine", "origin", "result", "saw_cancelled", "scheduler", "task")
+    __slots__ = ("awaited", "context", "coroutine", "origin", "parent", "result", "saw_cancelled", "scheduler", "task")
 
     def __init__(self, scheduler: Scheduler, coroutine: Any) -> None:
-        parent = scheduler.running
+        self.parent = parent = scheduler.running
         self.scheduler, self.coroutine = scheduler, coroutine
         self.result: Operation[Any] = Operation(scheduler)
         self.awaited: Any = None

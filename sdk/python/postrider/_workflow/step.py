@@ -22,11 +22,11 @@ from .._base import (
 from .._base.errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from .._base.json import Object
 from .._values import failure as _failure, hints as _hints, notes as _notes, transfer as _transfer, values as _values
-from . import journal as _journal, messages as _messages, trial as _trial, undo as _undo
+from . import journal as _journal, messages as _messages, undo as _undo
 from ._cache import isolation as _isolation
 from .context import Workflow
 from .execution import CHILDREN, TIMER, Execution, cancellation_text
-from .gathers import DOOMED
+from .gathers import Gathers
 from .journal import Journal
 from .scheduler import Restart
 
@@ -47,6 +47,7 @@ class Definition(Protocol):
     function: Callable[..., Any]
     name: str
     tools: Tools
+    gathers: type[Gathers]
     triggers: Triggers
     warned: set[str]
     shared: _isolation.Shared
@@ -62,7 +63,7 @@ class Step:
         self.agent, self.request, self.heartbeat = agent, request, heartbeat
         self.journal = Journal(request["state"], request.get("original_name"))
         self.reply = Reply()
-        self.execution = Execution(request, self.journal, self.reply)
+        self.execution = Execution(request, self.journal, self.reply, agent.gathers)
         self.context = Workflow(request, self.execution, agent.tools, agent.triggers.listen)
 
         self.started = False
@@ -185,17 +186,13 @@ class Step:
         self.reply.enabled = True
         if (entry := self._read_input(refused)) is not None:
             self._check_limits(self._append(self._without_data(entry) if self.journal.aborted else entry))
-
-        gathers = self.execution.gathers
-        if entry is not None and self._is_doomed():
-            self.journal.next, self.reply.fields["withdraw"] = {"kind": DOOMED}, gathers.withdrawal()
+            self.execution.gathers.after_input(self)
 
         # A step with an input could become a dead letter if the function fails, and effects should not wait for it.
         if self.request["input"] is None and not self.reply.fields:
             self._execute_run()
 
-        if gathers.doomed and self.execution.stopped is None:  # the branches continue, but nobody may approve them
-            self.reply.fields["withdraw"] = "unapproved"
+        self.execution.gathers.withdraw_unapproved()
         return self._conclude()
 
     def abort(self, entry: Object, result_handled: bool) -> Object:
@@ -327,6 +324,8 @@ class Step:
             execution.record("return", _stack.location(frame))
             await self._cancel_tasks()
             await self._finish_branches()
+            if execution.gathers.fatal is not None:
+                raise execution.gathers.fatal
         except Restart as restart:
             execution.record("restart", _stack.location(frame))
             await self._cancel_tasks()
@@ -378,6 +377,8 @@ class Step:
         await execution.drain()
 
         await _undo.perform(execution, **options)
+        if isinstance(error, Cancelled) and execution.gathers.fatal is not None:
+            error = execution.gathers.fatal
         self._fail(error, cause)
 
     def _fail(self, error: BaseException, cause: str | None = None) -> None:
@@ -450,17 +451,6 @@ class Step:
 
         if variables and variables != shared.snapshot_captured(function):  # a replay would not repeat the change
             self.journal.faithful = False
-
-    def _is_doomed(self) -> bool:
-        """Reports whether a gather has begun to wait only to raise an error that the workflow will not handle."""
-        execution = self.execution
-        if execution.stopped is not None or execution.gathers.doomed or not execution.can_withdraw:
-            return False
-
-        def new_step() -> Step:
-            return Step(self.agent, {**self.request, "state": self.journal.state().parse()}, self.heartbeat)
-
-        return bool(execution.gathers.failing()) and _trial.is_doomed(new_step)
 
     def _waiting(self) -> list[str]:
         return [str(waiting) for waiting in self.execution.open.values()] if self.started else ["start"]

@@ -14,6 +14,11 @@ import { isThenInExecutor } from "../../base/stack.js";
  * @property {boolean} [cancelled]
  */
 
+/**
+ * When a promise was created, and in the callback of which other. A chain of traces would keep much more memory alive.
+ * @typedef {{ created: number, creator?: Lineage }} Lineage
+ */
+
 /** What is known about one promise. */
 export class Trace {
   /** @type {Take | undefined} The input that has settled it, unless its creator already had that input. */
@@ -32,6 +37,9 @@ export class Trace {
   settles;
   /** @type {Error | undefined} Has the stack of its then. */
   site;
+  isOperation = false;
+  /** @type {import("./extent.js").Extent | undefined} Of a gather. */
+  extent;
 
   /**
    * @param {Flow} flow
@@ -43,6 +51,8 @@ export class Trace {
     this.origin = flow.cause;
     this.batch = flow.batch;
     this.created = ++flow.clock;
+    /** @type {Lineage | undefined} */
+    this.lineage = flow.keepsLineage ? { created: this.created, creator: flow.running?.lineage } : undefined;
     /** @type {number} When the first promise that it is made of was created. */
     this.since = parent?.since ?? this.created;
     if (parent?.readers.length === 0)
@@ -88,6 +98,7 @@ export class Flow {
   untraced = false;
   /** Whether traces get their sites. Without an input, nothing needs them. */
   keepsSites = false;
+  keepsLineage = false;
   /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
   deadEnds = [];
   /** No step is running the code. */

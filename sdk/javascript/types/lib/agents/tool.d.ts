@@ -134,8 +134,11 @@ export class Tool {
 }
 /** The tools of an app. */
 export class Tools {
+    /** @param {boolean} strict As the app has declared. */
+    constructor(strict?: boolean);
     /** @type {Map<string, Tool>} */
     byName: Map<string, Tool>;
+    strict: boolean;
     /** @param {Tool} tool */
     add(tool: Tool): void;
     /** @param {AnyFunction} fn */

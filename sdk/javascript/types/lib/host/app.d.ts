@@ -10,6 +10,14 @@
 /** The agents, workflows and tools of a program. */
 export class App {
     /**
+     * With strict, the SDK never guesses what the code means: gather waits for all branches unless it has failFast,
+     * validators convert only data from outside the app, and an invalid question throws Failure in its asker.
+     * @param {{ strict?: boolean }} [options]
+     */
+    constructor(options?: {
+        strict?: boolean;
+    });
+    /**
      * Declares a function as a tool, and returns it. A call names its arguments like the function's parameters.
      * A handler or a workflow must perform the returned function with ctx.call, and cannot invoke it.
      *

@@ -6,14 +6,15 @@ export const programs: WeakMap<object, Program>;
 /** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
 export const inProcess: Program[];
 export class Program {
+    constructor(strict?: boolean);
     line: string;
     served: boolean;
     ignored: Ignored;
-    tools: Tools;
     /** @type {Map<string, AnyAgent>} */
     agents: Map<string, AnyAgent>;
     /** @type {Set<string>} */
     watched: Set<string>;
+    tools: Tools;
     /** @param {AnyAgent} agent */
     add(agent: AnyAgent): void;
     check(): void;

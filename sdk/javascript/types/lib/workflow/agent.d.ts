@@ -9,6 +9,7 @@ export class WorkflowAgent {
     constructor(name: string, validator: import("../values/validators.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("../agents/tool.js").Tools, options?: import("../agents/subscription.js").WorkflowOptions);
     kind: string;
     pure: boolean;
+    Gathers: typeof Gathers;
     /** @type {import("../agents/effects.js").Peers | undefined} The agents of the app. */
     peers: import("../agents/effects.js").Peers | undefined;
     declaration: Error;
@@ -51,5 +52,6 @@ export class WorkflowAgent {
      */
     step(request: json.Fields, heartbeat: () => void, slot?: import("./cache/cache.js").Slot): Promise<{}>;
 }
+import { Gathers } from "./gathers.js";
 import type { Workflow } from "./context.js";
 import * as json from "../base/json.js";

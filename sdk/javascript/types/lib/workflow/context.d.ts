@@ -18,6 +18,15 @@
  * @typedef {{ topic: string, payload: T }} Message
  */
 /**
+ * @template T
+ * @typedef {T extends [...infer B, { failFast: boolean }]
+ *   ? T extends PromiseLike<unknown>[] ? Results<T> : Results<B> : Results<T>} Gathered
+ */
+/**
+ * @template T
+ * @typedef {{ [I in keyof T]: Awaited<T[I]> }} Results
+ */
+/**
  * What a workflow can do. Any step may run the function again from its start, and replay the recorded results.
  *
  * So the function must do the same each time. Get times from now, and everything else that varies from call or run.
@@ -161,12 +170,16 @@ export class Workflow extends Effects {
     /**
      * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
      *
-     * If the workflow will not handle that error, and cleans up with undo, the other branches get Cancelled meanwhile.
-     * @template {PromiseLike<unknown>[]} T
+     * In a strict app, the other branches continue after a failure, but their calls that await approval are withdrawn.
+     * A last argument { failFast: true } declares that a failure ends the workflow: the other branches stop, and the undo
+     * list is performed.
+     * @template {PromiseLike<unknown>[] | [...PromiseLike<unknown>[], { failFast: boolean }]} T
      * @param {T} branches
-     * @returns {Promise<{ [I in keyof T]: Awaited<T[I]> }>}
+     * @returns {Promise<Gathered<T>>}
      */
-    gather<T extends PromiseLike<unknown>[]>(...branches: T): Promise<{ [I in keyof T]: Awaited<T[I]>; }>;
+    gather<T extends PromiseLike<unknown>[] | [...PromiseLike<unknown>[], {
+        failFast: boolean;
+    }]>(...branches: T): Promise<Gathered<T>>;
     /**
      * Guards a change of the code. It is false in a run that had already passed this line, and otherwise true.
      * @param {string} name
@@ -205,6 +218,10 @@ export type Message<T> = {
     topic: string;
     payload: T;
 };
+export type Gathered<T> = T extends [...infer B, {
+    failFast: boolean;
+}] ? T extends PromiseLike<unknown>[] ? Results<T> : Results<B> : Results<T>;
+export type Results<T> = { [I in keyof T]: Awaited<T[I]>; };
 import { Effects } from "../agents/effects.js";
 import type { AnyFunction } from "../agents/tool.js";
 import type { CallArguments } from "../agents/tool.js";

@@ -9,6 +9,7 @@
  * @property {import("../agents/tool.js").AnyFunction} [fn] Of a run.
  * @property {unknown[]} [args] Of a run.
  * @property {Fields} [call] Of a call: its tool and arguments.
+ * @property {() => Operation} [whole] Of a call: the operation that includes its retries.
  * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
@@ -22,18 +23,17 @@
 export class Execution {
     /**
      * @param {Fields} request
-     * @param {import("../agents/tool.js").Tools} tools
+     * @param {import("./agent.js").WorkflowAgent} agent
      * @param {import("./journal.js").Journal} journal
      * @param {import("../agents/effects.js").Reply} reply
      * @param {import("./scheduler.js").Scheduler} scheduler
      */
-    constructor(request: Fields, tools: import("../agents/tool.js").Tools, journal: import("./journal.js").Journal, reply: import("../agents/effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
+    constructor(request: Fields, { tools, Gathers }: import("./agent.js").WorkflowAgent, journal: import("./journal.js").Journal, reply: import("../agents/effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
     /** @type {Map<string, Open>} */
     open: Map<string, Open>;
     inputs: Inputs;
     children: Children;
     branches: Branches;
-    gathers: Gathers;
     /** @type {string | undefined} Why new operations throw Cancelled. */
     stopped: string | undefined;
     compensating: boolean;
@@ -53,7 +53,11 @@ export class Execution {
     reply: import("../agents/effects.js").Reply;
     scheduler: import("./scheduler.js").Scheduler;
     unattended: boolean;
+    /** @type {string[]} */
+    features: string[];
     canWithdraw: boolean;
+    /** @type {import("./gathers.js").Gathers} */
+    gathers: import("./gathers.js").Gathers;
     fingerprints: Fingerprints;
     signatures: Signatures;
     races: Races;
@@ -90,6 +94,8 @@ export class Execution {
     checkSwallowed(): void;
     /** Returns the error for an operation after the workflow has stopped. */
     refusal(): Cancelled;
+    /** @param {string} operation */
+    reportNotCalled(operation: string): void;
     /**
      * Opens an operation. Without an ID, it has not been opened: it throws Cancelled, or never finishes.
      * @param {Wait} wait
@@ -133,6 +139,7 @@ export class Execution {
     stop(reason: string, { children }?: {
         children?: boolean | undefined;
     }): void;
+    get isEnding(): boolean;
     /** Ends an interruption. */
     resume(): void;
     /**
@@ -207,6 +214,10 @@ export type Wait = {
      */
     call?: Fields | undefined;
     /**
+     * Of a call: the operation that includes its retries.
+     */
+    whole?: (() => Operation) | undefined;
+    /**
      * Why the tool could not perform a call any more, or no message could arrive.
      */
     stranded?: Stuck | undefined;
@@ -235,7 +246,6 @@ export type Open = Wait & {
 import { Inputs } from "./inputs.js";
 import { Children } from "./children.js";
 import { Branches } from "./branches.js";
-import { Gathers } from "./gathers.js";
 import { Fingerprints } from "./edits/fingerprints.js";
 import { Signatures } from "./edits/signatures.js";
 import { Races } from "./runtime/races.js";

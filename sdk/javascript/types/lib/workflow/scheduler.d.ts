@@ -1,5 +1,8 @@
 /** @import { Trace } from "./runtime/causes.js" */
 export const FOREIGN_AWAIT: "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
+/** Ends a branch whose call was withdrawn. The workflow has not stopped, so it may recover. */
+export class Withdrawn extends Cancelled {
+}
 /** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
 export class Operation {
     /** @param {Scheduler} scheduler */
@@ -76,6 +79,8 @@ export class Scheduler {
     cancelled: Pick<Operation, "waiters" | "error">[];
     /** @type {unknown} The first Cancelled that the code was thrown in an earlier entry. */
     earlierCancellation: unknown;
+    /** @type {Error | undefined} The failure with which failFast has stopped the workflow. */
+    fatal: Error | undefined;
     /** @type {Restart | undefined} A restart on its way to the top of the workflow. */
     restarting: Restart | undefined;
     /** @type {Error} Has the stack of the latest operation, or of the declaration. */
@@ -123,7 +128,7 @@ export class Scheduler {
     foreign(stack: Error): void;
     #private;
 }
+import { Cancelled } from "../base/errors.js";
 import type { Trace } from "./runtime/causes.js";
 import { Flow } from "./runtime/causes.js";
 import { Restart } from "../base/errors.js";
-import { Cancelled } from "../base/errors.js";

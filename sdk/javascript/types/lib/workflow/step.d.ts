@@ -58,6 +58,11 @@ export class Step {
     }) & {
         cancellable: boolean;
     })>;
+    /**
+     * Replays the journal in a step without effects, and then runs the body there.
+     * @param {(lifecycle: Lifecycle) => Promise<void>} body
+     */
+    tryOut(body: (lifecycle: Lifecycle) => Promise<void>): Promise<void>;
     #private;
 }
 import * as json from "../base/json.js";

@@ -10,6 +10,10 @@ export function tracePromises(currentFlow: () => Flow | undefined): () => undefi
  * @property {Take} [take] The latest input.
  * @property {boolean} [cancelled]
  */
+/**
+ * When a promise was created, and in the callback of which other. A chain of traces would keep much more memory alive.
+ * @typedef {{ created: number, creator?: Lineage }} Lineage
+ */
 /** What is known about one promise. */
 export class Trace {
     /**
@@ -33,11 +37,16 @@ export class Trace {
     settles: Trace | undefined;
     /** @type {Error | undefined} Has the stack of its then. */
     site: Error | undefined;
+    isOperation: boolean;
+    /** @type {import("./extent.js").Extent | undefined} Of a gather. */
+    extent: import("./extent.js").Extent | undefined;
     flow: Flow;
     parent: Trace | undefined;
     origin: Cause;
     batch: Candidate[];
     created: number;
+    /** @type {Lineage | undefined} */
+    lineage: Lineage | undefined;
     /** @type {number} When the first promise that it is made of was created. */
     since: number;
     /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
@@ -64,6 +73,7 @@ export class Flow {
     untraced: boolean;
     /** Whether traces get their sites. Without an input, nothing needs them. */
     keepsSites: boolean;
+    keepsLineage: boolean;
     /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
     deadEnds: Trace[];
     /** No step is running the code. */
@@ -86,6 +96,13 @@ export type Cause = {
      */
     take?: Take | undefined;
     cancelled?: boolean | undefined;
+};
+/**
+ * When a promise was created, and in the callback of which other. A chain of traces would keep much more memory alive.
+ */
+export type Lineage = {
+    created: number;
+    creator?: Lineage;
 };
 import type { Take } from "./races.js";
 import type { Candidate } from "./races.js";

@@ -4,4 +4,4 @@
  * @param {(body: (lifecycle: Lifecycle) => Promise<void>) => Promise<void>} afterReplay Runs the body in a new step.
  */
 export function isDoomed(workflow: Function, afterReplay: (body: (lifecycle: Lifecycle) => Promise<void>) => Promise<void>): Promise<boolean>;
-import type { Lifecycle } from "./lifecycle.js";
+import type { Lifecycle } from "../workflow/lifecycle.js";

@@ -1,9 +1,9 @@
 // Tries out, without effects, whether a workflow would fail if its gathers threw their errors now.
 
 import { Failure } from "../base/errors.js";
-import { failureOf } from "./gathers.js";
+import { failureOf } from "../workflow/gathers.js";
 
-/** @import { Lifecycle } from "./lifecycle.js" */
+/** @import { Lifecycle } from "../workflow/lifecycle.js" */
 
 const MAX_TRIALS = 100;
 const MAX_ROUNDS = 20;
@@ -53,7 +53,7 @@ async function fails(lifecycle, outcomes) {
 
   /** @type {Error[]} */
   const thrown = [];
-  const reject = (/** @type {import("./scheduler.js").Operation} */ operation, /** @type {any} */ error) => {
+  const reject = (/** @type {import("../workflow/scheduler.js").Operation} */ operation, /** @type {any} */ error) => {
     thrown.push(error);
     operation.reject(error);
   };

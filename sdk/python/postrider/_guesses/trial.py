@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, Callable
 
 from .._base import output as _output
 from .._base.errors import Failure
-from .scheduler import DEADLINE
+from .._workflow.gathers import follows
+from .._workflow.scheduler import DEADLINE
 
 if TYPE_CHECKING:
-    from .step import Step
+    from .._workflow.step import Step
 
 _MAX_TRIALS = 100
 _MAX_ROUNDS = 20
@@ -76,12 +77,5 @@ def _try(step: Step, plan: list[int]) -> list[int] | None:
                 break
 
     # After an assumed result, an unrelated error may only be due to that result.
-    fails = step.error is not None and (not chosen or any(_follows(step.error, error) for error in raised))
+    fails = step.error is not None and (not chosen or any(follows(step.error, error) for error in raised))
     return chosen if fails else None
-
-
-def _follows(error: BaseException | None, cause: BaseException) -> bool:
-    """Reports whether an error is the cause itself, or was raised while that was handled."""
-    while error is not None and error is not cause:
-        error = error.__context__
-    return error is cause

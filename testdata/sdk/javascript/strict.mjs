@@ -1,0 +1,34 @@
+// An app that is strict from version 2 on.
+
+import { appendFileSync, readFileSync } from "node:fs";
+import { App, Failure } from "../../../sdk/javascript/index.js";
+
+const app = new App({ strict: readFileSync("version", "utf8") !== "1" });
+
+const ship = app.tool("ship", (/** @type {string} */ order) => appendFileSync("log", `ship ${order}\n`));
+
+/** @param {unknown} value */
+const validate = (value) => (Number.isInteger(value) ? { value } : { issues: [{ message: "is not an integer" }] });
+app.agent("stock").on("reserve", { "~standard": { validate } }, (state, ctx, count) => count);
+
+app.workflow("orders", async (ctx) => {
+  const reserve = async () => ctx.ask("stock", "stock", "reserve", await ctx.receive("count"));
+
+  async function shipTheRest() {
+    await ctx.receive("packed");
+    await ctx.call(ship, "the rest");
+  }
+
+  async function first() {
+    try {
+      await ctx.gather(ctx.call(ship, "first"), shipTheRest(), reserve());
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+    }
+  }
+
+  await ctx.gather(first(), ctx.call(ship, "second"));
+  return "recovered";
+});
+
+app.main(import.meta);

@@ -1,0 +1,42 @@
+"""An app that is strict from version 2 on."""
+
+import contextlib
+from pathlib import Path
+
+from postrider import App, Context, Failure, Workflow, on
+
+app = App(strict=Path("version").read_text() != "1")
+
+
+@app.tool
+def ship(order: str) -> None:
+    with open("log", "a") as log:
+        print("ship", order, file=log)
+
+
+@app.agent
+class Stock:
+    @on("reserve")
+    def reserve(self, ctx: Context, count: int) -> int:
+        return count
+
+
+@app.workflow
+async def orders(ctx: Workflow) -> str:
+    async def reserve() -> None:
+        await ctx.ask("stock", "stock", "reserve", await ctx.receive("count"))
+
+    async def ship_the_rest() -> None:
+        await ctx.receive("packed")
+        await ctx.call(ship, "the rest")
+
+    async def first() -> None:
+        with contextlib.suppress(Failure):
+            await ctx.gather(ctx.call(ship, "first"), ship_the_rest(), reserve())
+
+    await ctx.gather(first(), ctx.call(ship, "second"))
+    return "recovered"
+
+
+if __name__ == "__main__":
+    app.main()
