@@ -12,7 +12,7 @@ PUMPS = {"p1", "p2", "p3"}
 FAULTS = {"E12": "dirty filter", "E17": "hot bearing", "E31": "no water"}  # as in classify.md
 MAX_CELSIUS = 90
 
-app = App()
+app = App(strict=True)
 
 
 @app.tool(approve=True, idempotent=True)

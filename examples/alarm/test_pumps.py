@@ -77,7 +77,7 @@ class AlarmTest(unittest.TestCase):
         self.expect("check the pump: the answer is not JSON")
 
     def test_the_model_does_not_answer(self) -> None:
-        silent = App()
+        silent = App(strict=True)
 
         @silent.workflow
         async def classifier(ctx: Workflow) -> None:

@@ -11,7 +11,7 @@ from typing import Literal
 from postrider import App, Context, on
 from settings import NOTIFY, Confirm, load, on_each
 
-app = App()
+app = App(strict=True)
 DEVICES = load(app, Confirm)
 
 

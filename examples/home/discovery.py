@@ -5,7 +5,7 @@ from dataclasses import field
 from postrider import App, Context, on
 from settings import Modbus, load
 
-app = App()
+app = App(strict=True)
 SENSORS = load(app, Modbus)
 
 

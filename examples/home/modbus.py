@@ -8,7 +8,7 @@ from pymodbus.client import ModbusTcpClient
 from postrider import App, Context, Failure, Result, on
 from settings import Modbus, load, on_each
 
-app = App()
+app = App(strict=True)
 SENSORS = load(app, Modbus)
 
 

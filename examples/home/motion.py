@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from postrider import App, Context, on
 from settings import Motion, load, on_each
 
-app = App()
+app = App(strict=True)
 ROOMS = load(app, Motion)
 
 

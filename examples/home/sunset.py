@@ -11,7 +11,7 @@ from astral.sun import elevation
 from postrider import App, Context, on
 from settings import Sunset, load
 
-app = App()
+app = App(strict=True)
 PLACES = load(app, Sunset)
 HORIZON = -0.833  # the elevation of the sun's center at sunset, in degrees
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 from postrider import App, Context, on
 from settings import NOTIFY, Washer, load, on_each
 
-app = App()
+app = App(strict=True)
 WASHERS = load(app, Washer)
 
 

@@ -6,7 +6,7 @@ from datetime import datetime
 from postrider import App, Context, on
 from settings import Window, load, on_each
 
-app = App()
+app = App(strict=True)
 ROOMS = load(app, Window)
 
 

@@ -2,7 +2,7 @@
 
 import { App, Failure } from "./postrider/index.js";
 
-export const app = new App();
+export const app = new App({ strict: true });
 
 app.workflow("order", async (ctx, order) => {
   const { customer, cents } = order ?? {};

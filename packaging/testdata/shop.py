@@ -8,7 +8,7 @@ from postrider import App, Context, Workflow, on
 
 EDITION = "first"
 
-app = App()
+app = App(strict=True)
 
 
 @app.tool

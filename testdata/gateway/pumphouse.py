@@ -16,7 +16,7 @@ POLL = float(os.environ["POLL"])  # seconds
 WATERING, ENTRY_DELAY = "600ms", "800ms"
 OPENING = "wide"  # the test edits this line
 
-app = App()
+app = App(strict=True)
 
 
 def request(service: str, command: str, number: int) -> int:
