@@ -21,8 +21,8 @@ class Money {
 }
 
 /** Passes a value along every kind of hop, and returns what each has got. */
-async function travel(Box, data, State = z.object({ box: Box.optional() })) {
-  const [app, seen] = [new App(), []];
+async function travel(Box, data, { State = z.object({ box: Box.optional() }), strict = false, seen = [] } = {}) {
+  const app = new App({ strict });
   const see = (box) => (seen.push(box), box);
   const echo = app.tool("echo", { params: [Box], result: Box }, (box) => see(box));
 
@@ -76,8 +76,19 @@ async function kept(validator, ...changes) {
 
 const euros = fc.integer({ min: 0, max: 100 });
 const date = fc.date({ noInvalidDate: true });
-const LEAVES = [
+const PRESERVING = [
   [z.int(), fc.constantFrom(0, 12, 100, 1200)],
+  [z.object({ fee: z.int().default(500) }), fc.constant({})],
+  [z.object({ cents: z.int() }).transform((o) => new Money(o.cents)), euros.map((n) => new Money(n))],
+  [z.set(z.int()), fc.array(euros, { maxLength: 3 }).map((list) => new Set(list))],
+  [z.coerce.date(), date],
+  [z.date(), date],
+  [z.bigint(), fc.oneof(fc.bigInt(), euros.map(BigInt))],
+  [z.instanceof(Uint8Array), fc.uint8Array()],
+  [z.instanceof(Buffer), fc.string().map((s) => Buffer.from(s))],
+];
+const LEAVES = [
+  ...PRESERVING,
   [z.string().trim(), fc.string()],
   [Bounded, euros],
   [Cents.pipe(z.int().max(10_000)), euros],
@@ -92,19 +103,14 @@ const LEAVES = [
   [z.object({ euros: z.int() }).transform((o) => ({ cents: o.euros * 100 })), euros.map((n) => ({ euros: n }))],
   [z.object({ fee: Cents.default(500) }), fc.constant({})],
   [z.coerce.number(), euros.map(String)],
-  [z.coerce.date(), date],
-  [z.date(), date],
   [z.date().transform(Number), date],
-  [z.bigint(), fc.oneof(fc.bigInt(), euros.map(BigInt))],
-  [z.instanceof(Uint8Array), fc.uint8Array()],
-  [z.instanceof(Buffer), fc.string().map((s) => Buffer.from(s))],
 ];
 
 /** Generates pairs of a schema and a generator of its inputs. */
-function schemas(depth) {
-  if (depth === 0) return fc.constantFrom(...LEAVES);
+function schemas(depth, leaves = LEAVES) {
+  if (depth === 0) return fc.constantFrom(...leaves);
 
-  const inner = schemas(depth - 1);
+  const inner = schemas(depth - 1, leaves);
   const list = (items) => fc.array(items, { maxLength: 3 });
   return fc.oneof(
     inner,
@@ -124,6 +130,23 @@ test("generated schemas convert a value once, whatever its path", async (t) => {
   await fc.assert(property, { seed: 1, numRuns: 60 });
 });
 
+test("in a strict app, generated values arrive as they were sent, or an error names the field", async (t) => {
+  const warnings = warningsOf(t);
+  for (const leaves of [PRESERVING, LEAVES]) {
+    const cases = schemas(3, leaves).chain(([schema, inputs]) => inputs.map((x) => [() => z.object({ x: schema }), x]));
+    const property = fc.asyncProperty(cases, async ([schema, x]) => {
+      const [sent, seen] = [schema().parse({ x }), []];
+      await travel(schema(), sent, { strict: true, seen }).catch((error) => {
+        if (leaves === PRESERVING || seen.length > 0) throw error;
+        assert.match(error.message, /invalid arguments for echo: box\.x/);
+      });
+      for (const got of seen) assert.deepEqual(got, sent);
+      assert.doesNotMatch(warnings(), /validator (changes|drops)/);
+    });
+    await fc.assert(property, { seed: 1, numRuns: 60 });
+  }
+});
+
 test("any Standard Schema converts a value once", async (t) => {
   warningsOf(t);
   const Valibot = v.object({ amount: v.pipe(v.number(), v.maxValue(100), v.transform(toCents)), at: v.date() });
@@ -131,7 +154,7 @@ test("any Standard Schema converts a value once", async (t) => {
   const opaque = (schema) => ({ "~standard": schema["~standard"] });
 
   for (const wrap of [(schema) => schema, opaque]) {
-    const seen = await travel(wrap(Valibot), { amount: 12, at: new Date(5) }, wrap(State));
+    const seen = await travel(wrap(Valibot), { amount: 12, at: new Date(5) }, { State: wrap(State) });
     for (const got of seen) assert.deepEqual(got, { amount: 1200, at: new Date(5) });
   }
 });
@@ -151,9 +174,9 @@ test("a tool gets its argument as sent, or a warning names it", async (t) => {
     [z.int().transform(String), (o) => o.amount, "1200", /changes x of take/],
     [Cents.transform(String), (o) => o.amount, "120000", /changes x of take/],
     [z.date().catch(new Date(5)), () => new Date(0), new Date(0)],
-    [Cents, (o) => o.amount, 1200, /x of take equals a value/],
+    [Cents, (o) => o.amount, 1200, /x of take equals a value.*new App\({ strict: true }\)/],
     [Order, (o) => ({ ...o, id: "p" }), { id: "p", amount: 1200 }, /x.amount of take equals/],
-    [Order, () => ({ id: "p", amount: 5 }), { id: "p", amount: 500 }, /changes x.amount of take/],
+    [Order, () => ({ id: "p", amount: 5 }), { id: "p", amount: 500 }, /changes x.amount of take.*strict: true/],
     [z.array(z.union([Paid, Declined])), () => [declined], [declined]],
     [v.union([v.object({}), v.object({ id: v.string() })]), () => ({ id: "o" }), { id: "o" }],
     [Paid, (o) => o, { id: "o" }, /drops x.amount/],
@@ -262,14 +285,14 @@ test("a state keeps what a handler has computed, within its bounds", async (t) =
   assert.equal(await kept(Cents.prefault(12)), 1200);
   assert.equal(warnings(), "");
   assert.equal(await kept(Cents.default(0), add, add), 1200);
-  assert.match(warnings(), /state.x of a keeps/);
+  assert.match(warnings(), /state.x of a keeps.*strict: true/);
   const Refined = Cents.refine((n) => n <= 1500, "Too big").default(0);
   const Valibot = v.optional(v.pipe(v.number(), v.transform(toCents), v.maxValue(1500, "Too big")), 0);
   for (const schema of [Piped, Codec, Refined, Valibot]) {
     assert.equal(await kept(schema, add, add), 1200);
     await assert.rejects(kept(schema, add, add, add), /state.x: Too big/);
   }
-  await assert.rejects(kept(Bounded.default(0), add), /state.x: Too big.*pipe/);
+  await assert.rejects(kept(Bounded.default(0), add), /state.x: Too big.*pipe.*strict: true/);
   const Tenths = z
     .number()
     .transform((n) => n / 10)

@@ -2,8 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ValueRules } from "../lib/agents/rules.js";
 import { State } from "../lib/agents/state.js";
 import * as json from "../lib/base/json.js";
+import { GuessingRules } from "../lib/guesses/values.js";
 import { splitLines } from "../lib/host/stdio.js";
 import { typeNotes } from "../lib/values/notes.js";
 import { isPlain, verbatimTest } from "../lib/values/verbatim.js";
@@ -88,9 +90,9 @@ function schema(depth) {
 }
 
 /** Returns what a handler sees and what is then stored, or the error. */
-function outcome(state, stored, assigned) {
+function outcome(state, stored, assigned, Rules) {
   try {
-    const loaded = state.load(json.parse(stored));
+    const loaded = state.load(json.parse(stored), new Rules(new Map()));
     const seen = json.stringify(loaded.state);
     loaded.state.next = assigned;
     return [seen, json.stringify(state.saveUnattended(loaded, "the handler"))];
@@ -109,8 +111,10 @@ test("a state that needs no conversion is loaded and saved as its validator woul
 
     for (let j = 0; j < 10; j++) {
       const [stored, assigned] = [json.stringify({ old: json.storable(make()) }), make()];
-      const [fast, general] = states.map((state) => [outcome(state, stored, assigned), warnings()]);
-      assert.deepEqual(fast, general);
+      for (const Rules of [ValueRules, GuessingRules]) {
+        const [fast, general] = states.map((state) => [outcome(state, stored, assigned, Rules), warnings()]);
+        assert.deepEqual(fast, general);
+      }
 
       if (verbatimTest(validator)?.({ next: assigned })) hits++;
       if (!isPlain(assigned)) continue;
@@ -124,7 +128,9 @@ test("a handler's changes reach neither the defaults nor a later step", () => {
   const initial = [[]];
   for (const declared of [{ log: initial }, z.object({ log: z.array(z.array(z.number())).default(initial) })]) {
     const state = new State("a", declared);
-    state.load(null).state.log[0].push(1);
-    assert.deepEqual(state.load(null).state, { log: [[]] });
+    for (const Rules of [ValueRules, GuessingRules]) {
+      state.load(null, new Rules(new Map())).state.log[0].push(1);
+      assert.deepEqual(state.load(null, new Rules(new Map())).state, { log: [[]] });
+    }
   }
 });

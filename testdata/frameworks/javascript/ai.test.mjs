@@ -79,6 +79,23 @@ test("a transform applies once, and a random default does not break a replay", a
   assert.equal((await run({ tools: { pay: { ...pay, inputSchema } } }, [PAY])).result("r"), "paid 100");
 });
 
+test("a strict app converts a model's arguments once, whichever schema has the transform", async () => {
+  const cents = () => z.object({ euros: z.number().transform((n) => n * 100) });
+  for (const [inputSchema, param] of [
+    [cents(), undefined],
+    [cents(), pay.inputSchema],
+    [cents(), cents()],
+    [pay.inputSchema, cents()],
+  ]) {
+    const app = new App({ strict: true });
+    const execute = param ? app.tool("pay", { params: [["o", param]], approve: true }, pay.execute) : pay.execute;
+    const sim = await run({ tools: { pay: { inputSchema, execute } } }, [PAY], { app, approve: ["pay"] });
+    await sim.deploy(app, { force: false });
+    await sim.approve("pay");
+    assert.equal(sim.result("r"), "paid 100");
+  }
+});
+
 test("invalid arguments and a Failure go to the model", async () => {
   const sim = await run({ tools: { pay: failing(new Failure("declined")) } }, [{ pay: { euros: "x" } }, PAY]);
   assert.match(requests[1].messages.at(-1).content, /euros/);

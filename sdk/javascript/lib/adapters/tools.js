@@ -1,6 +1,7 @@
 // Declares the tools of Vercel's AI SDK on an app, and refuses what cannot be durable.
 
 import { asSchema } from "ai";
+import { modelInputs } from "../agents/rules.js";
 import { Tool, attempt } from "../agents/tool.js";
 import { Failure, Stuck, lastLine } from "../base/errors.js";
 import * as json from "../base/json.js";
@@ -148,7 +149,8 @@ export class Toolbox {
     const timeout = declared.options.approve ? this.#options.approvalTimeout : undefined;
     return async (ctx, input, options) => {
       if (declared instanceof FrameworkTool) return declared.call(ctx.with({ timeout }), input, contextOf(options));
-      const args = declared.parameters.length > 0 ? [await parse(tool, input)] : [];
+      const args = declared.parameters.length > 0 ? [json.copy(await parse(tool, input))] : [];
+      if (json.isObject(args[0])) modelInputs.set(args[0], input);
       return ctx.with({ timeout }).call(declared.fn, ...args);
     };
   }

@@ -2,18 +2,13 @@
 
 import * as json from "../base/json.js";
 import * as time from "../base/time.js";
-import { Conversions } from "../values/conversions.js";
-import { isDiscreet, notesIn } from "../values/notes.js";
+import { notesIn } from "../values/notes.js";
 import { checkOptions, checkText } from "../values/validators.js";
 import { Reading } from "../values/values.js";
-
-/** @import { Note } from "../values/notes.js" */
-/** @import { Validator } from "../values/validators.js" */
-
-/** @typedef {Map<string, { readerOf(type?: string): { validator?: Validator } | undefined }>} Peers */
+import { ValueRules } from "./rules.js";
 
 /**
- * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ * A command has a type. An answer has local instead, which says that the asker is on this node and validates it.
  * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
  */
 
@@ -31,16 +26,11 @@ export class Reply {
   /** @type {json.Fields} */
   fields = {};
   enabled = true;
-  conversions = new Conversions();
   #typed;
-  #peers;
 
-  /**
-   * @param {json.Fields} request
-   * @param {Peers} [peers] The agents of the app.
-   */
-  constructor(request = {}, peers) {
-    this.#peers = peers;
+  /** @param {json.Fields} request */
+  constructor(request = {}, rules = new ValueRules(new Map())) {
+    this.rules = rules;
     this.#typed = Boolean(request.features?.includes("types"));
   }
 
@@ -53,11 +43,9 @@ export class Reply {
    */
   pack(value, receiver, typed = this.#typed) {
     const data = json.encode(value, typed ? "typed" : undefined);
-    const notes = this.#notesFor(receiver, data, this.conversions.notes(value));
-    if (!typed && notes.length > 0) new Reading(undefined, { data, notes }, "data").audit(receiver.agent);
-
-    // Even without notes, types tell a later receive that the sender has had converted values.
-    return typed && (notes.length > 0 || this.conversions.any()) ? { data, types: { js: notes } } : { data };
+    const notes = this.rules.commandNotes({ data, notes: this.rules.notes(value) }, receiver, this.enabled);
+    if (!typed && notes?.length) new Reading(undefined, { data, notes }, "data").audit(receiver.agent);
+    return typed && notes ? { data, types: { js: notes } } : { data };
   }
 
   /**
@@ -70,32 +58,13 @@ export class Reply {
   }
 
   /**
-   * Lets the answer to a local question have all original inputs. The receiver cannot tell which askers are local.
+   * Says that the answer to a question will be validated on this node. The receiver cannot tell which askers are local.
    * @param {json.Fields} question
    */
   askForOriginals(question) {
     if (!this.#typed || question.agent.includes("@")) return;
+    if (this.rules.strict && !this.rules.agents.has(question.agent)) return;
     question.types = { js: [...(question.types?.js ?? []), { at: [], originals: true }] };
-  }
-
-  /**
-   * Leaves out the original inputs that may be secret, unless a local receiver may need them.
-   * @param {Receiver} receiver
-   * @param {unknown} data
-   * @param {Note[]} notes
-   */
-  #notesFor({ agent, type, local = !agent.includes("@") }, data, notes) {
-    const discreet = notes.filter((note) => isDiscreet(note, data));
-    if (!local || discreet.length === notes.length) return discreet;
-
-    const reader = this.#peers?.get(agent)?.readerOf(type);
-    if (reader === undefined) return notes;
-    try {
-      const { used } = new Reading(reader.validator, { data, notes, lenient: true }, "data").prune();
-      return [...new Set([...discreet, ...used])];
-    } catch {
-      return discreet; // the receiver reports the invalid input
-    }
   }
 
   /**

@@ -10,7 +10,7 @@ import { warn } from "../base/warnings.js";
 import * as failure from "../values/failure.js";
 import { detach, notesIn } from "../values/notes.js";
 import { readPayload } from "../values/payload.js";
-import { Invalid, checkOptions, checkText, isValidator, optionalValidator } from "../values/validators.js";
+import { Changed, Invalid, checkOptions, checkText, isValidator, optionalValidator } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
 import { State, checkReturned } from "./state.js";
@@ -144,7 +144,7 @@ export class Context extends Effects {
         const request = this.#tools.request(target, positional);
         const call = {
           tool: request.name,
-          args: this.#tools.pack(request, this.#reply.conversions),
+          args: this.#tools.pack(request, this.#reply.rules),
           expires_in: timeout == null ? undefined : time.expiry(timeout),
           parallel: parallel || undefined,
         };
@@ -226,8 +226,6 @@ export class Agent {
 
 export class HandlerAgent {
   kind = "handler";
-  /** @type {import("./effects.js").Peers | undefined} The agents of the app. */
-  peers;
   /** @type {Handler[]} */
   #handlers = [];
   #state;
@@ -308,6 +306,11 @@ export class HandlerAgent {
     return this.#handlers.find(({ kind, key }) => kind !== "result" && kind !== "connect" && key === type);
   }
 
+  /** @param {string} tool */
+  validatesResult(tool) {
+    return this.#find({ type: CALL_RESULT, data: { tool } }, [])?.validator !== undefined;
+  }
+
   /** Returns the tools whose results have a handler. "*" stands for all. */
   results() {
     if (this.#handlers.some(({ key }) => key === CALL_RESULT)) return ["*"];
@@ -327,20 +330,20 @@ export class HandlerAgent {
     if (input === null) return {};
 
     // Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
-    const reply = new Reply(request, this.peers);
-    let loaded = unattended ? this.#state.loadUnattended(request.state, reply.conversions) : undefined;
+    const rules = this.#tools.newRules();
+    const reply = new Reply(request, rules);
+    let loaded = unattended ? this.#state.loadUnattended(request.state, rules) : undefined;
     if (json.isTooDeep(input)) throw new Refused(json.TOO_DEEP);
 
     const handler = this.#find(input, [request.run, request.original_name]);
     if (handler === undefined) return this.#unhandled(input, unattended);
     const label = `the handler for ${this.#toolName(handler.key)}`;
     const { fn } = handler;
-    const reading = this.#read(handler, input, label);
-    if (input.from || reading.notes.length > 0) reading.audit(`${this.name} for ${input.type}`);
-    const data = reading.handTo(reply.conversions);
-    if (!input.from && input.type !== CALL_RESULT) reply.conversions.fromOutside(reading.input, data);
+    const reading = this.#read(handler, input, label, rules);
+    if (input.from || reading.notes.length > 0) rules.audit(reading, `${this.name} for ${input.type}`);
+    const data = rules.take(reading, !input.from && input.type !== CALL_RESULT);
 
-    loaded ??= this.#state.load(request.state, reply.conversions);
+    loaded ??= this.#state.load(request.state, rules);
     const [asker, { state }] = [askerOf(input), loaded];
     try {
       const answer = fn(
@@ -378,9 +381,10 @@ export class HandlerAgent {
    * @param {Handler} handler
    * @param {json.Fields} input
    * @param {string} label Names the handler.
+   * @param {import("./rules.js").ValueRules} rules
    */
-  #read({ kind, validator }, input, label) {
-    let [data, notes] = [input.data, notesIn(input.types)];
+  #read({ kind, validator }, input, label, rules) {
+    let [data, notes] = [input.data, notesIn(rules.admit(input))];
     if (input.type === CALL_RESULT && this.#tools.byName.has(data.tool)) {
       const result = detach(data.result);
       data = { ...data, result: result.data };
@@ -392,8 +396,9 @@ export class HandlerAgent {
     try {
       if (kind === "topic" && isMessage(input))
         return readPayload(validator, input, (sent) => new Reading(validator, sent, "payload"));
-      return new Reading(validator, { data, notes, lenient: true, form: input.form }, "data");
+      return rules.check(new Reading(validator, { data, notes, lenient: true, form: input.form }, "data"));
     } catch (error) {
+      if (error instanceof Changed) throw new Stuck(`${label} cannot read its input: ${error.message}`);
       if (!(error instanceof Invalid)) throw error;
       throw new Refused(`invalid input: ${error.message}`, { summary: `invalid input in ${label}` });
     }
@@ -405,11 +410,12 @@ export class HandlerAgent {
    */
   #checkRun({ state, run, original_name, pending = [] }) {
     try {
-      this.#state.load(state);
+      const rules = this.#tools.newRules();
+      this.#state.load(state, rules, true);
       for (const input of pending) {
         const handler = this.#find(input, [run, original_name]);
         if (handler === undefined) this.#unhandled(input, true);
-        else this.#read(handler, input, "a check");
+        else this.#read(handler, input, "a handler", rules);
       }
     } catch (error) {
       if (!(error instanceof Stuck || error instanceof Refused) || !this.#definedAt) throw error;

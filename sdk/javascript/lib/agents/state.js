@@ -4,15 +4,15 @@ import { Broken, Refused, Stuck, isTransient, summary } from "../base/errors.js"
 import * as json from "../base/json.js";
 import { isJournal } from "../base/limits.js";
 import { warn } from "../base/warnings.js";
-import { Conversions } from "../values/conversions.js";
-import { attach, detach, inputNote } from "../values/notes.js";
-import { compare, get, kindOf, put, same, walk } from "../values/places.js";
-import { Invalid, decode, invalid, isValidator, validate } from "../values/validators.js";
+import { attach, detach } from "../values/notes.js";
+import { compare, kindOf, same, walk } from "../values/places.js";
+import { Changed, Invalid, decode, invalid, isValidator, validate } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { isPlain, verbatimTest } from "../values/verbatim.js";
-import { readState, substitutesFor } from "./statevalues.js";
+import { keepConverted } from "./statevalues.js";
 
 /** @import { Note } from "../values/notes.js" */
+/** @import { ValueRules } from "./rules.js" */
 
 /**
  * A state during its step.
@@ -20,7 +20,8 @@ import { readState, substitutesFor } from "./statevalues.js";
  * @property {json.Fields} state
  * @property {unknown} stored
  * @property {unknown} input What the validator has made it from.
- * @property {Conversions} conversions
+ * @property {ValueRules} rules
+ * @property {Note[]} [originals] In a strict app: the validator converts the stored state, and needs these inputs.
  * @property {boolean} [hasUnknown] Some of its objects have stored fields that the validator does not know.
  * @property {boolean} [verbatim] It has been saved as it is, so it is known to load.
  */
@@ -58,26 +59,33 @@ export class State {
 
   /**
    * @param {unknown} saved The handler may change its parts in place.
+   * @param {ValueRules} rules
+   * @param {boolean} [checking] Refuses a converted value that no handler of a strict app could change.
    * @returns {Loaded}
    */
-  load(saved, conversions = new Conversions()) {
+  load(saved, rules, checking) {
     const [{ data, notes }, migrate] = [detach(saved), this.#migrate];
+    const original = migrate && rules.strict && this.#mode === "state" ? json.copy(data) : data;
     const stored = (data !== null && migrate ? json.encode(migrate(data) ?? data) : data) ?? {};
-    if (notes.length === 0 && this.#isVerbatim(stored, true))
-      return { state: stored, stored, input: stored, conversions };
+    if (notes.length === 0 && this.#isVerbatim(stored, true)) return { state: stored, stored, input: stored, rules };
 
     try {
-      const { reading } = this.#read(stored, notes);
-      const state = reading.handTo(conversions);
+      const read =
+        this.#mode === "exact" ? this.#readExact(stored, notes) : rules.readState(this.#validator, stored, notes);
+      const originals = rules.strict && read.converts ? keepConverted(read, stored, original, checking) : undefined;
+
+      const { reading } = read;
+      const state = rules.take(reading);
       const drops = reading.verbatim ? [] : compare(stored, state).drops;
       for (const { fields, from, to } of drops) {
         json.unknownFields.set(to, Object.fromEntries(fields.map((key) => [key, from[key]])));
       }
-      return { state, stored, input: reading.input, conversions, hasUnknown: drops.length > 0 };
+      return { state, stored, input: reading.input, rules, originals, hasUnknown: drops.length > 0 };
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       const misfit = `the stored state does not fit ${this.#agent}`;
-      throw new Broken(`${misfit}: ${error.message}; convert it in migrate(old)`, { summary: misfit });
+      const remedy = error instanceof Changed ? "" : "; convert it in migrate(old)";
+      throw new Broken(`${misfit}: ${error.message}${remedy}`, { summary: misfit });
     }
   }
 
@@ -91,13 +99,12 @@ export class State {
   }
 
   /**
+   * Defaults convert nothing, so there is nothing to copy or to compare.
    * @param {unknown} data
    * @param {Note[]} notes
+   * @returns {import("./statevalues.js").StateReading}
    */
-  #read(data, notes) {
-    if (this.#mode === "state") return readState(this.#validator, data, notes);
-
-    // Defaults convert nothing, so there is nothing to copy or to compare.
+  #readExact(data, notes) {
     const { value, issues } = validate(this.#validator, data, "state");
     if (issues) throw invalid("state", issues[0]);
     return { reading: new Reading(undefined, { data, notes }, "state", () => value), kept: [] };
@@ -105,11 +112,11 @@ export class State {
 
   /**
    * @param {unknown} stored
-   * @param {Conversions} conversions
+   * @param {ValueRules} rules
    */
-  loadUnattended(stored, conversions) {
+  loadUnattended(stored, rules) {
     try {
-      return this.load(stored, conversions);
+      return this.load(stored, rules);
     } catch (error) {
       if (error instanceof Broken) throw error;
       throw new Broken(`cannot load the state of ${this.#agent}: ${summary(error)}`, { cause: error });
@@ -131,64 +138,20 @@ export class State {
 
   /** @param {Loaded} loaded */
   #encode(loaded) {
-    const { state, conversions, hasUnknown } = loaded;
+    const { state, rules, hasUnknown } = loaded;
     const plain = this.#mode === "exact" ? isPlain(state) : !hasUnknown && this.#isVerbatim(state);
     const data = { ...json.unknownFields.get(state), ...(plain ? state : json.encode(state, this.#mode)) };
-    const notes = conversions.notes(state, undefined, plain ? [] : undefined);
+    const notes = rules.notes(state, undefined, plain ? [] : undefined);
     loaded.verbatim = plain && notes.length === 0;
     if (loaded.verbatim && this.#mode === "state") return attach(data, []);
 
-    const { reading, kept } = this.#readBack(loaded, data, notes);
+    const read =
+      this.#mode === "exact" ? this.#readExact(data, notes) : rules.readState(this.#validator, data, notes, loaded);
 
-    const lost = Object.keys(state).find((key) => state[key] !== undefined && !Object.hasOwn(reading.value, key));
+    const lost = Object.keys(state).find((key) => state[key] !== undefined && !Object.hasOwn(read.reading.value, key));
     if (lost !== undefined) throw new Stuck(`state.${lost} would be lost; declare it in the state of ${this.#agent}`);
 
-    for (const note of reading.used) delete note.guess; // the state keeps the value either way
-    reading.prune().checkCollections().audit(this.#agent, state);
-
-    // A later step may pass a converted number to a tool.
-    const passing = notes.filter((note) => !note.guess);
-    return attach(data, [...reading.withSpare(passing), ...this.#convertRaw(loaded, data, kept)]);
-  }
-
-  /**
-   * @param {Loaded} loaded
-   * @param {json.Fields} data
-   * @param {Note[]} notes
-   */
-  #readBack({ state, input, conversions }, data, notes) {
-    try {
-      return this.#read(data, notes);
-    } catch (error) {
-      if (!(error instanceof Invalid) || this.#mode === "exact") throw error;
-
-      const substitutes = substitutesFor(this.#validator, { state, data, notes }, (at) => {
-        return [get(input, at), conversions.original(get(state, at.slice(0, -1)), at.at(-1))?.from?.value];
-      });
-      return this.#read(data, [...notes, ...substitutes]);
-    }
-  }
-
-  /**
-   * Converts the kept values that are certainly raw, because their objects are the input's, and warns of other new ones.
-   * @param {Loaded} loaded
-   * @param {json.Fields} data
-   * @param {import("../values/places.js").Change[]} kept
-   */
-  #convertRaw({ state, stored, conversions }, data, kept) {
-    const notes = [];
-    for (const { at, from, to } of kept) {
-      if (conversions.isRaw(get(state, at.slice(0, -1)), at.at(-1))) {
-        put(data, at, json.encode(to, "typed"));
-        notes.push(inputNote(at, from));
-      } else if (!same(from, get(stored, at))) {
-        warn(
-          `state${json.pathText(at)} of ${this.#agent} keeps the value that the handler has left, without its transform; ` +
-            "convert raw values in the handler's validator, and remove the transform from the state",
-        );
-      }
-    }
-    return notes;
+    return attach(data, rules.stateNotes(read, loaded, { data, notes }, this.#agent));
   }
 
   /**
@@ -200,7 +163,7 @@ export class State {
     try {
       const encoded = this.save(loaded);
       if (isJournal(encoded)) throw new Stuck("the state has a field that is reserved for the journals of workflows");
-      if (this.#migrate || !loaded.verbatim) this.load(json.parse(json.stringify(encoded)));
+      if (this.#migrate || !loaded.verbatim) this.load(json.parse(json.stringify(encoded)), loaded.rules);
       return encoded;
     } catch (error) {
       throw isTransient(error) ? error : new Refused(`${handler} left an invalid state`, { cause: error });

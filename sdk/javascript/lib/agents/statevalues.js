@@ -1,11 +1,12 @@
-// A state holds a validator's output, but the validator reads only input. This keeps its transforms from running again.
+// Reads a state that was stored under a converting validator, without running its transforms again.
+//
+// A strict app needs this only for the states from before it was strict, or before the validator had the transform.
 
 import * as json from "../base/json.js";
-import { unstable } from "../values/conversions.js";
-import { apply, choose, inputNote } from "../values/notes.js";
-import { compare, get, kindOf, pointerTo, put, same, touching } from "../values/places.js";
+import { apply, inputNote } from "../values/notes.js";
+import { compare, get, kindOf, put, same, touching } from "../values/places.js";
 import { transformAt } from "../values/schemas.js";
-import { Invalid, invalid, placeOf, probe } from "../values/validators.js";
+import { Changed, invalid, placeOf, probe } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 
 /** @import { Note } from "../values/notes.js" */
@@ -13,12 +14,17 @@ import { Reading } from "../values/values.js";
 /** @import { Validator } from "../values/validators.js" */
 
 /**
- * Validates a stored state. kept has the places for which no input is known, and which have the stored value in place
- * of the validator's output.
+ * @typedef {object} StateReading
+ * @property {Reading} reading
+ * @property {Change[]} kept The places without a known input, which have the stored value and not the validator's.
+ * @property {boolean} [converts] In a strict app: the validator alone does not give the state back.
+ */
+
+/**
  * @param {Validator} validator
  * @param {unknown} stored
  * @param {Note[]} notes
- * @returns {{ reading: Reading, kept: Change[] }}
+ * @returns {StateReading}
  */
 export function readState(validator, stored, notes) {
   const substitutes = notes.filter((note) => note.substitute && get(stored, note.at) !== undefined);
@@ -50,6 +56,35 @@ export function readState(validator, stored, notes) {
 }
 
 /**
+ * Returns the notes with which a strict app can store converted values again. It throws Changed for one that migrate
+ * has made.
+ * @param {StateReading} read
+ * @param {unknown} stored
+ * @param {unknown} original Before migrate.
+ * @param {boolean} [refuse] Throws for the others too.
+ */
+export function keepConverted({ reading, kept }, stored, original, refuse) {
+  const { changes } = reading.differences(stored);
+  const retyped = changes.filter(({ from, to }) => kindOf(from) !== kindOf(to));
+  const notes = [...reading.used.filter((note) => note.from), ...retyped.map(({ at, from }) => inputNote(at, from))];
+
+  checkUntouched([...kept, ...changes], stored, original);
+  if (refuse) checkUntouched([...kept, ...notes], stored, undefined);
+  return notes;
+}
+
+/**
+ * Throws Changed if a place that the validator converts has got a new value.
+ * @param {{ at: Keys }[]} converted
+ * @param {unknown} now
+ * @param {unknown} before
+ */
+export function checkUntouched(converted, now, before) {
+  const touched = converted.find(({ at }) => !same(get(now, at), get(before, at)));
+  if (touched) throw new Changed(`state${json.pathText(touched.at)}`);
+}
+
+/**
  * Trimming and truncating normalize a text, although a second pass may remove more.
  * @param {Change} change
  */
@@ -63,56 +98,36 @@ function shortensText({ from, to }) {
  * @param {unknown} state
  * @param {Keys} keys
  */
-function checkOutput(validator, state, keys) {
+export function checkOutput(validator, state, keys) {
   const { at = [], output } = transformAt(validator, keys) ?? {};
   const { issues } = output ? probe(output, get(state, at)) : {};
   if (issues) throw invalid(`state${json.pathText(at)}`, issues[0]);
 }
 
 /**
- * Returns a substitute input for each value that a transform refuses, because the handler has computed it from an
- * output: a list that was split from a text and has grown, or a sum of cents above the limit for euros.
+ * Returns the changes whose output the validator would refuse or change again. Trimming a text is not one of them.
+ * @template {Change} C
  * @param {Validator} validator
- * @param {{ state: unknown, data: unknown, notes: Note[] }} left
- * @param {(at: Keys) => unknown[]} earlierInputs
- * @returns {Note[]}
+ * @param {unknown} input
+ * @param {C[]} changes
+ * @returns {C[]}
  */
-export function substitutesFor(validator, { state, data, notes }, earlierInputs) {
-  const { input } = choose(validator, data, notes);
-  const substitutes = new Map();
+export function unstable(validator, input, changes) {
+  if (changes.length === 0) return [];
 
-  for (const issue of probe(validator, input).issues ?? []) {
-    const place = placeOf(issue, input);
-    const transform = transformAt(validator, place);
-    if (transform === undefined) continue;
-
-    const { at, schema, output, reversible } = transform;
-    const value = get(state, at);
-    checkOutput(validator, state, at);
-    const inputs = reversible && output ? [probe(output, value).value] : earlierInputs(at);
-    const note = inputNote(
-      at,
-      inputs.find((earlier) => !probe(schema, earlier).issues),
-    );
-
-    // Without a validator for the output, only the type can be checked, and a bound on the input must still hold.
-    const isAboutType = issue.code === "invalid_type" || issue.kind === "schema";
-    if (!output && !(isAboutType && (place.length === at.length || get(state, place) === undefined))) {
-      const advice = isAboutType
-        ? ""
-        : "; if the value is already converted, put its bounds in a pipe after the transform";
-      throw new Invalid(invalid("state", issue).message + advice);
-    }
-    substitutes.set(pointerTo(at), reversible ? note : { ...note, substitute: true });
+  const siblingsOf = (/** @type {C} */ c) => Object.keys(c.siblings ?? {}).map((key) => [...c.at.slice(0, -1), key]);
+  let again = json.copy(input);
+  for (const change of changes) {
+    again = put(again, change.at, change.to);
+    for (const keys of siblingsOf(change)) again = put(again, keys, undefined);
   }
 
-  const made = probe(validator, apply(input, [...substitutes.values()])).value;
-  const typed = apply(
-    data,
-    notes.filter((note) => note.type),
-  );
-  return [...substitutes.values()].filter(({ at, substitute }) => {
-    const expected = get(made, at);
-    return !substitute || expected == null || kindOf(expected) === kindOf(get(typed, at));
-  });
+  const { value, issues } = probe(validator, again);
+  if (!issues) return changes.filter(({ at, to }) => !same(get(value, at), to));
+
+  const refused = touching(issues.map((issue) => placeOf(issue, again)));
+  const isRefused = (/** @type {C} */ change) => [change.at, ...siblingsOf(change)].some(refused);
+  const others = changes.filter((change) => !isRefused(change));
+  if (others.length === changes.length) return changes;
+  return [...changes.filter(isRefused), ...unstable(validator, input, others)];
 }

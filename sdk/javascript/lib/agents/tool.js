@@ -7,16 +7,25 @@ import { currentScope, misuse, within } from "../base/scope.js";
 import { isShort } from "../base/source.js";
 import { runningLine } from "../base/stack.js";
 import { warn } from "../base/warnings.js";
-import { Conversions } from "../values/conversions.js";
-import { attach, detach, isDiscreet, typeNotes } from "../values/notes.js";
+import { attach, detach, typeNotes } from "../values/notes.js";
 import { same } from "../values/places.js";
-import { Invalid, checkOptions, checkText, isValidator, jsonSchema, optionalValidator, validate } from "../values/validators.js";
+import {
+  Changed,
+  Invalid,
+  checkOptions,
+  checkText,
+  isValidator,
+  jsonSchema,
+  optionalValidator,
+  validate,
+} from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { matchByStem, readDefaults, readParameters, signatureOf } from "./parameters.js";
 
 /** @import { Call } from "../base/scope.js" */
 /** @import { Note } from "../values/notes.js" */
 /** @import { Validator } from "../values/validators.js" */
+/** @import { ValueRules } from "./rules.js" */
 
 /**
  * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
@@ -82,6 +91,9 @@ function invokedDirectly(name) {
 }
 
 export class Tool {
+  /** @type {Tools | undefined} Those of its app. A Sim has it in another list too. */
+  owner;
+
   /**
    * @param {string} name
    * @param {ToolOptions & { params?: readonly Param[] }} options
@@ -191,10 +203,11 @@ export class Tool {
   /**
    * Returns the function's arguments for a call's JSON, or throws Invalid.
    * @param {unknown} named
+   * @param {boolean} [unchanged] The validators must not convert it.
    */
-  decode(named) {
+  decode(named, unchanged) {
     const { data, notes } = detach(named);
-    return this.#read(data, notes).map(({ value }) => value);
+    return this.#read(data, notes).map((reading) => (unchanged ? reading.checkUnchanged() : reading).value);
   }
 
   /**
@@ -218,47 +231,29 @@ export class Tool {
   /**
    * Returns the JSON of a call, with the notes that the tool needs. It throws Invalid if the tool would refuse it.
    * @param {any} named
-   * @param {Conversions} conversions
+   * @param {ValueRules} rules
    * @param {boolean} live A replay has no use for errors and warnings.
    */
-  packArguments(named, conversions, live) {
+  packArguments(named, rules, live) {
     const place = (/** @type {Note[]} */ notes, /** @type {number} */ i) =>
       notes.map((n) => ({ ...n, at: [i, ...n.at] }));
     const data = json.encode(named, "typed");
-    const notes = this.parameters.flatMap(({ name }, i) => place(conversions.notes(named?.[name], name), i));
+    const notes = this.parameters.flatMap(({ name }, i) => place(rules.notes(named?.[name], name), i));
     if (!live && notes.length === 0) return attach(data, []);
 
     const needed = this.#read(data, notes).flatMap((reading, i) => {
-      reading.prune();
-      if (live) reading.checkCollections().audit(this.name);
-      const spare = this.result ? reading.notes : []; // the function may return its argument
-      return place(reading.withSpare(spare), i);
+      return place(rules.argumentNotes(reading, this, live, named?.[this.parameters[i].name]), i);
     });
     return attach(data, needed);
   }
 
   /**
-   * @param {unknown} result
-   * @param {Conversions} conversions
-   */
-  #packResult(result, conversions) {
-    const data = json.encode(result, this.result && "typed");
-    const notes = conversions.notes(result);
-    if (!this.result && notes.length === 0) return attach(data, []);
-
-    const reading = this.#readResult({ data, notes });
-    const certain = notes.filter((note) => !note.guess);
-    const needed = reading?.prune().audit(this.name).withSpare(certain);
-    return attach(data, needed ?? notes.filter((note) => isDiscreet(note, data)));
-  }
-
-  /**
-   * The tool has acted, so only the workflow may report that the result is invalid.
+   * Returns undefined for an invalid result. Without a validator, the value is the data itself.
    * @param {import("../values/notes.js").Sent} sent
    */
-  #readResult(sent) {
+  readResult(sent) {
     try {
-      return new Reading(this.result, { ...sent, lenient: true }, "result");
+      return new Reading(this.result, { ...sent, lenient: true }, "result", this.result ? undefined : (data) => data);
     } catch {
       return undefined;
     }
@@ -271,7 +266,7 @@ export class Tool {
   warnUnvalidated(sent) {
     if (this.result === undefined) return;
 
-    const { value } = this.#readResult(sent) ?? {};
+    const { value } = this.readResult(sent) ?? {};
     if (same(value ?? null, sent.data) && typeNotes(value).length === 0) return;
     warn(
       `the result validator of ${this.name} applies only if a workflow passes the tool's function to ctx.call; ` +
@@ -289,13 +284,15 @@ export class Tool {
   async perform(named, call, fn = this.fn, own = true) {
     try {
       const { data, notes } = own ? detach(named) : { data: named, notes: [] };
-      const conversions = new Conversions();
-      const args = this.#read(own ? this.rebind(data) : data, notes, !own).map((reading) =>
-        reading.handTo(conversions),
-      );
+      const rules = /** @type {Tools} */ (this.owner).newRules();
+      const readings = this.#read(own ? this.rebind(data) : data, notes, !own);
+      if (rules.strict && notes.some((note) => note.own)) for (const reading of readings) reading.checkUnchanged();
+      const args = readings.map((reading) => rules.take(reading));
 
-      const pack = (/** @type {unknown} */ result) =>
-        own ? this.#packResult(result, conversions) : json.encode(result, this.result && "typed");
+      const pack = (/** @type {unknown} */ result) => {
+        const data = json.encode(result, this.result && "typed");
+        return own ? attach(data, rules.resultNotes({ data, notes: rules.notes(result) }, this, call.agent)) : data;
+      };
       return await attempt(call, () => fn(...args), pack);
     } catch (error) {
       // The function has not run, even if the validator is at fault.
@@ -360,9 +357,15 @@ export class Tools {
   /** @type {Map<unknown, Tool>} */
   #byFunction = new Map();
 
-  /** @param {boolean} strict As the app has declared. */
-  constructor(strict = false) {
+  /**
+   * @param {boolean} strict As the app has declared.
+   * @param {typeof ValueRules} Rules
+   * @param {import("./rules.js").Peers} agents
+   */
+  constructor(strict, Rules, agents) {
     this.strict = strict;
+    this.agents = agents;
+    this.newRules = () => new Rules(agents);
   }
 
   /** @param {Tool} tool */
@@ -371,6 +374,7 @@ export class Tools {
     const same = this.#byFunction.get(tool.fn);
     if (same) throw new TypeError(`the tools ${same.name} and ${tool.name} need different functions`);
 
+    tool.owner ??= this;
     this.byName.set(tool.name, tool);
     this.#byFunction.set(tool.fn, tool);
   }
@@ -414,16 +418,17 @@ export class Tools {
   /**
    * Returns the JSON of a request's arguments. Wrong ones for a function are the caller's bug, and not a failed call.
    * @param {{ name: string, args: unknown, tool?: Tool }} request
-   * @param {Conversions} conversions
+   * @param {ValueRules} rules
    */
-  pack({ name, args, tool }, conversions, live = true) {
+  pack({ name, args, tool }, rules, live = true) {
     const declared = this.byName.get(name);
     if (declared === undefined) return json.encode(args);
 
     try {
-      return declared.packArguments(args, conversions, live);
+      return declared.packArguments(args, rules, live);
     } catch (error) {
-      if (!tool || !live) return attach(json.encode(args, live ? undefined : "typed"), []);
+      const isBug = live && (tool || error instanceof Changed);
+      if (!isBug) return attach(json.encode(args, live ? undefined : "typed"), []);
       throw error instanceof Invalid ? new TypeError(`invalid arguments for ${name}: ${error.message}`) : error;
     }
   }

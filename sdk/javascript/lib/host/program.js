@@ -1,5 +1,6 @@
 // What an App has declared, as the server and Sim use it.
 
+import { ValueRules } from "../agents/rules.js";
 import { Tools, checkName } from "../agents/tool.js";
 import { Broken, Refused, RunFailed, StepError, Stuck, detail, isTransient, lastLine, log, summary } from "../base/errors.js";
 import * as json from "../base/json.js";
@@ -7,6 +8,7 @@ import { isJournal } from "../base/limits.js";
 import { within } from "../base/scope.js";
 import { runningLine } from "../base/stack.js";
 import { PredictingGathers } from "../guesses/gathers.js";
+import { GuessingRules } from "../guesses/values.js";
 import { WorkflowAgent } from "../workflow/agent.js";
 import { Ignored } from "./ignored.js";
 
@@ -32,14 +34,13 @@ export class Program {
   watched = new Set();
 
   constructor(strict = false) {
-    this.tools = new Tools(strict);
+    this.tools = new Tools(strict, strict ? ValueRules : GuessingRules, this.agents);
   }
 
   /** @param {AnyAgent} agent */
   add(agent) {
     if (this.agents.has(agent.name)) throw new TypeError(`there are two agents or workflows named ${agent.name}`);
     this.agents.set(checkName("agent", agent.name), agent);
-    agent.peers = this.agents;
     if (agent instanceof WorkflowAgent && !agent.tools.strict) agent.Gathers = PredictingGathers;
   }
 

@@ -2,9 +2,6 @@
 //
 // A note never skips a validator. It only offers another input for a place, and the reader takes that input if its own
 // validator makes the sent value from it. So a transform takes effect once, and the two sides need not share a schema.
-//
-// An original input may be a secret that the transform hides. A receiver in this app gets such an input only if its
-// validator needs it. A receive and another local app always get it, and NAME@NODE never does.
 
 import * as json from "../base/json.js";
 import { get, kindOf, put, same, touching, walk } from "./places.js";
@@ -22,6 +19,7 @@ import { placeOf, probe } from "./validators.js";
  * @property {Note[]} [types] Of from.
  * @property {boolean} [guess] The place only equals that output.
  * @property {boolean} [substitute] In a state: from is any valid input, because none is known to give the value.
+ * @property {boolean} [own] A strict app has sent the value to itself, so a validator must not change it.
  * @property {boolean} [originals] In a question: the asker is on this node, and validates the answer.
  */
 
@@ -37,8 +35,10 @@ import { placeOf, probe } from "./validators.js";
 const TYPES = "postrider/types";
 const VALUE = "postrider/value";
 
+/** @type {Note} */
+export const OWN = { at: [], own: true };
+
 export const JSON_KINDS = new Set(["string", "number", "boolean", "null", "array", "object"]);
-const ISO_TIME = /^\d{4}-\d\d-\d\dT/;
 const MAX_ROUNDS = 16;
 
 /** @type {Record<string, (stored: any) => unknown>} */
@@ -79,28 +79,6 @@ export function typeNotes(value) {
 export function inputNote(at, value, siblings) {
   const from = { value, siblings };
   return { at, from: json.encode(from, "typed"), ...json.withoutEmpty({ types: typeNotes(from) }) };
-}
-
-/**
- * Reports whether a note reveals nothing that a transform may have been meant to hash, mask or remove.
- * @param {Note} note
- * @param {unknown} data
- */
-export function isDiscreet({ at, from }, data) {
-  const output = get(data, at);
-  return [from?.value, ...Object.values(from?.siblings ?? {})].every((input) => {
-    if (input == null || typeof input === "boolean") return true;
-    return isText(output) ? output.includes(String(input)) : typeof input === "number";
-  });
-}
-
-/**
- * Reports whether a stored value is a string other than a time.
- * @param {unknown} stored
- * @returns {stored is string}
- */
-export function isText(stored) {
-  return typeof stored === "string" && !ISO_TIME.test(stored);
 }
 
 /**

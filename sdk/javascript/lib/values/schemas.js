@@ -14,15 +14,36 @@ import { isValidator, probe } from "./validators.js";
 function schemasAt(validator, keys) {
   let schemas = unwrap([validator]);
   for (const key of keys) {
-    const members = schemas
-      .filter((schema) => !isTransform(schema))
-      .map(definition)
-      .map((def) => {
-        return (def.shape ?? def.entries ?? def.items)?.[key] ?? def.element ?? def.item ?? def.valueType ?? def.value;
-      });
-    schemas = unwrap(members);
+    schemas = unwrap(schemas.filter((schema) => !isTransform(schema)).map((schema) => memberOf(schema, key)));
   }
   return schemas;
+}
+
+/**
+ * @param {unknown} schema
+ * @param {string | number} key
+ */
+function memberOf(schema, key) {
+  const def = definition(schema);
+  return (def.shape ?? def.entries ?? def.items)?.[key] ?? def.element ?? def.item ?? def.valueType ?? def.value;
+}
+
+/**
+ * Reports whether a schema's input has a field. It returns undefined if the schema does not show that.
+ * @param {unknown} validator
+ * @param {Keys} keys
+ * @returns {boolean | undefined}
+ */
+export function declaresField(validator, keys) {
+  if (keys.length === 0) return true;
+
+  const verdicts = unwrap([validator]).map((schema) => {
+    const [def, member] = [definition(schema), memberOf(schema, keys[0])];
+    if (def.in) return declaresField(def.in, keys);
+    if (member) return declaresField(member, keys.slice(1));
+    return def.type === "object" && !def.catchall && keys.length === 1 ? false : undefined;
+  });
+  return verdicts.includes(true) || verdicts.find((verdict) => verdict === false);
 }
 
 /**

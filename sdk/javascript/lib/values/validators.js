@@ -22,6 +22,17 @@ import { get } from "./places.js";
 /** A value does not have its declared type. The message names the field. */
 export class Invalid extends Error {}
 
+/** A validator would change a value that a strict app has sent to itself. That is a bug in the app. */
+export class Changed extends Invalid {
+  /** @param {string} field */
+  constructor(field, dropped = false) {
+    const remedy = dropped
+      ? "declare the field there, or leave it out"
+      : "convert it where it enters the app, and use a validator without the conversion here";
+    super(`${field}: the validator would ${dropped ? "drop" : "change"} a value within a strict app; ${remedy}`);
+  }
+}
+
 /**
  * @param {any} value
  * @returns {value is Validator}

@@ -1,19 +1,18 @@
 // Reads a value with a validator, and names each place that does not arrive as it was sent.
 
-import { isDeepStrictEqual } from "node:util";
 import * as json from "../base/json.js";
 import { warn } from "../base/warnings.js";
-import { unstable } from "./conversions.js";
-import { apply, choose, isDiscreet, isText } from "./notes.js";
+import { choose } from "./notes.js";
 import { repair } from "./payload.js";
 import { compare, get, isPlainCopy, kindOf, same, touching } from "./places.js";
 import { completeUnions, transformAt } from "./schemas.js";
-import { Invalid, decode, probe } from "./validators.js";
+import { Changed, Invalid, decode } from "./validators.js";
 
 /** @import { Note, Sent } from "./notes.js" */
+/** @import { Change, Keys } from "./places.js" */
 /** @import { Validator } from "./validators.js" */
 
-const MAX_SPARE_BYTES = 8192;
+const TIME_WITH_OFFSET = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
 /** A validator's output for a value that was sent. */
 export class Reading {
@@ -44,7 +43,9 @@ export class Reading {
     }
 
     const repaired = (/** @type {unknown} */ input) => (lenient ? repair(validator, input, form) : input);
-    if (notes.length > 0) ({ input: this.input, used: this.used } = choose(validator, data, notes, repaired));
+    if (notes.some((note) => !note.own)) {
+      ({ input: this.input, used: this.used } = choose(validator, data, notes, repaired));
+    }
     try {
       this.value = run(this.input);
     } catch (error) {
@@ -57,11 +58,8 @@ export class Reading {
     if (!this.verbatim) completeUnions(validator, this.input, this.value);
   }
 
-  /**
-   * Returns the value for code that may send it on.
-   * @param {import("./conversions.js").Conversions} conversions
-   */
-  handTo(conversions) {
+  /** Prepares the value for code that may change it, and returns what the validator has added or converted. */
+  unshare() {
     const { validator, input } = this;
     const changes = validator && !this.verbatim ? compare(input, this.value).changes : [];
 
@@ -71,44 +69,36 @@ export class Reading {
       if (holder) Reflect.set(holder, String(at.at(-1)), json.copy(to));
       else this.value = json.copy(to);
     }
-
-    const used = new Set(this.used);
-    conversions.inherit(
-      this.notes.filter((note) => !used.has(note)),
-      this.data,
-      this.value,
-    );
-    if (validator && changes.length > 0) conversions.learn(validator, input, changes);
-    return this.value;
-  }
-
-  /** Gives up the original inputs without which the validator has the same output. A sender need not store those. */
-  prune() {
-    const { validator, data, input } = this;
-    const changes = this.used
-      .filter((note) => note.from && !note.substitute)
-      .map((note) => {
-        const { at, from } = note;
-        return { note, at, from: from?.value, siblings: from?.siblings, to: get(data, at) };
-      });
-    if (validator === undefined || changes.length === 0) return this;
-
-    const needless = new Set(changes.map(({ note }) => note));
-    for (const { note } of unstable(validator, input, changes)) needless.delete(note);
-    if (needless.size === 0) return this;
-
-    const rest = this.used.filter((note) => !needless.has(note));
-    if (isDeepStrictEqual(probe(validator, apply(data, rest)).value, probe(validator, input).value)) this.used = rest;
-    return this;
+    return changes;
   }
 
   /**
-   * Returns the notes that the validator has needed, and those that a later one may need if they are discreet and small.
-   * @param {Note[]} spare
+   * Returns where the validator has done more than rebuild a type or add a default.
+   * @param {unknown} sent As JSON.
+   * @returns {{ changes: Change[], dropped: Keys[] }}
    */
-  withSpare(spare) {
-    const inputs = spare.filter((note) => note.from && isDiscreet(note, this.data));
-    return json.stringify(inputs).length > MAX_SPARE_BYTES ? this.used : [...new Set([...this.used, ...inputs])];
+  differences(sent = this.data) {
+    if (this.validator === undefined || this.verbatim) return { changes: [], dropped: [] };
+
+    const { changes, drops } = compare(sent, json.storable(this.value, "typed") ?? this.value);
+    const wasUndefined = touching(this.notes.filter(({ type }) => type === "undefined").map(({ at }) => at));
+    const isDefault = (/** @type {Change} */ { at, from }) => from === undefined || (from === null && wasUndefined(at));
+    return {
+      changes: changes.filter((change) => !isDefault(change) && !isSameTime(change.from, get(this.value, change.at))),
+      dropped: drops.flatMap(({ at, fields }) => fields.map((field) => [...at, field])),
+    };
+  }
+
+  /**
+   * Throws Changed for the first such difference.
+   * @param {unknown} [sent]
+   * @param {(at: Keys) => boolean} matters
+   */
+  checkUnchanged(sent, matters = () => true) {
+    const { changes, dropped } = this.differences(sent);
+    const place = [...changes.map(({ at }) => at), ...dropped].find(matters);
+    if (place) throw new Changed(this.path + json.pathText(place), dropped.includes(place));
+    return this;
   }
 
   /** Throws for a Map or a Set that would arrive as a list. */
@@ -129,11 +119,11 @@ export class Reading {
   }
 
   /**
-   * Warns of each difference from what the code has sent.
+   * Warns of each value that arrives as another type.
    * @param {string} owner The tool or the agent that declares the validator.
    */
-  audit(owner, sent = this.data) {
-    const { validator, value } = this;
+  audit(owner) {
+    const { value } = this;
     const name = (/** @type {Note["at"]} */ at) => `${this.path}${json.pathText(at)} of ${owner}`;
 
     for (const { at, type } of this.#lostTypes()) {
@@ -141,57 +131,14 @@ export class Reading {
         type === "-0" ? "add 0 to it" : "convert it before it is sent, or declare a validator for its type";
       warn(`${name(at)} is sent as ${type}, but arrives as ${type === "-0" ? 0 : kindOf(get(value, at))}; ${remedy}`);
     }
-    if (validator === undefined || this.verbatim) return this;
-
-    for (const { at } of this.used.filter((note) => note.guess && isAmbiguous(note, this.data))) {
-      warn(
-        `${name(at)} equals a value that a validator has converted, so it is not converted again; ` +
-          "a raw value could too, so remove the transform from this validator, and send only converted values",
-      );
-    }
-
-    for (const { at } of this.used.filter((note) => isText(get(this.data, note.at)) && !isDiscreet(note, this.data))) {
-      warn(`${name(at)} is stored with its original input; if that is secret, remove the transform from this validator`);
-    }
-
-    const { changes, drops } = compare(sent, value);
-    for (const { at, fields } of drops) {
-      warn(`the validator drops ${name([...at, fields[0]])}; declare the field there, or do not send it`);
-    }
-
-    for (const { at } of this.#doubtful(validator, changes)) {
-      warn(
-        `the validator changes ${name(at)}, which the code has made; if that is already converted, ` +
-          "use a validator without the transform here",
-      );
-    }
     return this;
-  }
-
-  /**
-   * Returns the changes that may be a second conversion. Normalizing a text twice does no harm.
-   * @param {Validator} validator
-   * @param {import("./places.js").Change[]} changes
-   */
-  #doubtful(validator, changes) {
-    const converted = touching(
-      this.notes.filter((note) => note.from && isAmbiguous(note, this.data)).map(({ at }) => at),
-    );
-    const doubtful = changes.filter(({ at, from, to }) => {
-      const gotDefault = from === null && to !== undefined && at.length > 0;
-      return kindOf(from) === kindOf(to) || converted(at) || gotDefault;
-    });
-
-    const texts = doubtful.filter(({ from }) => typeof from === "string");
-    return [...doubtful.filter(({ from }) => typeof from !== "string"), ...unstable(validator, this.input, texts)];
   }
 }
 
 /**
- * Reports whether a converted value could also be a raw one.
- * @param {Note} note
- * @param {unknown} data
+ * @param {unknown} text
+ * @param {unknown} date
  */
-function isAmbiguous({ at, from }, data) {
-  return [kindOf(get(data, at)), "undefined"].includes(kindOf(from?.value));
+function isSameTime(text, date) {
+  return date instanceof Date && TIME_WITH_OFFSET.test(String(text)) && Date.parse(String(text)) === date.getTime();
 }

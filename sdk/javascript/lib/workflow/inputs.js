@@ -1,7 +1,7 @@
 // Gives a workflow's inputs to its receive and select operations.
 
-import { Refused } from "../base/errors.js";
-import { Invalid } from "../values/validators.js";
+import { Refused, Stuck } from "../base/errors.js";
+import { Changed, Invalid } from "../values/validators.js";
 
 /** @import { Fields } from "../base/json.js" */
 /** @import { Execution, Open } from "./execution.js" */
@@ -48,6 +48,7 @@ export class Inputs {
         if (this.#offer(id, entry)) return;
       } catch (error) {
         if (!(error instanceof Invalid)) throw error;
+        if (error instanceof Changed) throw this.rejection(error);
         this.#markRead(entry);
         this.#execution.record(`skip ${entry.step}`);
         this.#execution.warn("workflow.input_rejected", { type: entry.type, error: `invalid input: ${error.message}` });
@@ -122,6 +123,8 @@ export class Inputs {
       }
     }
 
+    const changed = errors.find((error) => error instanceof Changed);
+    if (changed) throw this.rejection(changed);
     if (errors.length > 0 && errors.length === receivers.length) throw this.rejection(errors[0]);
   }
 
@@ -151,8 +154,13 @@ export class Inputs {
     if (index >= 0) this.unread.splice(index, 1);
   }
 
-  /** @param {Invalid} error */
-  rejection({ message }) {
+  /**
+   * Changed is a bug in the app, so the input waits for the fix.
+   * @param {Invalid} error
+   */
+  rejection(error) {
+    const { message } = error;
+    if (error instanceof Changed) return new Stuck(`${this.#execution.scheduler.waitingAt()}: ${message}`);
     if (this.#execution.journal.live) return new Refused(`invalid input: ${message}`);
     return this.#execution.journal.mismatch(this.#execution.scheduler.waitingAt(), `refuses the input (${message})`);
   }

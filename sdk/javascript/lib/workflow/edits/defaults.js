@@ -7,8 +7,9 @@ import { isDeepStrictEqual } from "node:util";
 import { Stuck } from "../../base/errors.js";
 import * as json from "../../base/json.js";
 import { pointerTo } from "../../values/places.js";
-import { Invalid, decode, validate } from "../../values/validators.js";
+import { Invalid, decode } from "../../values/validators.js";
 
+/** @import { ValueRules } from "../../agents/rules.js" */
 /** @import { Keys } from "../../values/places.js" */
 /** @import { Validator } from "../../values/validators.js" */
 
@@ -20,20 +21,26 @@ import { Invalid, decode, validate } from "../../values/validators.js";
  * @param {string} reader An operation's ID, or "start". Several receives may read one input with different validators.
  * @param {string} path
  * @param {unknown} data The entry's, as the validator should get it.
+ * @param {ValueRules} rules
+ * @param {boolean} live
  * @returns {{ value: any, keep: () => boolean }}
  */
-export function decodeEntry(validator, entry, reader, path, data) {
+export function decodeEntry(validator, entry, reader, path, data, rules, live) {
   if (validator === undefined) return { value: json.copy(data), keep: () => false };
 
+  // In doubt, a field is recorded at once or never, because recording it changes the checksums.
+  /** @type {ValueRules["readsField"]} */
+  const isDefault = (...field) => rules.readsField(...field) ?? live;
+
   const recorded = entry.defaults?.[reader] ?? {};
-  let pass = new Pass(validator, data, path, recorded);
+  let pass = new Pass(validator, data, path, recorded, isDefault);
   let value = pass.settle(data);
 
   // A transform may have computed other fields from the values that the record has replaced.
   if (pass.restored.length > 0) {
     try {
       const input = pass.restored.reduce((all, [keys, item]) => withValue(all, keys, item), json.copy(data));
-      const repeated = new Pass(validator, input, path, recorded);
+      const repeated = new Pass(validator, input, path, recorded, isDefault);
       [value, pass] = [repeated.settle(data), repeated];
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
@@ -55,7 +62,7 @@ class Pass {
   /** @type {[Keys, unknown][]} The recorded values that differ from the validator's. */
   restored = [];
 
-  /** @type {Map<string, boolean>} One verdict for a field of all items of an array, which keeps the cost linear. */
+  /** @type {Map<string, unknown>} One verdict for a field of all items of an array, which keeps the cost linear. */
   #verdicts = new Map();
   /** @type {unknown} */
   #second;
@@ -65,12 +72,14 @@ class Pass {
    * @param {unknown} input
    * @param {string} path
    * @param {json.Fields} recorded
+   * @param {ValueRules["readsField"]} isDefault
    */
-  constructor(validator, input, path, recorded) {
+  constructor(validator, input, path, recorded, isDefault) {
     this.validator = validator;
     this.input = input;
     this.path = path;
     this.recorded = recorded;
+    this.isDefault = isDefault;
   }
 
   /**
@@ -154,20 +163,12 @@ class Pass {
   }
 
   /**
-   * Tells a default from a field that a transform computes, whose value does not depend on an input field of its name.
    * @param {Keys} keys
    * @param {unknown} stored
    */
   #readsField(keys, stored) {
     const field = pointerTo(keys.map((part) => (typeof part === "number" ? 0 : part)));
-    if (!this.#verdicts.has(field)) {
-      try {
-        const { issues, value } = validate(this.validator, withValue(json.copy(this.input), keys, { probe: true }), "");
-        this.#verdicts.set(field, Boolean(issues) || !isDeepStrictEqual(json.storable(at(value, keys)), stored));
-      } catch {
-        this.#verdicts.set(field, true);
-      }
-    }
+    if (!this.#verdicts.has(field)) this.#verdicts.set(field, this.isDefault(this.validator, keys, this.input, stored));
     return this.#verdicts.get(field);
   }
 }
@@ -222,7 +223,7 @@ function keysOf(pointer) {
  * @param {any} value
  * @param {Keys} keys
  */
-function at(value, keys) {
+export function at(value, keys) {
   return keys.reduce((inner, key) => inner?.[key], value);
 }
 
@@ -232,7 +233,7 @@ function at(value, keys) {
  * @param {Keys} keys
  * @param {unknown} value
  */
-function withValue(data, keys, value) {
+export function withValue(data, keys, value) {
   if (keys.length === 0) return value;
   json.set(at(data, keys.slice(0, -1)), String(keys.at(-1)), value);
   return data;

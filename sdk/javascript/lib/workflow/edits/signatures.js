@@ -3,10 +3,11 @@
 // Arguments are stored by name, so the journal notes the names that each tool has had, and the defaults of each call.
 
 import { isDeepStrictEqual } from "node:util";
+import { modelInputs } from "../../agents/rules.js";
 import { Stuck } from "../../base/errors.js";
 import * as json from "../../base/json.js";
 import { stem } from "../../base/source.js";
-import { attach, detach } from "../../values/notes.js";
+import { OWN, attach, detach } from "../../values/notes.js";
 import { Invalid } from "../../values/validators.js";
 
 /** @import { Signature } from "../../agents/parameters.js" */
@@ -31,6 +32,10 @@ export class Signatures {
   #defaults = new Map();
   /** @type {Map<string, json.Fields>} The arguments behind each checksum. */
   #arguments = new Map();
+  /** @type {WeakSet<json.Fields>} The calls whose arguments a model has written. */
+  #fromModel = new WeakSet();
+  /** @type {[call: json.Fields, operation: { done: boolean }][]} */
+  #retried = [];
 
   /**
    * @param {import("../journal.js").Journal} journal
@@ -54,8 +59,9 @@ export class Signatures {
     for (const [key, defaults] of this.#journal.allNotes("defaults", first)) this.#defaults.set(key, defaults);
   }
 
-  /** Frees what only a replay with changed code needs. */
+  /** Follows a replay, and frees what only one with changed code needs. */
   release() {
+    for (const [call, { done }] of this.#retried.splice(0)) if (!done) this.check("an unfinished call", call);
     this.#arguments.clear();
   }
 
@@ -64,15 +70,56 @@ export class Signatures {
    * @param {Tool | undefined} tool
    * @param {unknown} args
    * @param {string} checksum
+   * @param {json.Fields} call
    */
-  note(tool, args, checksum) {
+  note(tool, args, checksum, call) {
     if (tool === undefined || tool.parameters.length === 0) return;
+    if (modelInputs.has(Object(args)[tool.parameters[0].name])) this.#fromModel.add(call);
 
     if (!this.#journal.live) this.#arguments.set(checksum, json.encode(args, "canonical"));
     if (!this.#noted.has(tool)) this.#noteSignature(tool);
 
     if (this.#journal.live) this.#noteDefaults(tool, json.encode(args, "typed"));
     else if (this.#checking) this.#checkDefaults(tool, json.encode(args, "typed"));
+  }
+
+  /**
+   * Starts a call with its retries. In a strict app, a replay has not checked the arguments that a retry sends again.
+   * @template {{ done: boolean }} T
+   * @param {json.Fields} call
+   * @param {() => T} attempt
+   * @param {(attempt: () => T) => T} start
+   */
+  guardRetries(call, attempt, start) {
+    if (!this.#tools.strict || this.#journal.live) return start(attempt);
+
+    const operation = start(() => {
+      if (this.#journal.live) this.#scheduler.guard(() => this.check("a retry", call));
+      return attempt();
+    });
+    if (this.#checking) this.#retried.push([call, operation]);
+    return operation;
+  }
+
+  /**
+   * Gives a replayed undo the notes of the stored one, which may be from before the app was strict. If the code has
+   * changed the undo, its receiver must check it.
+   * @param {import("../journal.js").Undo} undo
+   * @param {number} index
+   */
+  restoreNotes({ field, effect, name, checksum }, index) {
+    const { live, isInherited, leftover } = this.#journal;
+    if (!this.#tools.strict || live || isInherited || !leftover) return;
+
+    const matches = (/** @type {json.Fields} */ item) => item?.name === name && item.checksum === checksum;
+    const stored = matches(leftover.undo[index]) ? leftover.undo[index] : leftover.undo.find(matches);
+    if (field === "commands" && stored) effect.types = stored.effect.types;
+    if (field !== "calls" || !this.#tools.byName.get(name)?.parameters.some((p) => p.validator)) return;
+
+    const { data, notes } = detach(effect.args);
+    const older = stored ? detach(stored.effect.args).notes : [OWN];
+    const all = new Map([...notes, ...older].map((note) => [json.stringify(note), note]));
+    effect.args = attach(data, [...all.values()]);
   }
 
   /** @param {Tool} tool */
@@ -131,13 +178,14 @@ export class Signatures {
   }
 
   /**
-   * Throws if a tool would refuse the arguments of a call.
+   * Throws if a tool would refuse the arguments of a call, or convert them in a strict app.
    * @param {string} owner
    * @param {json.Fields} call
    */
   check(owner, call) {
+    const unchanged = this.#tools.strict && !this.#fromModel.has(call);
     try {
-      this.#tools.byName.get(call.tool)?.decode(this.adapt(call).args);
+      this.#tools.byName.get(call.tool)?.decode(this.adapt(call).args, unchanged);
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       throw new Stuck(`${owner} has invalid arguments for the tool ${call.tool}: ${error.message}`);

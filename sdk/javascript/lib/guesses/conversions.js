@@ -1,13 +1,13 @@
 // Remembers what the validators of one step or call have converted, to recognize those values when the code sends them on.
 
+import { unstable } from "../agents/statevalues.js";
 import * as json from "../base/json.js";
-import { JSON_KINDS, inputNote, typeNotes } from "./notes.js";
-import { get, kindOf, put, same, touching, walk } from "./places.js";
-import { placeOf, probe } from "./validators.js";
+import { JSON_KINDS, inputNote, typeNotes } from "../values/notes.js";
+import { get, kindOf, same, walk } from "../values/places.js";
 
-/** @import { Note } from "./notes.js" */
-/** @import { Change } from "./places.js" */
-/** @import { Validator } from "./validators.js" */
+/** @import { Note } from "../values/notes.js" */
+/** @import { Change } from "../values/places.js" */
+/** @import { Validator } from "../values/validators.js" */
 
 /** @typedef {{ note: Note, output: unknown, text?: string, holder: any }} Conversion text is the output's JSON. */
 
@@ -178,32 +178,4 @@ function isCopy(copy, original) {
     MAX_CANDIDATES,
   );
   return keys.length > 1 && keys.every((key) => same(copy[key], original[key]));
-}
-
-/**
- * Returns the changes whose output the validator would refuse or change again. Trimming a text is not one of them.
- * @template {Change} C
- * @param {Validator} validator
- * @param {unknown} input
- * @param {C[]} changes
- * @returns {C[]}
- */
-export function unstable(validator, input, changes) {
-  if (changes.length === 0) return [];
-
-  const siblingsOf = (/** @type {C} */ c) => Object.keys(c.siblings ?? {}).map((key) => [...c.at.slice(0, -1), key]);
-  let again = json.copy(input);
-  for (const change of changes) {
-    again = put(again, change.at, change.to);
-    for (const keys of siblingsOf(change)) again = put(again, keys, undefined);
-  }
-
-  const { value, issues } = probe(validator, again);
-  if (!issues) return changes.filter(({ at, to }) => !same(get(value, at), to));
-
-  const refused = touching(issues.map((issue) => placeOf(issue, again)));
-  const isRefused = (/** @type {C} */ change) => [change.at, ...siblingsOf(change)].some(refused);
-  const others = changes.filter((change) => !isRefused(change));
-  if (others.length === changes.length) return changes;
-  return [...changes.filter(isRefused), ...unstable(validator, input, others)];
 }
