@@ -171,7 +171,8 @@ export class Calls {
     this.#node.sim.calls.push(name);
     call.attempts++;
     const identity = { key: call.key, tenant: "default", agent: call.run.agent, run: call.run.name };
-    const outcome = await (tool?.perform(args, identity, fake) ?? attempt(identity, () => fake?.(args)));
+    const own = tool?.owner?.agents.has(call.run.agent) || !this.#node.program.agents.has(call.run.agent);
+    const outcome = await (tool?.perform(args, identity, fake, own) ?? attempt(identity, () => fake?.(args)));
     if (Object(outcome.error).name === "AssertionError") throw outcome.error; // a failed check in a fake
     if (outcome.status === "ok" && Buffer.byteLength(outcome.text) > this.#node.maxResult) {
       const text = `the tool ran, but its result exceeds the limit of ${this.#node.maxResult} bytes`;

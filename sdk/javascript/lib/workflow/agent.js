@@ -21,8 +21,6 @@ export class WorkflowAgent {
   kind = "workflow";
   pure = false;
   Gathers = Gathers;
-  /** @type {import("../agents/effects.js").Peers | undefined} The agents of the app. */
-  peers;
   declaration = new Error();
   /** @type {Set<string>} The lines with side effects that this process has logged. */
   warned = new Set();

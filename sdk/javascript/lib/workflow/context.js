@@ -410,9 +410,11 @@ export class Workflow extends Effects {
     return this.#operation(() => {
       checkOptions("ctx.call", options, ["timeout", "retry", "backoff"]);
       const { call, checksum, declared } = this.#prepare(tool, args, options.timeout);
-      const attempt = () => this.#execution.call(call, checksum, { validator: declared?.result, whole: () => operation });
+      const fields = { validator: declared?.result, whole: () => operation };
+      const attempt = () => this.#execution.call(call, checksum, fields);
+      const start = (once = attempt) => this.#withRetries(`call ${call.tool}`, once, options);
       /** @type {Operation} */
-      const operation = this.#withRetries(`call ${call.tool}`, attempt, options);
+      const operation = options.retry ? this.#execution.signatures.guardRetries(call, attempt, start) : start();
       this.#execution.branches.refuseBlindRetry(call.tool, checksum, operation);
       this.#execution.races.addCall(operation, `${call.tool} ${checksum}`, declared?.options.idempotent);
       return operation;
@@ -459,6 +461,7 @@ export class Workflow extends Effects {
   #register(undo) {
     const execution = this.#execution;
     if (execution.unattended && execution.acted.length > 0) undo.after = execution.acted.pop();
+    execution.signatures.restoreNotes(undo, execution.undo.length);
     execution.undo.push(undo);
     if (execution.reply.enabled) execution.registered.push(undo);
     execution.gathers.afterUndo();
@@ -503,13 +506,13 @@ export class Workflow extends Effects {
     // An undo gets its arguments as the action that it reverses did, even if an older SDK has converted them twice.
     const packed = journal.isInherited
       ? json.encode(args)
-      : this.#tools.pack({ name, args, tool }, reply.conversions, reply.enabled);
+      : this.#tools.pack({ name, args, tool }, reply.rules, reply.enabled);
     /** @type {json.Fields} */
     const call = { tool: name, args: packed, parallel: true };
     if (timeout != null) call.expires_in = time.expiry(timeout);
 
     const checksum = this.#checksums.of(`call ${name}`, args);
-    this.#execution.signatures.note(tool, args, checksum);
+    this.#execution.signatures.note(tool, args, checksum, call);
     return { call, checksum, declared: tool };
   }
 

@@ -387,30 +387,30 @@ export class Execution {
    * @param {string} reader An operation's ID, or "start".
    */
   read(validator, entry, reader) {
-    const { journal } = this;
+    const [{ journal }, { rules }] = [this, this.reply];
     const { data, form, encoding, text } = entry;
     const path = encoding ? "payload" : entry.kind === "result" ? "result" : "data";
     const sent = { data, form, notes: notesIn(entry.types), lenient: true, legacy: journal.isInherited };
 
     let keep = () => false;
     const decode = (/** @type {unknown} */ input) => {
-      const decoded = decodeEntry(validator, entry, reader, path, input);
+      const decoded = decodeEntry(validator, entry, reader, path, input, rules, journal.live);
       keep = decoded.keep;
       return decoded.value;
     };
     const read = (/** @type {import("../values/notes.js").Sent} */ given) => new Reading(validator, given, path, decode);
     const reading = encoding ? readPayload(validator, { data: { text, [encoding]: data } }, read) : read(sent);
+    rules.check(reading);
 
     const take = () => {
       // A tool's process has warned of its own result.
       const { agent, input } = this.#request;
       const { kind, label = reader } = this.open.get(reader) ?? {};
       const fromCode = kind !== "call" && (entry.types || (entry === journal.entry && (input === null || input.from)));
-      if (journal.live && fromCode) reading.audit(`${label} in ${agent}`);
+      if (journal.live && fromCode) rules.audit(reading, `${label} in ${agent}`);
 
       if (keep() && entry !== journal.entry) journal.text.rewrite(entry);
-      if (entry.kind !== "result" && !entry.types) this.reply.conversions.fromOutside(reading.input, reading.value);
-      return reading.handTo(this.reply.conversions);
+      return rules.take(reading, entry.kind !== "result" && !entry.types);
     };
     return { value: reading.value, take };
   }

@@ -48,7 +48,7 @@ export class Step {
     this.agent = agent;
     this.request = request;
     this.journal = new Journal(request.state, request.original_name);
-    this.reply = new Reply(request, agent.peers);
+    this.reply = new Reply(request, agent.tools.newRules());
     this.scheduler = new Scheduler(agent.declaration);
     this.execution = new Execution(request, agent, this.journal, this.reply, this.scheduler);
     this.lifecycle = new Lifecycle(agent, request, this.execution);
@@ -273,7 +273,8 @@ export class Step {
       if (!journal.aborted) throw new Stuck(json.TOO_DEEP);
     }
 
-    const { type, data, types, form } = input;
+    const { type, data, form } = input;
+    const types = this.reply.rules.admit(input);
     if (cancelled) {
       journal.next = undefined;
       return { kind: "cancel", reason: data.reason };
@@ -283,7 +284,7 @@ export class Step {
       return execution.open.get(data)?.timer || data === CHILDREN ? { kind: "timer", op: data } : undefined;
     if (type === MESSAGE) return offer(execution, input);
 
-    const result = readResult(input, this.agent.tools);
+    const result = readResult({ ...input, types }, this.agent.tools);
     if (result) {
       if (execution.open.has(result.op)) return result;
       if (type !== CANCEL_ANSWER) execution.warn("workflow.late_result", { type, id: result.op });
