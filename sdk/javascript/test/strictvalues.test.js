@@ -137,6 +137,7 @@ test("data from another app or node is converted, whatever its notes say", async
       ctx.send("a", "k", "take", o);
       await ctx.ask("child", "c", "start", o);
       await ctx.call("pay", { o });
+      assert.deepEqual(await ctx.call("quote", { o }), o); // without notes
     });
 
     const sim = await begin(new Sim([shop((ctx, o) => ctx.send("a@cloud", "k", "take", o), { seen }), other]));
