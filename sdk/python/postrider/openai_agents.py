@@ -20,12 +20,14 @@ from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
 from ._adapters.framework import AgentRun, resolved
-from ._adapters.tools import MODEL_RETRIES, FrameworkTool, Options, Source, check_approval, refusal
+from ._adapters.tools import MODEL_RETRIES, RESULT, FrameworkTool, Options, Source, check_approval, refusal
 from ._agents.tool import Call
 from ._base.errors import Failure
 from ._base.json import Object
 from ._base.time import Duration
 from ._host.app import App
+from ._values import notes as _notes
+from ._values.validators import is_plain
 from ._workflow.context import current
 
 __all__ = ["durable"]
@@ -33,6 +35,7 @@ __all__ = ["durable"]
 C = TypeVar("C")
 
 _RESPONSE = TypeAdapter(ModelResponse)
+_NOTE = "postrider/note"  # beside a tool's result
 _HISTORY = "keep result.to_input_list() in the workflow instead"
 
 # Attributes of agents and of a RunConfig.
@@ -199,6 +202,15 @@ class _Tool(FrameworkTool):
     def dump(self, result: Any) -> Any:
         return _to_json(result)
 
+    def dump_for_app(self, result: Any) -> Any:
+        """In a strict app, it adds the note with which the workflow restores instances without their validators."""
+        with contextlib.suppress(Exception):  # the framework knows more types than the SDK
+            if not self.rules.reader.guess and not is_plain(hint := _schema(self.source.function).return_annotation):
+                data, note = self.rules.result(hint, result, self.name)
+                if _notes.has(note, "instance") or "instances" in note:
+                    return {RESULT: data, _NOTE: note}
+        return self.dump(result)
+
 
 class _Runner(AgentRunner):
     """Makes every run in a workflow durable, including that of an agent as a tool."""
@@ -323,8 +335,9 @@ class _Team(agents.ModelProvider):
             except Exception as error:  # the function may have made calls
                 self._run.stop(error)
 
+        is_typed = self._run.ctx._tools.strict and not is_plain(declared.result)  # a function with @app.tool
         try:
-            result = await self._run.call(declared, json.loads(text), ctx.context, ctx.usage)
+            result = await self._run.call(declared, json.loads(text), ctx.context, ctx.usage, typed=is_typed)
         except Failure as failure:
             if tool._use_default_failure_error_function:
                 return f"error: {failure}"
@@ -332,7 +345,12 @@ class _Team(agents.ModelProvider):
                 self._run.stop(failure)
             return await resolved(tool._failure_error_function(ctx, failure))
 
+        if is_typed:
+            return result
         with contextlib.suppress(ValueError):
+            if isinstance(result, dict) and result.keys() == {RESULT, _NOTE}:
+                result, note = result[RESULT], result[_NOTE]
+                return declared.rules.reader.read(_schema(source.function).return_annotation, result, "result", note)
             if _to_json(typed := _result_type(source.function).validate_json(json.dumps(result))) == result:
                 return typed
         return result

@@ -12,9 +12,9 @@ from postrider import App, Failure, Sim, on
 PLACES = ["result", "run", "argument", "question", "timer", "state", "state", "answer", "child", "restart", "undo"]
 
 
-def travel(hint, value):
+def travel(hint, value, strict=False):
     """Returns the value as each of the PLACES has got it. Each passes on what it has got."""
-    app, seen = App(), []
+    app, seen = App(strict=strict), []
 
     def see(place, got):
         seen.append((place, got))

@@ -17,9 +17,9 @@ from conftest import step
 from hops import exactly
 
 from postrider import on
-from postrider._agents import state as _state
 from postrider._base import json as _json, warnings as _warnings
-from postrider._values import columns as _columns, transfer as _transfer, types as _types
+from postrider._guesses.values import GuessingRules
+from postrider._values import columns as _columns, types as _types
 
 
 class Color(enum.Enum):
@@ -110,11 +110,13 @@ def test_both_paths_agree(untyped):
 
 
 def compare(hint, value, untyped, rng, seed):
-    reader, written = _state._UNTYPED if untyped else _state._STORED, _columns.write(hint, value, untyped)
+    rules, written = GuessingRules(), _columns.write(hint, value, untyped)
+    reader = rules.reader._replace(state=True, annotated="tolerate", untyped=untyped)
+    changed = reader if untyped else reader._replace(annotated="check")
     _warnings._warned.clear()
     try:
         data = _json.encode(value, state=True)
-        note = _transfer.note_for(reader if untyped else _state._CHANGED, hint, value, data, "self.a", "Agent")
+        _, note = rules.field(changed, hint, value, data, "self.a", "Agent")
     except (TypeError, ValueError, ArithmeticError):
         assert written is None, seed
         return False

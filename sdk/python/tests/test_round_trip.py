@@ -11,6 +11,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import pydantic
+import pytest
 from hops import exactly, travel
 from hypothesis import HealthCheck, given, seed, settings, strategies as st
 
@@ -108,15 +109,16 @@ def types(depth):
     return st.sampled_from(LEAVES) | compose(types(depth - 1)) if depth else st.sampled_from(LEAVES)
 
 
+@pytest.mark.parametrize("strict", [False, True])
 @seed(SEED)
 @SETTINGS
 @given(st.integers(1, 3).flatmap(types).flatmap(lambda p: st.tuples(st.just(p[0]), p[1])))
-def test_a_value_arrives_everywhere_as_it_was_sent(case):
+def test_a_value_arrives_everywhere_as_it_was_sent(strict, case):
     hint, value = case
     sent = exactly(value)
     _warnings._warned.clear()
 
-    for place, got in travel(hint, value):
+    for place, got in travel(hint, value, strict):
         assert exactly(got) == sent, place
     assert _warnings._warned == set()
 

@@ -222,9 +222,10 @@ CASES = [
 
 
 @pytest.mark.parametrize("hint, value", CASES, ids=[type(value).__name__ for _, value in CASES])
-def test_a_value_arrives_as_it_was_sent(hint, value, warnings):
+@pytest.mark.parametrize("strict", [False, True])
+def test_a_value_arrives_as_it_was_sent(hint, value, strict, warnings):
     sent = exactly(value)
-    for place, got in travel(hint, value):
+    for place, got in travel(hint, value, strict):
         assert exactly(got) == sent, place
     assert warnings() == []
 

@@ -14,7 +14,7 @@ from typing import Any, Callable, NoReturn, cast
 
 from pydantic import TypeAdapter
 
-from .._agents.tool import Tool
+from .._agents.tool import ModelArguments, Request, Tool
 from .._base import errors as _errors, guard as _guard
 from .._base.errors import Cancelled, Failure, Uncertain
 from .._base.json import Object
@@ -168,12 +168,19 @@ class AgentRun:
             if isinstance(tool, FrameworkTool) and source.name not in self.options.replayed:
                 tool.pack_context(context)
 
-    async def call(self, tool: Tool, arguments: Object, context: Any, usage: Any, retry: int = 0) -> Any:
-        """Performs a tool. It raises Failure only if the tool has not acted."""
+    async def call(
+        self, tool: Tool, arguments: Object, context: Any, usage: Any, retry: int = 0, typed: bool = False
+    ) -> Any:
+        """Performs a tool, and raises Failure only if it has not acted. With typed, the result has its declared type."""
 
         def start(reserved: Object) -> Operation[Any]:
             timeout = self.options.approval_timeout if tool.approve else None
-            call = self.ctx.call(tool.name, {**without_reserved(arguments), **reserved}, timeout=timeout)
+            given = {**without_reserved(arguments), **reserved}
+            given = ModelArguments(given) if self.ctx._tools.strict else given
+            if typed:
+                call = self.ctx._call(Request(tool.name, given, tool), timeout, 0, "1s")
+            else:
+                call = self.ctx.call(tool.name, given, timeout=timeout)
             self._root._calls.append(call)
             return call
 

@@ -80,6 +80,9 @@ class FrameworkTool(Tool):
     def dump(self, result: Any) -> Any:
         raise NotImplementedError
 
+    def dump_for_app(self, result: Any) -> Any:
+        return self.dump(result)
+
     def failures(self) -> contextlib.AbstractContextManager[None]:
         """Raises Failure for the framework's own ways of saying that a tool has not acted."""
         return contextlib.nullcontext()
@@ -132,7 +135,7 @@ class FrameworkTool(Tool):
                 return _tool.finish(self.source.on_error(ctx, error))
 
         def pack(result: Any) -> Any:
-            return with_changes(self.dump(result), snapshot, usage()) if own else self.dump(result)
+            return with_changes(self.dump_for_app(result), snapshot, usage()) if own else self.dump(result)
 
         return _tool.attempt(call, invoke, pack=pack)
 

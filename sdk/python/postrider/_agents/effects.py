@@ -9,7 +9,7 @@ from typing import Any
 from .._base import json as _json, time as _time
 from .._base.json import Object
 from .._base.time import Duration
-from .._values import notes as _notes, transfer as _transfer
+from .._values import notes as _notes
 from .tool import Tools
 
 # A command whose ID has this prefix expects an answer, which is a command of one of these types.
@@ -147,12 +147,15 @@ class Effects:
         if self._carries_notes:
             return {"data": data, **_notes.field(note)}
 
-        _transfer.warn_unsent(note, place)
+        if note:
+            self._tools.rules.unsent(value, data, place, self._is_own(receiver))
         return {"data": data}
 
     def _describe(self, receiver: str, value: Any, data: Any, place: str) -> _notes.Note:
-        note = _transfer.describe(value, data, place)
-        return {**note, "validated": True} if self._tools.validators and receiver in self._tools.agents else note
+        return self._tools.rules.command(value, data, place, self._is_own(receiver))
+
+    def _is_own(self, receiver: str) -> bool:
+        return (receiver.partition("@")[0] if self._tools.strict else receiver) in self._tools.agents
 
     def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
         """Adds an effect to the reply. A workflow also records the action and its arguments in its journal."""

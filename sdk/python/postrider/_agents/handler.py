@@ -24,6 +24,7 @@ from .._base.json import Object
 from .._base.limits import VERSION_KEY
 from .._base.time import Duration
 from .._values import failure as _failure, hints as _hints, notes as _notes, payload as _payload, types as _types
+from .._values.rules import Rules
 from . import effects as _effects
 from .effects import Effects, Reply
 from .state import State, StateClass
@@ -221,7 +222,7 @@ class _Handler:
         fields = list(_hints.parameters(self.method, skip=2).values())
         return fields[0] if fields else None
 
-    def arguments(self, input: Object) -> list[Any]:
+    def arguments(self, input: Object, rules: Rules) -> list[Any]:
         if self.data is None:
             return []
         if input["data"] is None and not self.data.required:
@@ -235,15 +236,15 @@ class _Handler:
                 data.update(code=failure.get("code"), data=failure.get("data"))
             return [_types.Reader().read(Result, data, "data", {})]
         if self.trigger.kind == "topic" and _is_message(input):
-            return _payload.arguments(self.data, input)
-        return [_types.for_input(input).read(self.data.hint, input["data"], "data", _notes.of(input))]
+            return _payload.arguments(self.data, input, rules.outside)
+        return [rules.for_input(input).read(self.data.hint, input["data"], "data", _notes.of(input))]
 
 
 class HandlerAgent:
     kind = "handler"
 
     def __init__(self, cls: type[Any], name: str, tools: Tools, pure: bool, unattended: bool | None) -> None:
-        self._state = StateClass(cls)
+        self._state = StateClass(cls, tools.rules)
         self.cls = self._state.cls
         self.name, self.tools, self.pure, self.unattended = name, tools, pure, unattended
 
@@ -300,7 +301,7 @@ class HandlerAgent:
         if handler is None:
             return self._unhandled(input, reply, unattended)
         try:
-            arguments = handler.arguments(input)
+            arguments = handler.arguments(input, self.tools.rules)
         except _errors.Invalid as error:
             raise Refused(f"invalid input: {error}", f"invalid input for {handler.method.__qualname__}") from None
 
@@ -333,12 +334,14 @@ class HandlerAgent:
         """Raises unless the run's state loads and its pending inputs would be accepted. It calls no handler."""
         handler = None
         try:
-            State(self._state, request["state"])
+            state = State(self._state, request["state"])
+            if self.tools.strict and request["state"] is not None:  # an attribute in it may be impossible to store
+                state.save()
             for input in request.get("pending", []):
                 if (handler := self._find(input, request)) is None:
                     self._unhandled(input, Reply(), unattended=True)
                 else:
-                    handler.arguments(input)
+                    handler.arguments(self.tools.rules.admit(input, self.tools.agents), self.tools.rules)
         except (Stuck, Refused, _errors.Invalid) as error:
             raise Stuck(f"{error}{_stack.defined_at(handler.method if handler else self.cls)}") from None
 

@@ -20,17 +20,13 @@ from .._values import (
     columns as _columns,
     hints as _hints,
     notes as _notes,
-    records as _records,
     transfer as _transfer,
+    validators as _validators,
     values as _values,
 )
 from .._values.notes import Note
-from .._values.types import Decoded, Reader
-
-# Limits apply when a field changes, so that a new limit does not block the runs that are already beyond it.
-_STORED = Reader(state=True, annotated="tolerate")
-_CHANGED = Reader(state=True, annotated="check")
-_UNTYPED = _STORED._replace(untyped=True)
+from .._values.rules import Rules
+from .._values.types import Decoded
 
 
 class _PerRun:
@@ -44,7 +40,12 @@ class _PerRun:
 
 
 class StateClass:
-    def __init__(self, cls: type[Any]) -> None:
+    def __init__(self, cls: type[Any], rules: Rules) -> None:
+        # Limits apply when a field changes, so that a new limit does not block the runs that are already beyond it.
+        self.stored = rules.reader._replace(state=True, annotated="tolerate")
+        self.changed = self.stored._replace(annotated="check")
+        self.rules, self.strict = rules, not rules.reader.guess
+
         self.cls: Any = _as_dataclass(cls)
         self.untyped: list[str] = []  # the mutable class attributes, which a run stores once it has changed them
         self.mutable_defaults = [f for f in dataclasses.fields(self.cls) if _values.clone(f.default) is not f.default]
@@ -89,7 +90,7 @@ class State:
         if self._shared or self._has_undeclared() or self._reassigned():
             self._check_undeclared()
         fields = _hints.record_fields(self._cls)
-        state = self._encode(fields)
+        state, write = self._encode(fields), self._declared.rules.field
         notes = {name: _notes.part(self._note, name) for name in state if name not in fields} if self._note else {}
 
         try:
@@ -98,8 +99,8 @@ class State:
                     notes[name] = self._regular[name]
                 elif name in state and not _transfer.is_simple(field.hint, value := getattr(self.agent, name, None)):
                     unchanged = self._stored and name not in self._aliased and self._stored.get(name) == state[name]
-                    reader = _STORED if unchanged else _CHANGED
-                    notes[name] = _transfer.note_for(reader, field.hint, value, state[name], f"self.{name}", self._name)
+                    reader = self._declared.stored if unchanged else self._declared.changed
+                    state[name], notes[name] = write(reader, field.hint, value, state[name], f"self.{name}", self._name)
         except Invalid as error:
             raise Stuck(f"a handler of {self._name} left an invalid state: {error}") from None
 
@@ -110,7 +111,7 @@ class State:
 
     def check(self, saved: Any) -> None:
         """Loads the result of save as the next step will."""
-        if not hasattr(self._cls, "migrate") and not _records.constructor(self._cls)[1]:
+        if not hasattr(self._cls, "migrate") and not _validators.constructor(self._cls)[1]:
             saved = {name: data for name, data in saved.items() if name not in self._regular}
         State(self._declared, _json.copy(saved))
 
@@ -120,7 +121,9 @@ class State:
             value = getattr(self.agent, name)
             if type(value) is str and fields[name].hint is str:
                 state[name], self._regular[name] = value, {}
-            elif type(value) not in _json.SCALARS and (written := _columns.write(fields[name].hint, value)):
+            elif type(value) not in _json.SCALARS and (
+                written := _columns.write(fields[name].hint, value, strict=self._declared.strict)
+            ):
                 state[name], self._regular[name] = written
             else:
                 state[name] = _json.encode(value, state=True, path=f"self.{name}")
@@ -134,18 +137,20 @@ class State:
 
     def _load(self) -> Any:
         if hasattr(self._cls, "migrate"):
-            anchors = _notes.Anchors(self._stored, self._note)
+            anchors = _notes.Anchors(self._stored, self._note, self._describe if self._declared.strict else None)
             migrated = self._cls.migrate(self._stored)
             migrated = self._stored if migrated is None else migrated
-            self._stored, self._note = _as_json(migrated), anchors.note_for(migrated)
+            is_json = _columns.write(Any, migrated) is not None
+            self._stored = _copy(migrated) if is_json else _json.encode(migrated)
+            self._note = anchors.note_for(migrated, is_json)
 
         try:
-            agent = _STORED.read(self._cls, self._read_regular(), "state", self._note)
+            agent = self._declared.stored.read(self._cls, self._read_regular(), "state", self._note)
             for name in self._declared.untyped:
                 if "untyped" in (note := _notes.part(self._note, name)) and name in self._stored:
-                    data = self._stored[name]
+                    data, reader = self._stored[name], self._declared.stored._replace(untyped=True)
                     value = _columns.read(Any, _copy(data), note, untyped=True)  # data remains if a change is lost
-                    vars(agent)[name] = _UNTYPED.read(Any, data, f"state.{name}", note) if value is None else value
+                    vars(agent)[name] = reader.read(Any, data, f"state.{name}", note) if value is None else value
                     if isinstance(table := vars(agent)[name], defaultdict) and table.default_factory is None:
                         table.default_factory = getattr(getattr(self._cls, name), "default_factory", None)
         except Invalid as error:
@@ -154,6 +159,10 @@ class State:
                 f"the stored state does not fit {self._name}",
             ) from None
         return agent
+
+    def _describe(self, record: Any) -> Note:
+        note = self._declared.rules.describe(record, _json.encode(record))
+        return {"at": note.get("at", {})} if isinstance(record, self._cls) else note
 
     def _read_regular(self) -> Any:
         """Returns the stored state, in which the regular fields are decoded."""
@@ -200,14 +209,15 @@ class State:
         if "untyped" not in notes.get(name, {}) and not _is_changed(value, getattr(self._cls, name)):
             return
 
-        if written := _columns.write(Any, value, untyped=True):
+        if written := _columns.write(Any, value, untyped=True, strict=self._declared.strict):
             state[name], self._regular[name] = written
             notes[name] = {**written[1], "untyped": True}
             return
 
         try:
             data = _json.encode(value, state=True, path=path)
-            note = _transfer.note_for(_UNTYPED, Any, value, data, path, self._name)
+            reader = self._declared.stored._replace(untyped=True)
+            data, note = self._declared.rules.field(reader, Any, value, data, path, self._name)
         except (TypeError, ValueError):  # it may be a cache of connections
             problem = (
                 "cannot be stored as JSON, so its change is lost; to share it among runs, declare it as a ClassVar"
@@ -215,10 +225,6 @@ class State:
             _warnings.warn(f"{self._name}: {path}", problem)
         else:
             state[name], notes[name] = data, {**note, "untyped": True}
-
-
-def _as_json(value: Any) -> Any:
-    return _copy(value) if _columns.write(Any, value) else _json.encode(value)
 
 
 def _copy(data: Any) -> Any:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import contextvars
+import copy
 import enum
 import functools
 import inspect
@@ -22,9 +23,9 @@ from .._values import (
     jsonschema as _jsonschema,
     notes as _notes,
     pydantic as _pydantic,
-    transfer as _transfer,
-    types as _types,
+    records as _records,
 )
+from .._values.rules import Rules
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec  # type checkers include it, and Python 3.9 has none
@@ -81,6 +82,7 @@ class Tool:
         self.concurrency = concurrency
         self.exclusive = concurrency == 1  # such tools take turns on the main thread
         self.agents: Container[str] = ()  # of its app. Only they exchange type notes, with which a model could cheat.
+        self.rules = Rules()  # of its app
 
         for parameter in _hints.signature(function).parameters.values():
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
@@ -150,7 +152,7 @@ class Tool:
         """Reads the arguments of a call. own says that an agent of the app has made it."""
         arguments, note = _notes.detach(arguments) if own else (arguments, {})
         self.check_names(arguments)
-        return _types.Reader().fields(self.parameters, arguments, "", note)
+        return (self.rules.reader if own else self.rules.outside).fields(self.parameters, arguments, "", note)
 
     def check_names(self, arguments: Any) -> None:
         if not isinstance(arguments, dict):
@@ -175,13 +177,17 @@ class Tool:
             return Outcome("error", f"invalid arguments: {_errors.last_line(error)}")
 
         def pack(result: Any) -> Any:
-            return _notes.attach(*_transfer.result(self.result, result, self.name)) if own else _plain_result(result)
+            return _notes.attach(*self.rules.result(self.result, result, self.name)) if own else _plain_result(result)
 
         if fake is None:
             return attempt(call, functools.partial(self.function, **values), self.exclusive, pack)
         bound = _hints.signature(self.function).bind(**values)  # a fake may name its parameters differently
         bound.apply_defaults()
         return attempt(call, functools.partial(fake, *bound.args, **bound.kwargs), self.exclusive, pack)
+
+
+class ModelArguments(dict[str, Any]):
+    """Arguments that a language model has written, which are data from outside the app."""
 
 
 class Request(NamedTuple):
@@ -195,17 +201,19 @@ class Request(NamedTuple):
 class Tools:
     """The tools of an app."""
 
-    def __init__(self, strict: bool = False) -> None:
+    def __init__(self, strict: bool, rules: Rules) -> None:
+        self.rules = rules
         self.strict = strict  # as the app has declared
         self.by_name: dict[str, Tool] = {}
         self.agents: Container[str] = ()
-        self.validators: list[Any] = []  # those of Annotated through which the agents get their values
         self._by_function: dict[Callable[..., Any], Tool] = {}
 
     def add(self, tool: Tool) -> None:
         check_name("tool", tool.name)
         if tool.name in self.by_name:
             raise ValueError(f"there are two tools named {tool.name}")
+        if tool.agents is self.agents:  # a Sim also collects the tools of its apps
+            tool.rules = self.rules
         self.by_name[tool.name] = self._by_function[tool.function] = self._by_function[tool.guarded] = tool
 
     def has(self, function: Callable[..., Any]) -> bool:
@@ -241,21 +249,27 @@ class Tools:
         """Returns the arguments as JSON. Wrong arguments for a function are the caller's bug, and not a failed call."""
         data, tool = _json.encode(request.arguments, path=request.name), self.by_name.get(request.name)
         if tool is None:
-            _transfer.warn_unsent(_transfer.describe(request.arguments, data), f"an argument of {request.name}")
+            self.rules.unsent(request.arguments, data, f"an argument of {request.name}", own=False)
             return data
+        if isinstance(request.arguments, ModelArguments):
+            has_record = any(_records.has_record(field.hint) for field in tool.parameters.values())
+            return _notes.attach(data, {"each": {"outside": True}} if has_record else {})
 
         try:
-            return _notes.attach(data, self._note(tool, request.arguments, data))
+            return self._with_notes(tool, request.arguments, data)
         except Exception as error:
             if not check or request.tool is None:
-                return _notes.attach(data, {})
+                note = self.rules.invalid_arguments(request.arguments, data) if type(data) is dict else {}
+                return _notes.attach(data, note)
             if isinstance(error, _errors.Invalid):
                 raise TypeError(f"invalid arguments for {request.name}: {error}") from None
             raise
 
     def with_plain_result(self, request: Object) -> Object:
-        """Moves the type note of a call's result to the place where any other input has it."""
+        """Moves the type note of a call's result to the place where any other input has it, and admits those."""
         input = request["input"]
+        if input and ("types" in input or "reply_to" in input):
+            return {**request, "input": self.rules.admit(input, self.agents)}
         if not input or input["type"] != "postrider.call.result" or input["data"].get("tool") not in self.by_name:
             return request
 
@@ -265,18 +279,17 @@ class Tools:
         data = {**input["data"], "result": result}
         return {**request, "input": {**input, "data": data, **_notes.field(_notes.join([("result", note)]))}}
 
-    def _note(self, tool: Tool, arguments: Any, data: Any) -> _notes.Note:
+    def _with_notes(self, tool: Tool, arguments: Any, data: Any) -> Any:
         tool.check_names(data)
-        notes = {}
+        written, notes = copy.copy(data), {}
         for name, field in tool.parameters.items():
             if name not in data:
-                _types.Reader().fields({name: field}, data, "", {})
+                self.rules.reader.fields({name: field}, data, "", {})
                 continue
 
             value = arguments[name] if isinstance(arguments, dict) else getattr(arguments, name, data[name])
-            validated = self.validators and any(item in self.validators for item in _hints.reachable([field.hint]))
-            notes[name] = _transfer.argument(field.hint, value, data[name], name, tool.name, bool(validated))
-        return _notes.join(notes.items()) if any(notes.values()) else {}
+            written[name], notes[name] = self.rules.argument(field.hint, value, data[name], name, tool.name)
+        return _notes.attach(written, _notes.join(notes.items()) if any(notes.values()) else {})
 
 
 def check_name(what: str, name: str) -> None:

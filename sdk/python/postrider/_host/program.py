@@ -14,7 +14,9 @@ from .._base.errors import Broken, Refused, StepError, Stuck
 from .._base.json import Object
 from .._base.limits import VERSION_KEY
 from .._guesses.gathers import PredictingGathers
-from .._values import hints as _hints, jsonschema as _jsonschema, pydantic as _pydantic
+from .._guesses.values import GuessingRules
+from .._values import jsonschema as _jsonschema
+from .._values.rules import Rules
 from .._workflow import journal as _journal
 from .._workflow._cache.cache import Cache
 from .._workflow.agent import WorkflowAgent
@@ -26,7 +28,7 @@ FEATURES = {"cancel_calls", "cancellable", "detail", "parallel", "pause", "reply
 
 class Program:
     def __init__(self, strict: bool = False) -> None:
-        self.tools = Tools(strict)
+        self.tools = Tools(strict, Rules() if strict else GuessingRules())
         self.agents: dict[str, HandlerAgent | WorkflowAgent] = {}
         self.watched: set[str] = set()
         self.tools.agents = self.agents
@@ -40,6 +42,10 @@ class Program:
         self.agents[agent.name] = agent
         if isinstance(agent, WorkflowAgent) and not agent.tools.strict:
             agent.gathers = PredictingGathers
+
+    def rules_of(self, agent: str) -> Rules:
+        """Returns the rules for values in the app of an agent, which is NAME or NAME@NODE."""
+        return self.agents.get(agent.partition("@")[0], self).tools.rules
 
     def names(self) -> set[str]:
         return {*(f"the agent {name}" for name in self.agents), *(f"the tool {name}" for name in self.tools.by_name)}
@@ -59,7 +65,7 @@ class Program:
 
         sources = [hint for agent in self.agents.values() for hint in agent.hints()]
         sources += [tool.result for tool in self.tools.by_name.values()]
-        self.tools.validators = [item for item in _hints.reachable(sources) if _pydantic.is_validator(item)]
+        self.tools.rules.learn(sources)
 
     def warnings(self) -> list[str]:
         """Describes the declarations that can never take effect."""

@@ -1,4 +1,4 @@
-"""Reads and writes a regular field of a state in bulk, with the same results as types.py and transfer.py.
+"""Reads and writes a regular field of a state in bulk, with the same results as types.py and rules.py.
 
 A column has all values at one place of a type, such as the prices in a list of orders. It is checked and converted by
 loops that run in C. For anything else, including each error and warning, the caller takes the general path.
@@ -12,6 +12,7 @@ import enum
 import functools
 import json
 import math
+import types
 import typing
 import uuid
 from collections import Counter, OrderedDict, defaultdict, deque
@@ -24,10 +25,12 @@ from .._base import json as _json
 from .._base.json import SCALARS
 from . import (
     hints as _hints,
+    instances as _instances,
     notes as _notes,
     pydantic as _pydantic,
     records as _records,
     scalars as _scalars,
+    validators as _validators,
     values as _values,
 )
 from .notes import Note
@@ -39,6 +42,7 @@ Written = tuple[Column, typing.Optional[Note]]  # the JSON, and the complete not
 _MAX_DEPTH = 20
 _MAX_LENGTH = 2_000_000
 
+_NOTED = {"type", "each", "at", "keys", "maxlen", "factory", "zone", "unset", "untyped", "instance", "instances"}
 _NONE = type(None)
 _MAPPINGS = (dict, defaultdict, Counter, OrderedDict)
 _FORMATS: dict[Any, tuple[Any, Any]] = {
@@ -52,22 +56,24 @@ _FORMATS: dict[Any, tuple[Any, Any]] = {
 def read(hint: Any, data: Any, note: Note, untyped: bool = False) -> Any:
     """Returns the value for an array or an object, or None if that is irregular. It may share parts with data."""
     try:
-        return _Reader(untyped).column(hint, [data], note)[0] if type(data) in (list, dict) else None
+        return (
+            _Reader(untyped, "instances" in note).column(hint, [data], note)[0] if type(data) in (list, dict) else None
+        )
     except Exception:
         return None
 
 
-def write(hint: Any, value: Any, untyped: bool = False) -> tuple[Any, Note] | None:
+def write(hint: Any, value: Any, untyped: bool = False, strict: bool = False) -> tuple[Any, Note] | None:
     """Returns the JSON of a value and the note that it needs, or None if it is irregular. They may share parts."""
-    writer = _Writer(untyped)
+    writer = _Writer(untyped, strict)
     try:
         [data], note = writer.column(hint, [value])
     except Exception:
         return None
 
     if not writer.needs_note:
-        return data, {}
-    return None if note is None else (data, note)
+        return data, writer.marks
+    return None if note is None else (data, {**note, **writer.marks})
 
 
 class _Shape(NamedTuple):
@@ -114,15 +120,15 @@ def _shape(hint: Any, in_model: bool) -> _Shape:
 
 
 class _Reader:
-    def __init__(self, untyped: bool, in_model: bool = False) -> None:
-        self._untyped, self._in_model = untyped, in_model
+    def __init__(self, untyped: bool, instances: bool = False, in_model: bool = False) -> None:
+        self._untyped, self._instances, self._in_model = untyped, instances, in_model
 
     def column(self, hint: Any, data: Column, note: Note) -> Column:
         if not data:
             return data
 
         method, kind, parts = _shape(hint, self._in_model)
-        _require(note.keys() <= {"type", "each", "at", "keys", "maxlen", "factory", "zone", "unset", "untyped"})
+        _require(note.keys() <= _NOTED)
         if "type" in note and kind is not None and note["type"] != _notes.name(kind):
             _require(kind is dict and method == "mappings" and not self._in_model)
             _require((kind := _notes.lookup(note["type"])) in _MAPPINGS)
@@ -206,7 +212,9 @@ class _Reader:
 
     def _dataclasses(self, kind: Any, fields: dict[str, Any], data: Column, note: Note) -> Column:
         old = self._fields(fields, data)
-        return _construct(kind, {name: self.column(fields[name], old[name], _notes.part(note, name)) for name in old})
+        columns = {name: self.column(fields[name], old[name], _notes.part(note, name)) for name in old}
+        restores = (self._instances or "instance" in note) and _validators.constructor(kind)[1]
+        return _restore(kind, columns) if restores else _construct(kind, columns)
 
     def _models(self, kind: Any, fields: dict[str, Any], data: Column, note: Note) -> Column:
         rows = _Reader(untyped=False, in_model=True)._typed_dicts(dict, fields, data, note)
@@ -217,9 +225,10 @@ class _Reader:
 
 
 class _Writer:
-    def __init__(self, untyped: bool) -> None:
+    def __init__(self, untyped: bool, strict: bool) -> None:
+        self.marks: Note = {}  # for the whole value
         self.needs_note = False  # without it, a value would read back differently
-        self._untyped, self._in_model, self._depth = untyped, False, 0
+        self._untyped, self._strict, self._in_model, self._depth = untyped, strict, False, 0
 
     def column(self, hint: Any, values: Column) -> Written:
         if not values:
@@ -345,7 +354,10 @@ class _Writer:
         return self._fields({name: fields[name] for name in values[0]}, values, uniform=True)
 
     def _dataclasses(self, kind: Any, fields: dict[str, Any], values: Column) -> Written:
-        if _records.constructor(kind)[1]:
+        if self._strict and _validators.constructor(kind)[1]:
+            _require(not _instances.attributes(values[0]))  # in slots
+            self.marks["instances"] = True
+        elif _validators.constructor(kind)[1]:
             _construct(kind, {name: list(map(attrgetter(name), values)) for name in fields})
         if hasattr(values[0], "__dict__"):
             return self._fields(fields, list(map(attrgetter("__dict__"), values)))
@@ -433,7 +445,7 @@ def _rows(columns: dict[str, Column]) -> Column:
 
 def _construct(kind: Any, columns: dict[str, Column]) -> Column:
     """Builds dataclasses. A constructor of the app may check the fields, but not change them."""
-    if validates := _records.constructor(kind)[1]:
+    if validates := _validators.constructor(kind)[1]:
         kinds = set(map(type, chain.from_iterable(columns.values())))
         _require(all(k in SCALARS or k in _FORMATS or issubclass(k, enum.Enum) for k in kinds))
 
@@ -442,6 +454,17 @@ def _construct(kind: Any, columns: dict[str, Column]) -> Column:
     records = list(map(kind, *columns.values())) if by_position else [kind(**row) for row in _rows(columns)]
     for name, column in columns.items() if validates else ():
         _require(all(map(is_, map(attrgetter(name), records), column)))
+    return records
+
+
+def _restore(kind: Any, columns: dict[str, Column]) -> Column:
+    """Builds dataclasses without their constructor."""
+    records: Column = list(map(object.__new__, repeat(kind, _only(map(len, columns.values())))))
+    for name, column in columns.items():
+        member = _instances.class_member(kind, name)
+        _require(isinstance(member, types.MemberDescriptorType) or not hasattr(member, "__set__"))
+        assign: Any = setattr if kind.__setattr__ is object.__setattr__ else object.__setattr__
+        deque(map(assign, records, repeat(name), column), maxlen=0)
     return records
 
 

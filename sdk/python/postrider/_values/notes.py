@@ -12,6 +12,13 @@
 #   unchecked             the validators cannot process it at all
 #   untyped               the member of the state is a class attribute
 #   literal               the member has a dict in place of an instance
+#
+# Only from a strict app:
+#
+#   own, outside          the value comes from the app itself, or has arrived from elsewhere
+#   instance, instances   the record, or each record within the value, is restored without its validators
+#   exact                 by name, the data and the note of an instance's attributes, and of fields whose JSON is lossy
+#   lost                  the attributes that cannot be stored
 
 from __future__ import annotations
 
@@ -20,9 +27,9 @@ import os
 import sys
 import weakref
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, Callable
 
-from .._base import aliases as _aliases
+from .._base import aliases as _aliases, json as _json
 from .._base.json import Object
 
 Note = Object
@@ -63,6 +70,11 @@ def detach(data: Any) -> tuple[Any, Note]:
 def part(note: Note, key: str | int) -> Note:
     """Returns the note of an item or a member."""
     return note and (note.get("each") or note.get("at", {}).get(str(key), {}))
+
+
+def has(note: Note, mark: str) -> bool:
+    """Reports whether a value or any of its parts has a mark."""
+    return f'"{mark}":true' in _json.dumps(note)
 
 
 def join(parts: Iterable[tuple[Any, Note]], uniform: bool = False) -> Note:
@@ -112,25 +124,38 @@ def subclass(base: Any, noted: str) -> Any:
 class Anchors:
     """Keeps notes with their values while migrate moves those."""
 
-    def __init__(self, data: Any, note: Note) -> None:
-        self._note = note
+    def __init__(self, data: Any, note: Note, describe: Callable[[Any], Note] | None) -> None:
+        self._note, self._describe = note, describe  # the latter notes the instances that migrate makes
+        self._owners: dict[int, list[Object]] = {}  # by the ID of a note with attributes, the records that had it
         self._by_id: dict[int, tuple[Any, Note]] = {}  # the value is kept, so that its ID is not reused
         if note:
             self._add(data, note)
 
-    def note_for(self, data: Any) -> Note:
-        return self._note and self._find(data, self._note)
+    def note_for(self, data: Any, is_json: bool) -> Note:
+        return self._find(data, self._note) if self._note or (self._describe and not is_json) else {}
 
     def _add(self, data: Any, note: Note) -> None:
         if isinstance(data, (dict, list)) or (isinstance(data, str) and len(data) > 1):  # Python shares the others
             self._by_id[id(data)] = data, note
+        if "exact" in note and isinstance(data, dict):
+            self._owners.setdefault(id(note), []).append(dict(data))
         for key, item in _items(data):
             self._add(item, part(note, key))
 
     def _find(self, data: Any, same_place: Note) -> Note:
+        if self._describe and (hasattr(data, "__dataclass_fields__") or _json.is_model(type(data))):
+            return self._describe(data)
+
         note = self._by_id.get(id(data), (data, same_place))[1]
+        if "exact" in note and id(data) not in self._by_id and not self._is_copy(data, note):
+            note = {key: value for key, value in note.items() if key not in ("instance", "exact")}
         own = {key: value for key, value in note.items() if key not in ("at", "each")}
         return {**own, **join((key, self._find(item, part(note, key))) for key, item in _items(data))}
+
+    def _is_copy(self, data: Any, note: Note) -> bool:
+        """Reports whether a new object repeats a record that had the note, and so may have its attributes."""
+        owners = self._owners.get(id(note), [{}])
+        return any(all(owner.get(key, item) == item for key, item in _items(data)) for owner in owners)
 
 
 def _items(data: Any) -> Iterable[tuple[Any, Any]]:

@@ -19,6 +19,10 @@ def is_field(value: Any) -> bool:
     return hasattr(type(value), "is_required") and hasattr(type(value), "from_annotation")
 
 
+def is_undefined(default: Any) -> bool:
+    return default is sys.modules["pydantic_core"].PydanticUndefined
+
+
 def rules(hint: Any, metadata: Iterable[Any]) -> tuple[Any, ...]:
     """Returns the constraints and the validators among the metadata of Annotated."""
     items = [rule for item in metadata for rule in (item.metadata if is_field(item) else [item])]
@@ -92,13 +96,6 @@ def as_input(kind: Any, values: Object) -> Object:
         *parents, last = min(input_paths(name, infos.get(name)), key=len)
         functools.reduce(lambda inner, key: inner.setdefault(key, {}), parents, data)[last] = value
     return data
-
-
-def sees_all_fields(kind: Any) -> bool:
-    """Reports whether a record with validators may have one that gets the whole instance."""
-    if not _json.is_model(kind) or kind.__pydantic_post_init__:
-        return True
-    return any(v.info.mode != "before" for v in kind.__pydantic_decorators__.model_validators.values())
 
 
 def final_limits(kind: Any, name: str) -> list[Any]:

@@ -8,17 +8,26 @@ import copy
 import decimal
 import functools
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Callable
 
 from .._base import json as _json, warnings as _warnings
 from .._base.errors import Invalid, validation
 from .._base.json import Object
-from . import hints as _hints, notes as _notes, pydantic as _pydantic, validators as _validators, values as _values
+from . import (
+    hints as _hints,
+    instances as _instances,
+    notes as _notes,
+    pydantic as _pydantic,
+    validators as _validators,
+    values as _values,
+)
 from .notes import Note
 from .scalars import expect
 
 if TYPE_CHECKING:
     from .types import Reader
+
+LOST = "is an attribute that cannot be stored; make it a property or a functools.cached_property"
 
 _FACTORIES = (bool, int, float, str, list, dict, set, decimal.Decimal, collections.Counter, collections.deque)
 
@@ -38,18 +47,40 @@ def read(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note
             if key in decoded or reader.state
         }
 
+    if reader.origin == "outside":
+        return _read_outside(reader, kind, hint, value, path, note)
+
     if "type" in note:
         kind, note = _noted_class(reader, kind, value, path, note)
     if "fields" in note and type(value) is dict:
         value = {**note["fields"], **value}
 
-    restores = reader.state or "converted" in note
-    if hasattr(kind, "__dataclass_fields__"):
-        record = _read_dataclass(reader, kind, hint, expect(dict, value, path), path, note, restores)
-    else:
-        record = _read_model(reader, kind, value, path, note, restores)
+    lost = [name for name in note["lost"] if not hasattr(kind, name)] if "lost" in note else ()
+    if lost and not (reader.guess or reader.dry):
+        raise Invalid(f"{path}.{lost[0]}", LOST)
+    is_instance = reader.instances or "instance" in note or "exact" in note
+    if is_instance and not (lost and reader.guess) and not _lacks_computed(kind, value):
+        return _instances.restore(reader, kind, hint, value, path, note)
+
+    restores = (reader.state and not reader.origin) or "converted" in note
+    if reader.dry and not restores:
+        return reader.read(Any, value, path, note)
+    if reader.origin or reader.annotated in ("limits", "covered"):
+        origin = "" if restores else reader.origin
+        reader = reader._replace(annotated="convert", state=reader.state and restores, origin=origin)
+
+    try:
+        record = _validate(reader, kind, hint, value, path, note, restores)
+    except Exception:
+        if reader.guess or not restores or _is_agent(reader, path):
+            raise
+        record = _instances.restore(reader, kind, hint, value, path, note)
+        if hasattr(kind, "__post_init__"):
+            _warnings.warn(path, "is kept although __post_init__ refuses it, and may lack the attributes that it sets")
+
     if "attributes" in note:
-        (getattr(record, "__pydantic_private__", None) or vars(record)).update(_json.copy(note["attributes"]))
+        private = getattr(record, "__pydantic_private__", None)
+        (vars(record) if private is None else private).update(_json.copy(note["attributes"]))
     return record
 
 
@@ -99,45 +130,106 @@ def _noted_class(reader: Reader, declared: Any, value: Any, path: str, note: Not
     return declared, note if renamed else {key: note[key] for key in note.keys() & {"type", "at", "unset"}}
 
 
-@functools.lru_cache(maxsize=1024)
-def constructor(kind: Any) -> tuple[list[str], bool]:
-    """Returns the fields of a dataclass that its constructor does not take, and whether it runs the app's code."""
-    generated = getattr(getattr(kind.__init__, "__code__", None), "co_filename", "").startswith("<")
-    intercepts = kind.__setattr__ is not object.__setattr__ and not kind.__dataclass_params__.frozen
-    fields = _json.dataclass_fields(kind)
-    setters = any(hasattr(getattr(kind, f.name, None), "__set__") for f in fields) and not hasattr(kind, "__slots__")
-    return [f.name for f in fields if not f.init], hasattr(
-        kind, "__post_init__"
-    ) or not generated or intercepts or setters
+def _read_outside(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note) -> Any:
+    """Validates in full, with the declared class. An instance that this converts a second time is refused."""
+    sent_as = _notes.subclass(kind, note["type"]) if "type" in note else None
+    record = _validate(reader, kind, hint, value, path, note, restores=False)
+
+    if note and _json.is_model(kind) and type(value) is dict:  # Pydantic has not seen the notes of the fields
+        for name, key in (_values.members_of(kind) or {}).items():
+            if key in value and _notes.has(_notes.part(note, key), "converted"):
+                _read_field(_within_model(reader), kind, name, value, path, note)
+
+    is_instance = sent_as is not None and ("converted" in note or sent_as is not kind)
+    if is_instance and (change := _values.changed_json(value, record)) is not None:
+        raise Invalid(path + change, "would change, because an instance from another app is validated; send a dict")
+    return record
+
+
+def _validate(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note, restores: bool) -> Any:
+    if hasattr(kind, "__dataclass_fields__"):
+        return _read_dataclass(reader, kind, hint, expect(dict, value, path), path, note, restores)
+    return _read_model(reader, kind, value, path, note, restores)
+
+
+def _lacks_computed(kind: Any, value: Any) -> bool:
+    """Reports whether a class has gained a field that only its constructor can fill."""
+    names = _validators.constructor(kind)[0] if hasattr(kind, "__dataclass_fields__") and type(value) is dict else ()
+    return any(name not in value for name in names)
+
+
+def _is_agent(reader: Reader, path: str) -> bool:
+    return reader.state and "." not in path
+
+
+def _keep(build: Callable[[Object], Any], values: Object, path: str, is_agent: bool = False) -> Any:
+    """Runs a constructor for the attributes that it sets, and keeps the stored fields.
+
+    A strict app needs that for an agent, and for a record whose attributes it has not noted itself.
+    """
+    record = build(_values.clone(values))
+    changed = {name: item for name, item in values.items() if _values.difference(item, getattr(record, name, item))}
+    for name in changed if is_agent else ():
+        _warnings.warn(f"{path}.{name}", "keeps its stored value, although __post_init__ changes it; use a handler")
+    return _values.assign(record, changed)
+
+
+def _build_around(build: Callable[[Any], Any], fields: Any, path: str) -> Any:
+    """Converts a dict that holds instances. Pydantic runs their model validators again, which must not change them."""
+    parts, held = [(path, fields)], []
+    for place, part in parts:
+        if _values.members(part) is not None:
+            held.append((place, part, _values.clone(part)))
+        elif isinstance(part, dict):
+            parts += [(f"{place}.{key}", item) for key, item in part.items()]
+        elif isinstance(part, _values.ARRAYS):
+            parts += [(f"{place}[{i}]", item) for i, item in enumerate(part)]
+
+    record = build(fields)
+    for place, instance, before in held:
+        if change := _values.difference(before, instance):
+            raise Invalid(place + change.partition(" ")[0], "would be converted again; do not put instances in a dict")
+    return record
 
 
 def _read_dataclass(reader: Reader, kind: Any, hint: Any, value: Object, path: str, note: Note, restores: bool) -> Any:
     fields = _hints.record_fields(kind, hint, reader.legacy)
     is_pydantic = hasattr(kind, "__pydantic_fields__")
     annotated = "nothing" if is_pydantic else "check" if restores else "convert"
-    if annotated != reader.annotated and (is_pydantic or reader.annotated in ("check", "convert")):
+    if annotated != reader.annotated and (is_pydantic or reader.origin or reader.annotated in ("check", "convert")):
         reader = reader._replace(annotated=annotated)
 
+    if is_pydantic and reader.origin:  # which would not validate the fields of a nested instance
+        nested = [name for name, field in fields.items() if has_record(field.hint) and not _notes.part(note, name)]
+        fields = {**fields, **{name: fields[name]._replace(hint=Any) for name in nested}}
+
     decoded = reader.fields(fields, value, path + ".", note)
-    names, validates = constructor(kind)
+    names, validates = _validators.constructor(kind)
     computed = {name: decoded.pop(name) for name in names if name in decoded} if names else {}
 
     def build(values: Object) -> Any:
         return kind(**(_pydantic.as_input(kind, values) if is_pydantic and not reader.legacy else values))
 
-    is_agent = reader.state and "." not in path  # whose __post_init__ prepares each step
+    rebuild, is_agent = reader.guess or _keep, _is_agent(reader, path)  # an agent's __post_init__ prepares each step
     try:
-        record = _validators.rebuild(build, decoded, path, is_agent) if restores and validates else build(decoded)
+        if restores and validates:
+            record = rebuild(build, decoded, path, is_agent)
+        elif is_pydantic and reader.origin and note:
+            record = _build_around(build, decoded, path)
+        else:
+            record = build(decoded)
     except Exception:
-        if "unchecked" not in note:
+        if "unchecked" not in note or not reader.guess:
             with validation(path):  # entering it takes longer than the constructor
                 raise
         made = {f.name: f.default_factory() for f in _json.dataclass_fields(kind) if callable(f.default_factory)}
-        record = _validators.assign(object.__new__(kind), {**made, **decoded})
+        record = _values.assign(object.__new__(kind), {**made, **decoded})
 
     if reader.state and hasattr(record, "__dict__") and not value.keys() <= fields.keys():
         vars(record)[_json.UNKNOWN_FIELDS] = {name: value[name] for name in value if name not in fields}
-    return _validators.assign(record, computed) if computed else record
+    if computed and reader.origin and validates:  # the sender must not replace what __post_init__ has computed
+        computed = {name: item for name, item in computed.items() if not hasattr(record, name)}
+    return _values.assign(record, computed) if computed else record
 
 
 def _read_model(reader: Reader, kind: Any, value: Any, path: str, note: Note, restores: bool) -> Any:
@@ -147,10 +239,13 @@ def _read_model(reader: Reader, kind: Any, value: Any, path: str, note: Note, re
         if restores and type(data) is dict:
             model = _restore_model(parts, kind, data, path, note)
             model.model_fields_set.update(name for name, key in (_values.members(model) or {}).items() if key in data)
+        elif note and reader.origin != "outside" and "type" not in note and _notes.has(note, "instance"):
+            given = reader._replace(untyped=True, input=False).read(Any, value, path, note)
+            model = _build_around(lambda fields: kind.model_validate(fields, strict=False), given, path)
         else:
             model = _pydantic.validate(kind, value, () if "type" in note else reader.blanks)
             if "at" in note and type(data) is dict:
-                _validators.assign(model, _intact_fields(parts, model, data, path, note))
+                _values.assign(model, _intact_fields(parts, model, data, path, note))
 
     if "unset" in note:
         model.model_fields_set.difference_update(note["unset"])
@@ -187,7 +282,7 @@ def _restore_model(reader: Reader, kind: Any, data: Object, path: str, note: Not
         model = _pydantic.validate(kind, as_input({name: data[key] for name, key in keys.items()}))
         values = _intact_fields(reader, model, data, path, note)
         if len(values) == len(keys):
-            return _validators.assign(model, values)
+            return _values.assign(model, values)
 
     unread = {}  # the fields that only the model's own validators understand
     for name in [name for name in keys if name not in values]:
@@ -199,12 +294,13 @@ def _restore_model(reader: Reader, kind: Any, data: Object, path: str, note: Not
             with validation(f"{path}.{name}"):
                 _pydantic.adapter(Any, *limits).validate_python(values[name])
 
+    rebuild = reader.guess or _keep
     try:
-        return _validators.rebuild(lambda v: kind.model_validate(as_input({**unread, **v}), strict=False), values, path)
+        return rebuild(lambda v: kind.model_validate(as_input({**unread, **v}), strict=False), values, path)
     except Exception:
-        if model is None and ("unchecked" not in note or unread):
+        if model is None and ("unchecked" not in note or unread or not reader.guess):
             raise
-    return _validators.assign(kind.model_construct(**values) if model is None else model, values)
+    return _values.assign(kind.model_construct(**values) if model is None else model, values)
 
 
 def _read_field(reader: Reader, kind: Any, name: str, data: Object, path: str, note: Note) -> Any:
@@ -224,7 +320,7 @@ def _intact_fields(reader: Reader, model: Any, data: Object, path: str, note: No
         if _notes.part(note, key):
             with contextlib.suppress(Exception):  # the field has a serializer, or no type
                 noted = _read_field(reader._replace(exact=True), type(model), name, data, path, note)
-                trial = _pydantic.dump(_validators.assign(copy.copy(model), {name: noted}))
+                trial = _pydantic.dump(_values.assign(copy.copy(model), {name: noted}))
                 if trial[key] == data[key]:
                     intact[name] = noted
     return intact

@@ -10,7 +10,6 @@ import enum
 import functools
 import operator
 import re
-import types
 import typing
 from typing import Annotated, Any, NamedTuple, Union
 
@@ -18,12 +17,12 @@ from .._base import json as _json, warnings as _warnings
 from .._base.errors import Invalid, validation
 from .._base.json import Object
 from . import (
+    annotated as _annotated,
     hints as _hints,
     notes as _notes,
     pydantic as _pydantic,
     records as _records,
     scalars as _scalars,
-    validators as _validators,
     values as _values,
 )
 from .keys import TypedKeys
@@ -42,6 +41,8 @@ MAPPINGS: dict[Any, Any] = {
     abc.MutableMapping: dict,
 }
 
+_MARKS = frozenset({"own", "outside", "instances"})
+
 
 class Decoded(NamedTuple):
     """Takes the place of a field's JSON that has already been read."""
@@ -50,16 +51,32 @@ class Decoded(NamedTuple):
 
 
 class Reader(NamedTuple):
-    """The rules for reading a value, which depend on where it comes from."""
+    """The rules for reading a value, which depend on where it comes from.
+
+    annotated says what the metadata of Annotated does:
+
+      convert           it applies in full
+      preserve          it applies in full, but a change is an error
+      limits, covered   in a field of an instance, only the limits apply, or nothing does
+      check, tolerate   the value has passed it before; it is checked again, or not refused at all
+      nothing           Pydantic applies it
+    """
 
     state: bool = False  # its records have been validated before, and keep their unknown fields
     input: bool = False  # a null that a field refuses counts as absent
     text: bool = False  # a string may spell a number, a boolean or an absent value
     legacy: bool = False  # it is replayed from a journal before version 4
-    annotated: str = "convert"  # what the metadata of Annotated does: convert, check, tolerate or nothing
+    annotated: str = "convert"
     untyped: bool = False  # the note supplies the types that the hint lacks
     exact: bool = False  # each part must have its noted type
     in_model: bool = False  # Pydantic has written it
+    origin: str = ""  # own or outside, if a strict app knows that
+    instances: bool = False  # each record was an instance, also without a note
+    dry: bool = False  # no validator runs, so a dict for an instance stays a dict
+    guess: Any = None  # in an app that is not strict, rebuilds a record whose fields are already converted
+
+    def for_input(self, text: bool = False) -> Reader:
+        return _for_input(self, text)
 
     @property
     def blanks(self) -> tuple[Any, ...]:
@@ -71,9 +88,12 @@ class Reader(NamedTuple):
             return value if type(value) is hint and hint in _json.SCALARS else self._convert(hint, value, path, note)
 
         if "literal" in note and self.state:
-            return Reader(annotated=self.annotated).read(hint, value, path, note)
+            return Reader(annotated=self.annotated, guess=self.guess).read(hint, value, path, note)
 
-        checks = "validated" in note and self.annotated == "convert"
+        if not _MARKS.isdisjoint(note):
+            return self._marked(note).read(hint, value, path, {key: note[key] for key in note.keys() - _MARKS})
+
+        checks = "validated" in note and self.annotated == "convert" and self.origin != "outside"
         result = (self._replace(annotated="check") if checks else self)._convert(hint, value, path, note)
         kind = type(result)
         if self.exact and "type" in note and _notes.subclass(kind, note["type"]) is not kind:
@@ -112,6 +132,15 @@ class Reader(NamedTuple):
                 decoded[name] = default
         return decoded
 
+    def _marked(self, note: Note) -> Reader:
+        """Returns the reader for a value with the marks of a strict app. Within data from outside, no mark counts."""
+        if self.origin == "outside":
+            return self
+        if "outside" in note:
+            return self._replace(origin="outside", annotated="convert")
+        reader = self._replace(origin="own", annotated="preserve") if "own" in note else self
+        return reader._replace(instances=True) if "instances" in note else reader
+
     def _convert(self, hint: Any, value: Any, path: str, note: Note) -> Any:
         if hint is Any or hint is object:
             return self._any(value, path, note) if note else _json.copy(value)
@@ -122,7 +151,7 @@ class Reader(NamedTuple):
 
         origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
         if origin is Annotated:
-            return self._annotated(arguments[0], arguments[1:], value, path, note)
+            return _annotated.read(self, arguments[0], outermost(arguments[0]), arguments[1:], value, path, note)
         if origin in _hints.UNIONS:
             return self._union(arguments, value, path, note)
         if origin in COLLECTIONS or _hints.is_named_tuple(origin):
@@ -158,35 +187,6 @@ class Reader(NamedTuple):
             _warnings.warn(path, f"was sent as {note['type']}, but arrives as plain JSON; declare its type")
         parts = {key: item for key, item in note.items() if key != "type"}
         return self._convert(type(value), value, path, parts)
-
-    def _annotated(self, hint: Any, metadata: tuple[Any, ...], value: Any, path: str, note: Note) -> Any:
-        rules = () if self.legacy or self.annotated == "nothing" else _pydantic.rules(outermost(hint), metadata)
-        if not rules:
-            return self.read(hint, value, path, note)
-
-        adapter = _pydantic.adapter(outermost(hint), *rules)
-        parsers = [r for r in rules if _pydantic.is_validator(r) and type(r).__name__ != "AfterValidator"]
-        if self.annotated == "convert" and parsers and "type" not in note:
-            with validation(path):
-                parsed = adapter.validate_python(_json.copy(value))
-            return self.read(hint, _json.encode(parsed), path, {}) if type(parsed) in (dict, list) else parsed
-
-        read = self.read(hint, value, path, note)
-        with validation(path):
-            if self.annotated == "convert":
-                valid = adapter.validate_python(_values.clone(read))
-                return valid if valid != read or _values.difference(read, valid) else read
-
-            adapter = _pydantic.adapter(outermost(hint), *(rule for rule in rules if rule not in parsers))
-
-            def build(fields: Object) -> Any:
-                return types.SimpleNamespace(**{name: adapter.validate_python(fields[name]) for name in fields})
-
-            parent, _, name = path.rpartition(".")
-            with contextlib.suppress(*[Exception] if self.annotated == "tolerate" else []):
-                valid = getattr(_validators.rebuild(build, {name: read}, parent), name)
-                return valid if _values.difference(read, valid) else read
-        return read
 
     def _union(self, alternatives: tuple[Any, ...], value: Any, path: str, note: Note) -> Any:
         if len(alternatives) == 2 and alternatives[1] is type(None) and value != "":
@@ -294,12 +294,12 @@ class Reader(NamedTuple):
             return reader.read(hint, int(key), path, note) if is_integer else key
 
 
-INPUT, TEXT = Reader(input=True), Reader(input=True, text=True)
+INPUT = Reader(input=True)
 
 
-def for_input(input: Object) -> Reader:
-    """Returns the reader for the data of an input, or of its journal entry."""
-    return TEXT if input.get("form") else INPUT
+@functools.cache
+def _for_input(reader: Reader, text: bool) -> Reader:
+    return reader._replace(input=True, text=text)
 
 
 def outermost(hint: Any) -> Any:

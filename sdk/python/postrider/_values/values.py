@@ -19,6 +19,7 @@ from .._base.json import SCALARS, Object
 from .keys import TypedKeys
 
 ARRAYS = (list, tuple, set, frozenset, deque)
+PLAIN_DICTS = {dict, TypedKeys}
 _ATOMS = (
     str,
     int,
@@ -196,3 +197,27 @@ def _container_difference(sent: Any, got: Any) -> str | None:
 
     found = next(filter(None, map(difference, sent, got)), None)
     return found and f"[]{found}"
+
+
+def assign(record: Any, values: Object) -> Any:
+    for name, value in values.items():
+        object.__setattr__(record, name, value)
+    return record
+
+
+def changed_json(data: Any, value: Any) -> str | None:
+    """Returns the path at which a value no longer has the JSON data. It may have more members, and other classes."""
+    if type(value) not in (dict, list):
+        try:
+            value = _json.encode(value, lossy=True)
+        except (TypeError, ValueError):  # such as a Path that was made from its text
+            value = str(value)
+
+    if type(data) is dict and type(value) is dict:
+        items = {_json.encode_key(key): item for key, item in value.items()}
+        changes = ((f".{key}", changed_json(data[key], items[key]) if key in items else "") for key in data)
+    elif type(data) is list and type(value) is list and len(data) == len(value):
+        changes = ((f"[{i}]", change) for i, change in enumerate(map(changed_json, data, value)))
+    else:
+        return None if data == value else ""
+    return next((place + change for place, change in changes if change is not None), None)

@@ -10,15 +10,19 @@ from collections.abc import Iterator
 from typing import Any, Callable, NamedTuple
 
 from ..._base import json as _json, warnings as _warnings
+from ..._base.errors import Invalid
 from ..._base.json import Object
 from ..._values import (
+    hints as _hints,
+    instances as _instances,
     notes as _notes,
     payload as _payload,
     pydantic as _pydantic,
-    transfer as _transfer,
-    types as _types,
+    validators as _validators,
     values as _values,
 )
+from ..._values.rules import Rules
+from ..._values.types import Reader
 from ..checksums import Checksums
 from ..journal import Journal
 
@@ -43,8 +47,12 @@ class _Field(NamedTuple):
 
 
 class Defaults:
-    def __init__(self, journal: Journal) -> None:
-        self._journal = journal
+    def __init__(self, journal: Journal, rules: Rules) -> None:
+        self._journal, self.rules = journal, rules
+        self._validated = rules.reader._replace(annotated="check")
+        self._strict = not rules.reader.guess
+        self._was_strict = False  # when the entry was written
+        self._strict_tags: set[str] = set()  # of such entries
         self.lost: list[str] = []  # the parameters whose earlier default an undo needs
         self.checksums = Checksums()
         self._outdated = False  # the checksum has used a former default
@@ -53,6 +61,12 @@ class Defaults:
         self._unchanged: set[type] = set()  # the classes whose defaults are the recorded ones
 
     def begin(self, entry: Object) -> None:
+        if self._journal.live and self._was_strict != self._strict:
+            entry["strict"] = self._strict
+        self._was_strict = entry.get("strict", self._was_strict)
+        if self._was_strict:
+            self._strict_tags.add(entry["tag"])
+
         if KEY in entry:
             self._recorded.update(entry[KEY])
             self._unchanged.clear()
@@ -64,12 +78,19 @@ class Defaults:
         if kind in _json.SCALARS and (hint is kind or hint is Any) and "types" not in entry and not is_message:
             return entry["data"]
 
-        reader = _transfer.RESULT if entry["kind"] == "result" else _types.for_input(entry)
-        reader = _types.Reader(legacy=True) if self._journal.legacy else reader
+        if "validated" in entry and entry["validated"]["classes"] == _classes(hint):
+            with contextlib.suppress(Invalid):  # the class may have gained a field that only the input has
+                return self._decode_validated(hint, entry)
+
+        reader = self._reader(entry)
         data, note = entry["data"], _notes.of(entry)
 
         def read() -> Any:
-            return _payload.of_entry(hint, entry) if is_message else reader.read(hint, data, path, note)
+            return (
+                _payload.of_entry(hint, entry, self.rules.outside)
+                if is_message
+                else reader.read(hint, data, path, note)
+            )
 
         value = read()
         if hint is Any or type(value) in _json.SCALARS:
@@ -83,11 +104,35 @@ class Defaults:
                     self._journal.rewritten(entry)
         return read() if restored else value
 
+    def _decode_validated(self, hint: Any, entry: Object) -> Any:
+        recorded = {"kind": "result", "data": entry["data"], **entry["validated"]}
+        value = self.decode(hint, recorded, "data")
+        if _pin_factories(recorded["data"], value):
+            self._journal.rewritten(entry)
+        return value
+
+    def _reader(self, entry: Object) -> Reader:
+        if self._journal.legacy:
+            return self.rules.reader._replace(legacy=True)
+        if entry["kind"] != "result":
+            return self.rules.for_input(entry)
+
+        # A strict app notes each of its results that a validator could change, so any other is an operator's.
+        if "types" not in entry and entry.get("op", "").partition(".")[0] in self._strict_tags:
+            return Rules.outside
+        return self._validated
+
     def pin(self, hint: Any, entry: Object, value: Any) -> Any:
         """Makes every replay get the value that the workflow takes from an entry, and returns that value."""
         if hint is Any or not (isinstance(entry["data"], (dict, list)) or entry.get("encoding") == "text"):  # a form
             return value
-        if self._journal.live:
+        if "validated" in entry:
+            with contextlib.suppress(Invalid):
+                is_renamed = entry["validated"]["classes"] != _classes(hint)
+                return self._decode_validated(hint, entry) if is_renamed else value
+        elif self._journal.live:
+            if self._strict and not _validators.is_plain(hint) and self._pin_instances(hint, entry, value):
+                return value
             self._journal.faithful &= self._pin_value(hint, entry, value)
         elif "value" in entry:
             return self.pin(hint, entry["value"], self.decode(hint, entry["value"], "data"))
@@ -95,6 +140,21 @@ class Defaults:
         if _pin_factories(entry["data"], value):
             self._journal.rewritten(entry)
         return value
+
+    def _pin_instances(self, hint: Any, entry: Object, value: Any) -> bool:
+        """Records the output of validators, so that no replay runs them. It reports whether that was possible."""
+        with contextlib.suppress(Exception), _warnings.quiet():  # JSON cannot hold a secret
+            data, note = self.rules.result(hint, value, "")
+            note = {key: item for key, item in note.items() if key != "own"}
+            if not _instances.same(value, self._validated.read(hint, data, "", note)):
+                return False
+
+            changed = {} if _instances.same(data, entry["data"]) else {"data": data}
+            if changed or {**note, "own": True} != _notes.of(entry):
+                entry["validated"] = {"classes": _classes(hint), **changed, **_notes.field(note)}
+                self._journal.rewritten(entry)
+            return True
+        return False
 
     def _pin_value(self, hint: Any, entry: Object, value: Any) -> bool:
         """Records a value that its data would not give again, such as a validator's ID. It reports if a replay gets it."""
@@ -104,8 +164,8 @@ class Defaults:
             if not _values.difference(value, again := self.decode(hint, trial, "")):
                 return not (pinned and _values.difference(again, value))
 
-            data, note = _transfer.result(hint, value, "")
-            if not _values.difference(value, again := _transfer.RESULT.read(hint, data, "", note)):
+            data, note = self.rules.result(hint, value, "")
+            if not _values.difference(value, again := self._validated.read(hint, data, "", note)):
                 entry["value"] = {"kind": "result", "data": data, **_notes.field(note)}
                 self._journal.rewritten(entry)
                 return not _values.difference(again, value)
@@ -198,6 +258,11 @@ def recorded_arguments(journal: Journal, tool: str, defaults: Object) -> Object:
     return {
         name: old for name, old in earlier.items() if not isinstance(old, list) and not _equals(defaults[name], old)
     }
+
+
+def _classes(hint: Any) -> str:
+    """Identifies the type of a wait. Other waits may have read the same entry as other types, and declined it."""
+    return _json.digest([kind.__name__ for kind in _hints.reachable([hint]) if isinstance(kind, type)])
 
 
 def _pin_factories(data: Any, value: Any) -> bool:
