@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from .._agents import effects as _effects
 from .._base.errors import Failure
 from .._base.json import Object
-from .._values import failure as _failure, transfer as _transfer
+from .._values import failure as _failure
 from .run import Input, Run
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ class Questions:
         reply, asker = _effects.Reply(), _effects.asker(input)
         try:
             answer = self._node.fakes[fake.agent](input["type"], input["data"])
-            reply.answer(asker, _effects.ANSWER, **_transfer.content(answer))
+            reply.answer(asker, _effects.ANSWER, **self._node.program.rules_of(input["from"]["agent"]).content(answer))
         except Failure as failure:
             reply.answer(asker, _effects.FAILED_ANSWER, _failure.answer(failure))
         for command in reply.fields.get("commands", []):

@@ -13,7 +13,7 @@ from .._base.names import run_name
 from .._base.time import Duration
 from .._host.app import App
 from .._host.program import Program
-from .._values import notes as _notes, transfer as _transfer
+from .._values import notes as _notes
 from . import cron as _cron, refusals as _refusals
 from .node import Node, Paused
 from .run import NODE, Command, DeadLetter, Event, Input, Message, Record, Run
@@ -60,7 +60,7 @@ class Sim(Record):
     def send(self, agent: str, run: str, type: str = "message", data: Any = None, *, form: bool = False) -> None:
         """Sends an input, as postrider send does. With form, data has the fields of an HTTP form."""
         self._node.check_agent(agent)
-        fields = {"type": type, **_transfer.content(data), "source": "cli"}
+        fields = {"type": type, **self._node.program.rules_of(agent).content(data), "source": "cli"}
         _refusals.check_input({"agent": agent, "run": run, **fields}, MAX_INPUT)
         self._node.arrive(Input(agent, run, {**fields, "source": "http", "form": True} if form else fields))
         self._node.settle()
@@ -163,7 +163,7 @@ class Sim(Record):
         declared = self._node.program.tools.by_name.get(tool)
         own = declared is not None and call.run.agent in declared.agents
         data = (
-            _notes.attach(*_transfer.result(declared.result, result, tool))
+            _notes.attach(*declared.rules.resolution(declared.result, result, tool))
             if declared and own
             else _json.encode(result)
         )

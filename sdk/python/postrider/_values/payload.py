@@ -13,12 +13,12 @@ from .._base.errors import Invalid
 from .._base.json import Object
 from . import hints as _hints, records as _records
 from .scalars import PADDING
-from .types import INPUT, TEXT
+from .types import INPUT, Reader
 
 _FORM = re.compile(r"[\w.%\[\]-]+=[^&=]*(&[\w.%\[\]-]+=[^&=]*)*&?")
 
 
-def arguments(parameter: _hints.Field, input: Object) -> list[Any]:
+def arguments(parameter: _hints.Field, input: Object, reader: Reader = INPUT) -> list[Any]:
     """Returns the handler's argument, or nothing if its default applies."""
     message, hint = input["data"], parameter.hint
     if hint is bytearray:
@@ -35,11 +35,11 @@ def arguments(parameter: _hints.Field, input: Object) -> list[Any]:
     if not isinstance(text, str):  # a node before 0.4.0, or an entry whose text is its compact JSON
         text = _json.dumps(value)
     if bytes not in kinds:
-        return _read(parameter, kinds, value, text)
+        return _read(parameter, kinds, value, text, reader)
 
     for other in [kind for kind in kinds if kind is not bytes]:
         with contextlib.suppress(Invalid):
-            return [INPUT.read(other, value, "payload", {})]
+            return [reader.for_input().read(other, value, "payload", {})]
     return [_bytes(hint, _json.utf8(text))]
 
 
@@ -48,8 +48,8 @@ def input_of(entry: Object) -> Object:
     return {"data": {entry["encoding"]: entry["data"]}, "payload": entry.get("text")}
 
 
-def of_entry(hint: Any, entry: Object) -> Any:
-    return arguments(_hints.Field(hint, True), input_of(entry))[0]
+def of_entry(hint: Any, entry: Object, reader: Reader) -> Any:
+    return arguments(_hints.Field(hint, True), input_of(entry), reader)[0]
 
 
 def _bytes(hint: Any, payload: bytes) -> Any:
@@ -58,20 +58,20 @@ def _bytes(hint: Any, payload: bytes) -> Any:
     return INPUT._replace(untyped=True).read(hint, _json.encode(payload), "payload", {"type": "builtins:bytes"})
 
 
-def _read(parameter: _hints.Field, kinds: list[Any], value: Any, text: str) -> list[Any]:
+def _read(parameter: _hints.Field, kinds: list[Any], value: Any, text: str, reader: Reader) -> list[Any]:
     """Tries the payload as JSON, and then as text."""
     word = text.strip(PADDING)
     if type(value) is float and set(kinds) <= {decimal.Decimal, type(None)}:
         value = word  # which keeps all digits
 
     try:
-        return [INPUT.read(parameter.hint, value, "payload", {})]
+        return [reader.for_input().read(parameter.hint, value, "payload", {})]
     except Invalid:
         if not parameter.required and (not word or (value is None and str not in kinds)):
             return parameter.default()
 
         if _FORM.fullmatch(word) and _records.has_record(parameter.hint) and (form := _form(word)):
-            record = TEXT.read(parameter.hint, form, "payload", {})
+            record = reader.for_input(text=True).read(parameter.hint, form, "payload", {})
             if len(set(_records.unused(form, record))) < len(form):  # or any text would give the defaults
                 return [record]
 
@@ -79,7 +79,7 @@ def _read(parameter: _hints.Field, kinds: list[Any], value: Any, text: str) -> l
             text = word = value
         for attempt in [text] if str in kinds else [text, word]:
             with contextlib.suppress(Invalid):
-                return [TEXT.read(parameter.hint, attempt, "payload", {})]
+                return [reader.for_input(text=True).read(parameter.hint, attempt, "payload", {})]
         if value == text and word.startswith(("{", "[")) and str not in kinds:
             raise Invalid("payload", "is not valid JSON") from None
         raise

@@ -25,6 +25,7 @@ from .._base.errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertai
 from .._base.json import Object
 from .._base.time import Duration
 from .._values import failure as _failure
+from .._values.rules import Rules
 from . import journal as _journal, messages as _messages
 from ._cache.isolation import Sites
 from ._edits import defaults as _defaults
@@ -130,12 +131,12 @@ class Listing:
 
 
 class Execution:
-    def __init__(self, request: Object, journal: Journal, reply: Reply, gathers: type[Gathers]) -> None:
+    def __init__(self, request: Object, journal: Journal, reply: Reply, rules: Rules, gathers: type[Gathers]) -> None:
         self.journal, self.reply = journal, reply
         self.unattended = bool(request.get("unattended"))
         self.features = request.get("features", ())
         self.can_withdraw = "withdraw" in self.features
-        self.defaults, self.fingerprints = _defaults.Defaults(journal), Fingerprints(journal)
+        self.defaults, self.fingerprints = _defaults.Defaults(journal, rules), Fingerprints(journal)
 
         self.scheduler = Scheduler()
         self.open: dict[str, Open] = {}

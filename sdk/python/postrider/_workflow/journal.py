@@ -29,6 +29,8 @@
 #
 #   copies          by operation, a payload with the defaults that factories have added
 #   value           the validated data, if another validation would give another value
+#   validated       in a strict app, the validators' output: its types, its data if that differs, and a hash of its classes
+#   strict          whether the app is strict, from this entry on
 #   field_defaults  the constant defaults, by CLASS.FIELD or TOOL(PARAMETER), that apply from this entry on.
 #                   A parameter's text is a list with its short checksum.
 #   functions       by index in ops, the fingerprints of a function of run

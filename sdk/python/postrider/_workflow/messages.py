@@ -59,7 +59,7 @@ def offer(execution: Execution, input: Object) -> Object | None:
         if waiting.kind != "message" or id not in offered:
             continue
         try:
-            payload = _payload.of_entry(waiting.hint, _json.copy(content))
+            payload = _payload.of_entry(waiting.hint, _json.copy(content), execution.defaults.rules.outside)
             if waiting.match is None or waiting.match((content["topic"], payload) if waiting.with_topic else payload):
                 waits.append(id)
         except Exception as error:  # a device's odd payload must not pause the run, whose timeout may raise an alarm

@@ -21,7 +21,7 @@ from .._base import (
 )
 from .._base.errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from .._base.json import Object
-from .._values import failure as _failure, hints as _hints, notes as _notes, transfer as _transfer, values as _values
+from .._values import failure as _failure, hints as _hints, notes as _notes, values as _values
 from . import journal as _journal, messages as _messages, undo as _undo
 from ._cache import isolation as _isolation
 from .context import Workflow
@@ -63,7 +63,7 @@ class Step:
         self.agent, self.request, self.heartbeat = agent, request, heartbeat
         self.journal = Journal(request["state"], request.get("original_name"))
         self.reply = Reply()
-        self.execution = Execution(request, self.journal, self.reply, agent.gathers)
+        self.execution = Execution(request, self.journal, self.reply, agent.tools.rules, agent.gathers)
         self.context = Workflow(request, self.execution, agent.tools, agent.triggers.listen)
 
         self.started = False
@@ -443,7 +443,7 @@ class Step:
         except Exception as error:
             raise RunFailed from error
         else:
-            data, note = _transfer.result(waiting.hint, value, f"{self.agent.name}: ctx.{waiting}")
+            data, note = self.agent.tools.rules.result(waiting.hint, value, f"{self.agent.name}: ctx.{waiting}")
             self.journal.next = {**_result(id, "ok", data), **_notes.field(note)}
         finally:
             self.execution.in_run = False
