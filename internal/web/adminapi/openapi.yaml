@@ -186,6 +186,10 @@ paths:
             once in its run. Excludes a batch.
           schema: *key
         - {name: traceparent, in: header, schema: *text, description: W3C trace context. An invalid value is ignored.}
+        - name: Postrider-Classes
+          in: header
+          description: The Python client's note, which selects the members of unions. It becomes an extension of the input.
+          schema: *text
         - name: ce-specversion
           in: header
           description: Selects binary mode, in which it must be 1.0. Every other attribute is a header with the prefix ce-.

@@ -27,6 +27,10 @@ var eventTypeHeaders = []string{
 
 const shopifyEventID, shopifyTopic = "X-Shopify-Event-Id", "X-Shopify-Topic"
 
+// classesHeader has the note in which a client names the classes of its data. It must not become the input's types: an
+// SDK trusts those, and an older one would store the note without applying it, so a later replay would differ.
+const classesHeader = "Postrider-Classes"
+
 // deliveryID returns the input ID of a webhook delivery, or "" if the request is none.
 func deliveryID(h http.Header) string {
 	for _, name := range deliveryHeaders {
@@ -63,11 +67,15 @@ func eventTypes(h http.Header) iter.Seq2[string, string] {
 	}
 }
 
-// plainAttributes returns the stored form of ingress.Attributes, with the event type headers as extensions.
+// plainAttributes returns the stored form of ingress.Attributes, with the event type headers and a client's note as
+// extensions.
 func plainAttributes(h http.Header, form bool) string {
 	var members []byte
 	for name, value := range eventTypes(h) {
 		members = rawjson.AppendField(members, `,"`+name+`":`, value)
+	}
+	if note := h.Get(classesHeader); note != "" && record.CheckText(note) == nil {
+		members = rawjson.AppendField(members, `,"`+strings.ToLower(classesHeader)+`":`, note)
 	}
 
 	if members != nil {

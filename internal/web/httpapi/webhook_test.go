@@ -127,6 +127,22 @@ func TestKeysAndEventIDsPrecedeDeliveryIDs(t *testing.T) {
 	}
 }
 
+func TestClientNoteIsOnlyAnExtension(t *testing.T) {
+	t.Parallel()
+	node := newNode(t)
+	addr := serveInputs(t, Inputs{Node: node}, nil)
+
+	const path, note = "/v1/tenants/default/agents/a/runs/r/inputs", `"},"types":{"py":"`
+	for _, sent := range []string{note, "", "[]"} { // a repeat is a duplicate whatever its note
+		deliver(t, addr, request{path: path, body: "1", header: headers(classesHeader, sent, keyHeader, "k")})
+	}
+
+	got := queryString(t, node.Store, `SELECT group_concat(attributes) FROM inbox`)
+	if want := fmt.Sprintf(`{"extensions":{"postrider-classes":%q}}`, note); got != want {
+		t.Errorf("stored %s, want %s", got, want)
+	}
+}
+
 func TestEventTypeHeadersBecomeExtensions(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
