@@ -23,7 +23,14 @@ from .._base.errors import Broken, Failure, Refused, Stuck
 from .._base.json import Object
 from .._base.limits import VERSION_KEY
 from .._base.time import Duration
-from .._values import failure as _failure, hints as _hints, notes as _notes, payload as _payload, types as _types
+from .._values import (
+    failure as _failure,
+    hints as _hints,
+    notes as _notes,
+    payload as _payload,
+    selection as _selection,
+    types as _types,
+)
 from .._values.rules import Rules
 from . import effects as _effects
 from .effects import Effects, Reply
@@ -237,7 +244,8 @@ class _Handler:
             return [_types.Reader().read(Result, data, "data", {})]
         if self.trigger.kind == "topic" and _is_message(input):
             return _payload.arguments(self.data, input, rules.outside)
-        return [rules.for_input(input).read(self.data.hint, input["data"], "data", _notes.of(input))]
+        with _selection.applying(_selection.field(input), input["data"], "data"):
+            return [rules.for_input(input).read(self.data.hint, input["data"], "data", _notes.of(input))]
 
 
 class HandlerAgent:
@@ -304,6 +312,10 @@ class HandlerAgent:
             arguments = handler.arguments(input, self.tools.rules)
         except _errors.Invalid as error:
             raise Refused(f"invalid input: {error}", f"invalid input for {handler.method.__qualname__}") from None
+
+        is_payload = handler.trigger.kind == "topic" and _is_message(input)
+        if is_payload and handler.data and arguments and not self.tools.strict:
+            _payload.warn_of_spelling(handler.data.hint, input, arguments[0], handler.method.__qualname__)
 
         state = state or State(self._state, stored)
         context = Context(request, reply, self.tools, bool(self.unattended))

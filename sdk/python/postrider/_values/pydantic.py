@@ -141,17 +141,18 @@ def dump(model: Any) -> Any:
     return {ROOT: data} if is_root(model) else data
 
 
-def validate(kind: Any, data: Any, blanks: tuple[Any, ...] = ()) -> Any:
+def validate(kind: Any, data: Any, blanks: tuple[Any, ...] = (), validator: Any = None) -> Any:
     """Validates JSON. A refused member that is one of the blanks counts as absent. If "" is a blank, data is a form."""
+    validator = validator or kind.model_validate_json
     try:
-        return kind.model_validate_json(_json.utf8(_json.dumps(data)))
+        return validator(_json.utf8(_json.dumps(data)))
     except ValueError as error:
         repaired = _json.copy(data)
         for problem in getattr(error, "errors", list)() if blanks else ():
             _repair(repaired, problem, blanks)
         if repaired != data:
             with contextlib.suppress(ValueError):
-                return kind.model_validate_json(_json.utf8(_json.dumps(repaired)))
+                return validator(_json.utf8(_json.dumps(repaired)))
         raise
 
 

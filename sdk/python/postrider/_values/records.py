@@ -14,6 +14,7 @@ from .._base import json as _json, warnings as _warnings
 from .._base.errors import Invalid, validation
 from .._base.json import Object
 from . import (
+    coreschema as _coreschema,
     hints as _hints,
     instances as _instances,
     notes as _notes,
@@ -206,9 +207,10 @@ def _read_dataclass(reader: Reader, kind: Any, hint: Any, value: Object, path: s
     decoded = reader.fields(fields, value, path + ".", note)
     names, validates = _validators.constructor(kind)
     computed = {name: decoded.pop(name) for name in names if name in decoded} if names else {}
+    construct = _coreschema.constructor(kind, value, path) if is_pydantic and reader.origin else kind
 
     def build(values: Object) -> Any:
-        return kind(**(_pydantic.as_input(kind, values) if is_pydantic and not reader.legacy else values))
+        return construct(**(_pydantic.as_input(kind, values) if is_pydantic and not reader.legacy else values))
 
     rebuild, is_agent = reader.guess or _keep, _is_agent(reader, path)  # an agent's __post_init__ prepares each step
     try:
@@ -243,7 +245,8 @@ def _read_model(reader: Reader, kind: Any, value: Any, path: str, note: Note, re
             given = reader._replace(untyped=True, input=False).read(Any, value, path, note)
             model = _build_around(lambda fields: kind.model_validate(fields, strict=False), given, path)
         else:
-            model = _pydantic.validate(kind, value, () if "type" in note else reader.blanks)
+            validator = _coreschema.validator(kind, value, path)
+            model = _pydantic.validate(kind, value, () if "type" in note else reader.blanks, validator)
             if "at" in note and type(data) is dict:
                 _values.assign(model, _intact_fields(parts, model, data, path, note))
 

@@ -23,6 +23,7 @@ from . import (
     pydantic as _pydantic,
     records as _records,
     scalars as _scalars,
+    selection as _selection,
     values as _values,
 )
 from .keys import TypedKeys
@@ -153,7 +154,7 @@ class Reader(NamedTuple):
         if origin is Annotated:
             return _annotated.read(self, arguments[0], outermost(arguments[0]), arguments[1:], value, path, note)
         if origin in _hints.UNIONS:
-            return self._union(arguments, value, path, note)
+            return self._union(_selection.narrow(arguments, value, path), value, path, note)
         if origin in COLLECTIONS or _hints.is_named_tuple(origin):
             return self._array(origin, arguments, value, path, note)
         if origin in MAPPINGS:

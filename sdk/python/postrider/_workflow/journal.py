@@ -27,6 +27,7 @@
 #
 # Only in Python, which adds the defaults from factories to data:
 #
+#   selection       a client's note, which selects the members of unions
 #   copies          by operation, a payload with the defaults that factories have added
 #   value           the validated data, if another validation would give another value
 #   validated       in a strict app, the validators' output: its types, its data if that differs, and a hash of its classes

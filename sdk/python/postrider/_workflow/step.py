@@ -21,7 +21,7 @@ from .._base import (
 )
 from .._base.errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from .._base.json import Object
-from .._values import failure as _failure, hints as _hints, notes as _notes, values as _values
+from .._values import failure as _failure, hints as _hints, notes as _notes, selection as _selection, values as _values
 from . import journal as _journal, messages as _messages, undo as _undo
 from ._cache import isolation as _isolation
 from .context import Workflow
@@ -36,7 +36,7 @@ MAX_UNREAD = 1000
 
 _DEADLOCK = "nothing can end this wait; only the workflow's own tasks can, and none of them waits for an operation"
 _CAUSES = {Cancelled: "cancelled", Timeout: "timeout", Uncertain: "uncertain", Failure: "failure"}
-_INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data", "types", "form")
+_INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data", "types", "form", "selection")
 
 
 class RunFailed(Exception):
@@ -492,7 +492,7 @@ def _encode_result(value: Any, where: str | None) -> Any:
 
 def _content(input: Object) -> Object:
     """Returns an input's data, with what is needed to read it."""
-    return {key: input[key] for key in ("data", "types", "form") if key in input}
+    return {key: input[key] for key in ("data", "types", "form") if key in input} | _selection.field(input)
 
 
 def _start(content: Object, asker: Object | None) -> Object:

@@ -18,6 +18,7 @@ from ..._values import (
     notes as _notes,
     payload as _payload,
     pydantic as _pydantic,
+    selection as _selection,
     validators as _validators,
     values as _values,
 )
@@ -86,11 +87,10 @@ class Defaults:
         data, note = entry["data"], _notes.of(entry)
 
         def read() -> Any:
-            return (
-                _payload.of_entry(hint, entry, self.rules.outside)
-                if is_message
-                else reader.read(hint, data, path, note)
-            )
+            if is_message:
+                return _payload.of_entry(hint, entry, self.rules.outside)
+            with _selection.applying(entry, data, path):
+                return reader.read(hint, data, path, note)
 
         value = read()
         if hint is Any or type(value) in _json.SCALARS:
