@@ -16,6 +16,7 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from .._base import json as _json
 from .._base.json import Object
+from .._values.selection import HEADER
 
 # What a lost connection or a truncated response raises.
 LOST = (OSError, http.client.HTTPException)
@@ -30,6 +31,7 @@ class Request(NamedTuple):
     query: dict[str, str]
     key: str | None = None  # a request with a key is a POST
     body: bytes = b""
+    classes: str = ""  # the note that selects the members of unions
 
 
 class Http:
@@ -87,6 +89,8 @@ class Http:
         if request.key:
             lines.append(f"Idempotency-Key: {_json.dumps(request.key)}")
             lines += ["Content-Type: application/json", f"Content-Length: {len(request.body)}"]
+        if request.classes:
+            lines.append(f"{HEADER}: {request.classes}")
         return "\r\n".join([*lines, "", ""]).encode() + request.body
 
 

@@ -12,6 +12,7 @@ from .._base import json as _json, time as _time
 from .._base.json import Object
 from .._base.names import run_name
 from .._client.http import Request, Response
+from .._values.selection import HEADER
 from .sim import Paused, Sim
 
 _TICK = 0.1  # seconds of virtual time by which a wait advances first
@@ -42,7 +43,7 @@ class SimRoutes:
                 return 200, self._await(run, request.query)
 
             if request.key in accepted:
-                same = accepted[request.key]._replace(run=run) == request
+                same = accepted[request.key]._replace(run=run, classes=request.classes) == request
                 return (202, {}) if same else (409, {"detail": f"the key {request.key} was used for other content"})
             if foreign or status in ("done", "failed"):
                 return 409, {"detail": f"run {run} has ended or belongs to another agent"}
@@ -54,7 +55,9 @@ class SimRoutes:
                         return 409, {"detail": f"run {run} handles no cancellation; use force"}
                     self._sim.cancel(run, data["reason"], force=data["force"])
                 else:
-                    self._sim.send(agent, run, request.query["type"], data)
+                    fields = {"type": request.query["type"], "data": data, "source": "http"}
+                    note = {"extensions": {HEADER: request.classes}} if request.classes else {}
+                    self._sim._submit(agent, run, {**fields, **note})
             accepted[request.key] = request
             return 202, {}
 

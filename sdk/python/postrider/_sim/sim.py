@@ -61,8 +61,12 @@ class Sim(Record):
         """Sends an input, as postrider send does. With form, data has the fields of an HTTP form."""
         self._node.check_agent(agent)
         fields = {"type": type, **self._node.program.rules_of(agent).content(data), "source": "cli"}
+        self._submit(agent, run, {**fields, "source": "http", "form": True} if form else fields)
+
+    def _submit(self, agent: str, run: str, fields: dict[str, Any]) -> None:
+        self._node.check_agent(agent)
         _refusals.check_input({"agent": agent, "run": run, **fields}, MAX_INPUT)
-        self._node.arrive(Input(agent, run, {**fields, "source": "http", "form": True} if form else fields))
+        self._node.arrive(Input(agent, run, fields))
         self._node.settle()
 
     def publish(self, topic: str, payload: Any, *, retain: bool = False, qos: int = 1) -> None:
