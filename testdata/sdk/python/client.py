@@ -3,7 +3,7 @@
 import asyncio
 import sys
 from dataclasses import dataclass
-from typing import Any, Callable
+from typing import Any, Callable, Union
 
 import postrider
 from postrider import App, Failure, Workflow
@@ -17,13 +17,20 @@ class Job:
     n: int = 0
 
 
+@dataclass
+class Draft(Job):
+    pass
+
+
 @app.tool(approve=True)
 def pay() -> None:
     pass
 
 
 @app.workflow(name="job")
-async def work(ctx: Workflow, job: Job) -> Any:
+async def work(ctx: Workflow, job: Union[Job, Draft]) -> Any:
+    if isinstance(job, Draft):
+        return "draft"
     if job.then == "fail":
         raise Failure("declined", code=402)
     if job.then == "bug":
@@ -55,6 +62,9 @@ def check(client: "postrider.Client", admin: "postrider.Client") -> None:
             assert client.result(work, client.start(work, Job("return", 2**70), run=name)) == [name, 2**70]
     assert error_of(client.start, work, Job("fail"), run="kill").http_status == 409
     assert error_of(client.result, work, "unknown").http_status == 404
+
+    for draft in (Draft("return"), {"then": "return", "n": 0}):  # the repeat has no note, as from an older client
+        assert client.result(work, client.start(work, draft, run="draft")) == "draft"
 
     run = client.start("job", Job("add"), run="kill-add")
     client.send(work, run, "a+b", 1)

@@ -9,6 +9,7 @@ import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { inProcess } from "../host/program.js";
 import { checkOptions, checkText } from "../values/validators.js";
+import { prepare } from "./data.js";
 import { Http } from "./http.js";
 
 /** @import { Duration } from "../base/time.js" */
@@ -92,14 +93,19 @@ export class ResultTimeout extends NoResult {
 export class Client {
   #node;
   #timeout;
+  #strict;
 
   /**
-   * timeout limits each call, with its retries. caFile has a CA certificate, as PEM.
+   * timeout limits each call, with its retries. caFile has a CA certificate, as PEM. If JSON would change a value, a
+   * client warns, and a strict one throws before it sends anything.
    * @param {string | URL | Sim} [node]
-   * @param {{ token?: string, tenant?: string, caFile?: string, timeout?: Duration }} [options]
+   * @param {{ token?: string, tenant?: string, caFile?: string, timeout?: Duration, strict?: boolean }} [options]
    */
   constructor(node = "http://127.0.0.1:8420", options = {}) {
-    checkOptions("Client", options, ["token", "tenant", "caFile", "timeout"]);
+    checkOptions("Client", options, ["token", "tenant", "caFile", "timeout", "strict"]);
+    this.#strict = options.strict ?? false;
+    if (typeof this.#strict !== "boolean") throw new TypeError("strict must be true or false");
+
     this.#timeout = milliseconds(options.timeout ?? "30s");
     this.#node = isSim(node) ? node[TRANSPORT]() : new Http(String(node), options);
   }
@@ -133,7 +139,7 @@ export class Client {
    */
   async send(agent, run, type, data = null, options = {}) {
     const request = newRequest("inputs", agent, run, checkOptions("client.send", options, ["key", "signal"]));
-    const body = json.stringify(json.encode(data));
+    const body = prepare(data, this.#strict);
     const size = Buffer.byteLength(body);
     if (size > MAX_INPUT) throw new RangeError(`the data has ${size} bytes; the limit is ${MAX_INPUT}`);
     await this.#retry({ ...request, query: { type: checkText("type", type) }, body });

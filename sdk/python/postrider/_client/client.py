@@ -19,6 +19,7 @@ from .._base.limits import MAX_INPUT
 from .._base.names import run_name
 from .._base.time import Duration
 from .._host import app as _app
+from .data import prepare
 from .http import LOST, Http, Request, Response
 
 T = TypeVar("T")
@@ -99,8 +100,16 @@ class _Plans:
         tenant: str = "default",
         ca_file: str | os.PathLike[str] | None = None,
         timeout: Duration = "30s",
+        strict: bool = False,
     ) -> None:
-        """node is a URL or a Sim. timeout limits each call, with its retries. ca_file has a CA certificate, as PEM."""
+        """node is a URL or a Sim. timeout limits each call, with its retries. ca_file has a CA certificate, as PEM.
+
+        If an instance would not survive the validation of its own class, a client warns. A strict one sends a form that
+        survives, or raises ValueError before it sends anything.
+        """
+        if not isinstance(strict, bool):
+            raise TypeError(f"strict must be True or False, not {strict!r}")
+        self._strict = strict
         self._timeout = _time.seconds(timeout)
         if isinstance(node, str):
             self._node: Transport = Http(node, token, tenant, ca_file)
@@ -121,11 +130,21 @@ class _Plans:
         return run
 
     def _send(self, agent: Target, run: str, type: str, data: Any, key: str | None) -> Plan[None]:
-        body = _json.to_bytes(_json.encode(data, path="data"))
+        plain = _json.encode(data, path="data")
+        prepared, classes = prepare(data, plain, self._strict)
+        body = _json.to_bytes(prepared)
         if len(body) > MAX_INPUT:  # the node would close the connection, which looks like an outage
             raise ValueError(f"the data has {len(body)} bytes; the limit is {MAX_INPUT}")
-        request = _request("inputs", agent, run, type=_text("type", type))
-        yield from self._retry(request._replace(key=_key(key), body=body), self._clock() + self._timeout)
+
+        request = _request("inputs", agent, run, type=_text("type", type))._replace(key=_key(key))
+        deadline = self._clock() + self._timeout
+        try:
+            yield from self._retry(request._replace(body=body, classes=classes), deadline)
+        except ClientError as error:
+            if error.http_status != 409 or prepared == plain:
+                raise
+            # A client that is not strict may have sent this value. The node confirms that, or refuses again.
+            yield from self._retry(request._replace(body=_json.to_bytes(plain)), deadline)
 
     def _status(self, workflow: Target, run: str) -> Plan[Status]:
         return _status((yield from self._retry(_request("result", workflow, run), self._clock() + self._timeout)))

@@ -1,0 +1,44 @@
+// What arrives of the values that a client sends.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { App, Client, Sim } from "../index.js";
+import { warningsOf, z } from "./support.js";
+
+function receiver(input) {
+  const [app, seen] = [new App({ strict: true }), []];
+  app.workflow("flow", input, async (ctx, data) => void seen.push(data));
+  return [new Sim(app), seen];
+}
+
+class Money {
+  #cents = 1200;
+
+  get cents() {
+    return this.#cents;
+  }
+}
+
+for (const [data, message] of [
+  [{ price: new Money() }, /data\.price loses its class Money/],
+  [{ files: [Buffer.from("a")] }, /data\.files\[0] loses its class Buffer/],
+  [[1, undefined], /data\[1] changes from undefined to null/],
+]) {
+  test(`a client reports that ${message.source}`, async (t) => {
+    const [[sim, seen], warnings] = [receiver(z.any()), warningsOf(t)];
+    await assert.rejects(new Client(sim, { strict: true }).start("flow", data), message);
+    assert.deepEqual(seen, []);
+
+    for (const run of ["a", "b"]) await new Client(sim).start("flow", data, { run });
+    const [warning, ...others] = warnings().trim().split("\n");
+    assert.match(warning, message);
+    assert.deepEqual([others, sim.status("b")], [[], "done"]);
+  });
+}
+
+test("a strict client sends what a validator restores", async () => {
+  const [sim, seen] = receiver(z.object({ at: z.date(), id: z.bigint(), note: z.string().optional() }));
+  const data = { at: new Date(0), id: 7n };
+  await new Client(sim, { strict: true }).start("flow", { __proto__: null, ...data, note: undefined });
+  assert.deepEqual(seen[0], data);
+});
