@@ -9,7 +9,7 @@ import { checkFilter, overlap } from "../base/topics.js";
 import { warn } from "../base/warnings.js";
 import * as failure from "../values/failure.js";
 import { detach, notesIn } from "../values/notes.js";
-import { readPayload } from "../values/payload.js";
+import { readPayload, readPayloadAndWarn } from "../values/payload.js";
 import { Changed, Invalid, checkOptions, checkText, isValidator, optionalValidator } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
@@ -394,8 +394,10 @@ export class HandlerAgent {
     if (kind === "result") data = resultOf(data);
 
     try {
-      if (kind === "topic" && isMessage(input))
-        return readPayload(validator, input, (sent) => new Reading(validator, sent, "payload"));
+      if (kind === "topic" && isMessage(input)) {
+        const read = this.#tools.strict ? readPayload : readPayloadAndWarn;
+        return read(validator, input, (sent) => new Reading(validator, sent, "payload"), label);
+      }
       return rules.check(new Reading(validator, { data, notes, lenient: true, form: input.form }, "data"));
     } catch (error) {
       if (error instanceof Changed) throw new Stuck(`${label} cannot read its input: ${error.message}`);
