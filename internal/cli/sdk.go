@@ -27,7 +27,9 @@ The language is that of the existing copy, or else that of the files in DIR. Wit
 
 The copy is replaced as a whole, so a node of this version may be running. Stop an older one first. Files that you have
 added to the copy are kept, and obsolete ones of the SDK are removed. If you have edited a file of the SDK, or if
-DIR/postrider is something else, nothing changes, and the exit code is 4.`,
+DIR/postrider is something else, nothing changes, and the exit code is 4.
+
+An update from an older version also lists the behaviors that differ, and the replay command that checks them.`,
 		Example: "  postrider sdk .\n  postrider sdk shop --lang node",
 		Args:    a.rejectFlags(a.args(1, "DIR"), "db", "tenant"),
 		RunE:    func(_ *cobra.Command, given []string) error { return a.installSDK(given[0], lang) },
@@ -58,14 +60,29 @@ func (a *app) installSDK(dir, lang string) error {
 		return fmt.Errorf("copy the SDK: %w", err)
 	}
 
+	differences := sdk.Differences(u.Previous)
 	if a.output != "table" {
 		list := func(names []string) []string { return append([]string{}, names...) } // [] rather than null
 		return a.printJSON(ops.Object("path", u.Path, "lang", language.Name, "version", sdk.Version, "previous", u.Previous,
-			"added", list(u.Added), "changed", list(u.Changed), "removed", list(u.Removed), "kept", list(u.Kept)))
+			"added", list(u.Added), "changed", list(u.Changed), "removed", list(u.Removed), "kept", list(u.Kept),
+			"differences", list(differences)))
 	}
-	_, err = fmt.Fprint(a.Stdout, describeUpdate(sdk, u))
+
+	if _, err := fmt.Fprint(a.Stdout, describeUpdate(sdk, u)); err != nil || len(differences) == 0 {
+		return err
+	}
+	_, err = fmt.Fprintf(a.Stderr, differencesText, cmdkit.Escape(u.Previous), strings.Join(differences, "\n  - "))
 	return err
 }
+
+const differencesText = `
+These behaviors differ from %s:
+  - %s
+
+Before you deploy, check the app against the unfinished runs, with the node's values of --app and --db:
+  postrider replay --all --app 'COMMAND' --db FILE
+That covers only the steps that were taken, so run your tests too.
+`
 
 // projectLanguage returns the language that --lang names, or else detects it.
 func projectLanguage(dir, lang string) (starter.Language, error) {

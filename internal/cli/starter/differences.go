@@ -1,0 +1,63 @@
+package starter
+
+import (
+	"fmt"
+	"slices"
+)
+
+// differences lists the changes of the SDKs that can give an unchanged program other results. CHANGELOG.md has the
+// details. An empty language stands for both.
+var differences = []struct{ since, language, text string }{
+	{"0.4.0", "", `A handler that takes text or bytes gets the payload unchanged, so "1\n" no longer equals "1".`},
+	{"0.4.0", "", "More inputs from devices are read instead of becoming dead letters, such as numbers sent as text."},
+	{"0.4.0", "", "An input that is nested more than 900 levels deep is refused."},
+	{"0.4.0", "", "A validator that converts takes effect once. Remove any code that made up for the repeats."},
+	{"0.4.0", "node", "A transform skips a number that is assigned to the state, or a literal equal to a converted value."},
+	{"0.4.0", "python", "The limits and defaults of Annotated and Field apply, also to pending calls and undo lists."},
+	{"0.4.0", "python", "A value keeps its class, its unset fields and its time zone, which affects the subtraction of times."},
+	{"0.4.0", "python", "A plain dict in a state keeps the types of new keys, while stored keys remain text."},
+	{"0.4.0", "python", "Each run has its own copy of an untyped list or dict on an agent's class, unless it is a ClassVar."},
+	{"0.4.0", "python", "A workflow has an event loop. Move a library that refuses to run in one into ctx.run."},
+	{"0.4.0", "python", "Tool threads are reused, so a threading.local keeps its values between calls."},
+	{"0.4.0", "node", "The oldest input wins a race. A race that would lose an input or repeat a call pauses the run."},
+	{"0.4.0", "", "A workflow stays suspended between steps, so its code no longer runs from the top in each."},
+	{"0.4.0", "", "A workflow that stops cancels its children, unless they are detached."},
+	{"0.4.0", "", "A workflow's failure withdraws the calls that have not started."},
+	{"0.4.0", "", "With undo, an unhandled failure in gather interrupts the other branches. Move cleanup from finally to undo."},
+	{"0.4.0", "", "A cancelled workflow whose code cannot replay performs its undo list and fails, instead of pausing."},
+	{"0.4.0", "", "A misuse of the SDK, or a child's result of the wrong type, pauses a workflow even if it is caught."},
+	{"0.4.0", "", "An error no longer ends a call whose earlier attempt may have had its effect, unless the error is final."},
+	{"0.4.0", "", "More errors of HTTP clients make a call uncertain."},
+	{"0.4.0", "", "A handler's timer with a delay of zero or less fires after 1 ms."},
+	{"0.4.0", "", "Sim follows the node's rules for retries, children, run names and sizes, and uses the local zone for cron."},
+	{"0.4.0", "", "The older SDK cannot continue a workflow that has taken a step with this one."},
+
+	{"0.5.0", "", "A process caches one run, unless its workflow is declared concurrent. Long runs that alternate are slower."},
+	{"0.5.0", "python", "An instance from a client keeps its class in a union, instead of becoming the first member that fits."},
+	{"0.5.0", "python", "A client runs the validators of an instance that it sends, and warns if the value would change."},
+	{"0.5.0", "node", "A client warns of a value that JSON would change."},
+}
+
+// Differences returns the behaviors in which the SDK differs from an earlier version, each as a line of text.
+func (s SDK) Differences(previous string) (texts []string) {
+	from := parseVersion(previous)
+	if from == nil {
+		return nil
+	}
+
+	for _, d := range differences {
+		if slices.Compare(from, parseVersion(d.since)) < 0 && (d.language == "" || d.language == s.Language.Name) {
+			texts = append(texts, d.text)
+		}
+	}
+	return texts
+}
+
+// parseVersion returns the three numbers of a version, or nil.
+func parseVersion(version string) []int {
+	var major, minor, patch int
+	if _, err := fmt.Sscanf(version, "%d.%d.%d", &major, &minor, &patch); err != nil {
+		return nil
+	}
+	return []int{major, minor, patch}
+}
