@@ -30,6 +30,9 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 		len(declared.Agents), len(declared.Tools), len(declared.Subscriptions), len(declared.Schedules)), ""}}
 	if len(declared.Agents)+len(declared.Tools) == 0 {
 		found[0].State, found[0].Hint = StateWarn, "declare agents and tools before app.main() is called"
+	} else if declared.Strict != nil && !*declared.Strict {
+		found[0].Hint = "declare App(strict=True) or new App({ strict: true }), " +
+			"so that the SDK does not guess what validators and a failed gather mean"
 	}
 
 	for _, text := range declared.Warnings {
