@@ -2,7 +2,7 @@
 
 from postrider import App, Context, Failure, Workflow, on
 
-app = App()
+app = App(strict=True)
 
 
 @app.tool  # acts on the world, at most once for each call
