@@ -580,3 +580,13 @@ def test_a_large_state_with_validators_is_not_read_item_by_item(app, monkeypatch
 def test_a_warning_about_a_guess_names_the_declaration(warnings):
     paying(App(), Cents, lambda ctx, pay, data: ctx.call(pay, data), 3)
     assert "App(strict=True)" in warnings()[0]
+
+
+def test_an_instance_with_validators_cannot_pass_a_node_without_notes(app):
+    @app.agent
+    class Till:
+        @on("go")
+        def go(self, ctx):
+            ctx.timer("go", "1s", Plain(3))
+
+    assert "update the node" in step(app, "till", input={"type": "go", "data": None})["error"]["detail"]

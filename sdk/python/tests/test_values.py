@@ -430,7 +430,10 @@ def test_a_test_can_send_an_instance():
     assert got[0].amount == 300
 
 
-def test_a_warning_names_what_changes_in_a_command(app, warnings):
+@pytest.mark.parametrize("strict", [False, True])
+def test_a_warning_names_what_changes_in_a_command(strict, warnings):
+    app = App(strict=strict)
+
     class Loose(BaseModel):
         meta: dict
 

@@ -126,9 +126,6 @@ def _write(reader: Reader, hint: Any, value: Any, data: Any, path: str, owner: s
         return data, short
 
     note = {**_Marks().describe(value, data), **own}
-    if reader.state and (compact := _compact(note)) != note and gives(compact, value):
-        return data, compact
-
     with _warnings.quiet():
         got = reader.read(hint, data, path, note)
 
@@ -140,6 +137,8 @@ def _write(reader: Reader, hint: Any, value: Any, data: Any, path: str, owner: s
             with contextlib.suppress(*[] if reader.state else [TypeError, ValueError]):  # the tool converts it then
                 return _write(reader, hint, got, _json.encode(got, state=reader.state, path=path), path, owner)
 
+    if reader.state and (compact := _compact(note)) != note and gives(compact, got):
+        return data, compact
     return data, short if (not short or len(_json.dumps(note)) > _LONG_NOTE) and gives(short, got) else note
 
 
@@ -195,6 +194,10 @@ class _Marks(_transfer.Describer):
         if fields is not None:
             exact = {**fields, **{name: item for name, item in attributes.items() if item}}
             note.update({"instance": True, "exact": exact} if exact else {"instance": True})
+
+        if place and "at" in note and not getattr(kind, "__parameters__", ()):  # a field may lack a type
+            with contextlib.suppress(Exception):
+                _transfer.report(record, _DRY.read(kind, data, "", note), place)
 
     def _fields(self, record: Any, written: Object, note: Note, in_model: bool) -> Object | None:
         """Returns the fields that their JSON would not restore, or None if only a validator can rebuild one's type."""
