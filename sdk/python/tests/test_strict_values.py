@@ -139,6 +139,12 @@ class Tree(BaseModel):
     children: list["Tree"] = []
 
 
+class Unusual(BaseModel):
+    amount: Cents
+    rates: dict[float, bool]
+    span: Annotated[range, pydantic.PlainValidator(lambda n: range(n)), pydantic.PlainSerializer(lambda r: len(r))]
+
+
 class Pair(NamedTuple):
     first: Plain
     second: int
@@ -158,6 +164,7 @@ INSTANCES = [
     Query("a%2525b", "x y", Decimal(3)),
     Configured(color="red", file="a", day=MORNING, listed="[1]"),
     Tree(amount=12, name="ab", children=[{"amount": 3}]),
+    Unusual(amount=12, rates={1.5: True}, span=3),
     Pair(Plain(1), 2),
 ]
 

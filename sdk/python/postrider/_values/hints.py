@@ -138,6 +138,19 @@ def reachable(hints: Iterable[Any]) -> list[Any]:
     return found
 
 
+def without_names(hint: Any, owner: type) -> Any:
+    """Resolves the names that Pydantic leaves in a field's type, as in list["Tree"] before Python 3.11."""
+    if isinstance(name := getattr(hint, "__forward_arg__", hint), str):
+        return owner if name == owner.__name__ else getattr(sys.modules.get(owner.__module__), name, hint)
+
+    origin, arguments = typing.get_origin(hint), typing.get_args(hint)
+    if origin in (typing.Literal, Annotated):
+        return hint
+    resolved = tuple(without_names(argument, owner) for argument in arguments)
+    generic: Any = Union if origin in UNIONS else origin
+    return hint if resolved == arguments else generic[resolved]
+
+
 def _resolve(target: Any, owner: Any, *scopes: Any) -> Object:
     try:
         return typing.get_type_hints(target, *scopes, include_extras=True)  # type: ignore[misc]

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import functools
 import types
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 from .._base import json as _json
-from .._base.errors import Invalid
+from .._base.errors import Invalid, validation
 from .._base.json import Object
 from . import hints as _hints, notes as _notes, pydantic as _pydantic, validators as _validators, values as _values
 from .notes import Note
@@ -33,8 +34,8 @@ def fields(kind: Any, generic: Any = None) -> dict[str, Field]:
     found = {}
     for name, key in (_values.members_of(kind) or {}).items():
         if _json.is_model(kind) or (name in infos and not getattr(kind, "__parameters__", ())):
-            info = infos[name]
-            hint = annotated[(info.annotation, *info.metadata)] if info.metadata else info.annotation
+            info, hint = infos[name], _hints.without_names(infos[name].annotation, kind)
+            hint = annotated[(hint, *info.metadata)] if info.metadata else hint
         else:
             hint, _, info = _hints.record_fields(kind, generic)[name]
         found[name] = Field(key, hint, _validators.covers(kind, name, hint), info)
@@ -53,8 +54,11 @@ def restore(reader: Reader, kind: Any, hint: Any, data: Any, path: str, note: No
         parts, place = _for_field(reader, is_model, field.covered), f"{path}.{name}"
         if name in exact and exact[name].get("replaces") == data.get(field.key):  # unless migrate has changed it
             if not field.covered:
-                read_exact(parts, field.hint, exact[name], place)
+                with contextlib.suppress(TypeError, RuntimeError):  # only the model itself knows the type
+                    read_exact(parts, field.hint, exact[name], place)
             values[name] = read_exact(parts, Any, exact[name], place)
+        elif field.key in data and name in note.get("rebuilt", ()):
+            values[name] = rebuild_field(field, data[field.key], place)
         elif field.key in data:
             values[name] = read_field(parts, field, data[field.key], place, _notes.part(note, field.key))
 
@@ -80,6 +84,12 @@ def read_field(reader: Reader, field: Field, data: Any, path: str, note: Note) -
     if type(data) in _json.SCALARS and type(data) is type(default) and data == default:
         return data  # Pydantic does not validate a default, as in note: str = None
     return reader.read(field.hint, data, path, note)
+
+
+def rebuild_field(field: Field, data: Any, path: str) -> Any:
+    """Reads a field whose type only Pydantic or its own annotation can build. No other validator runs."""
+    with validation(path):
+        return _pydantic.adapter(field.hint).validate_json(_json.to_bytes(data))
 
 
 def read_exact(reader: Reader, hint: Any, exact: Note, path: str) -> Any:

@@ -18,7 +18,7 @@
 #   own, outside          the value comes from the app itself, or has arrived from elsewhere
 #   instance, instances   the record, or each record within the value, is restored without its validators
 #   exact                 by name, the data and the note of an instance's attributes, and of fields whose JSON is lossy
-#   lost                  the attributes that cannot be stored
+#   lost, rebuilt         the attributes that cannot be stored, and the fields that only their annotation can build
 
 from __future__ import annotations
 

@@ -160,6 +160,13 @@ def _has_new_instance(sent: Any, got: Any) -> bool:
     return is_array and any(map(_has_new_instance, sent, got))
 
 
+def _can_rebuild(field: _instances.Field, value: Any, data: Any) -> bool:
+    with contextlib.suppress(Exception):
+        if field.info is not None and type(back := _instances.rebuild_field(field, data, "")) is type(value):
+            return bool(_pydantic.adapter(field.hint).dump_python(back, mode="json", by_alias=True) == data)
+    return False
+
+
 class _Marks(_transfer.Describer):
     """Notes what instances.restore needs."""
 
@@ -200,7 +207,7 @@ class _Marks(_transfer.Describer):
                 _transfer.report(record, _DRY.read(kind, data, "", note), place)
 
     def _fields(self, record: Any, written: Object, note: Note, in_model: bool) -> Object | None:
-        """Returns the fields that their JSON would not restore, or None if only a validator can rebuild one's type."""
+        """Returns the fields that their JSON would not restore, or None if only the class's validators can rebuild one."""
         kind: Any = type(record)
         reader, found = _UNTYPED[in_model], {}
         for name, field in _instances.fields(kind).items():
@@ -219,6 +226,8 @@ class _Marks(_transfer.Describer):
 
             if exact := self._exact(kind, value):
                 found[name] = {**exact, "replaces": data}
+            elif not is_readable and _can_rebuild(field, value, data):
+                note.setdefault("rebuilt", []).append(name)
             elif not is_readable:
                 return None
         return found
