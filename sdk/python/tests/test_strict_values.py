@@ -370,7 +370,7 @@ def receiving(app, hint):
 @pytest.mark.parametrize("sender", [{"source": "http"}, {"from": {"agent": "other", "id": "1"}}])
 def test_no_note_from_outside_switches_a_validator_off(app, hint, sender):
     marks = dict.fromkeys(["own", "instance", "instances", "validated", "unchecked"], True)
-    note = {**marks, "each": marks, "converted": True, "outside": False, "attributes": {"amount": 3}}
+    note = {**marks, "each": marks, "converted": True, "attributes": {"amount": 3}}
     input = {"type": "start", "data": 3 if hint is Cents else {"amount": 3}, "types": {"py": note}, **sender}
 
     got = receiving(app, hint)
