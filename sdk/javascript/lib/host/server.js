@@ -163,7 +163,7 @@ function describeAgent(agent) {
     kind,
     pure,
     unattended,
-    ...("results" in agent ? { results: agent.results() } : { journal: VERSION }),
+    ...("results" in agent ? { results: agent.results() } : { journal: VERSION, concurrent: agent.concurrent || undefined }),
   };
 }
 

@@ -7,7 +7,6 @@ import { Diverged, Misled, Refused, RunFailed, StepError, Stuck, detail, log, su
 import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { MAX_STATE } from "../base/limits.js";
-import { assignsShared } from "./cache/isolation.js";
 import { Gathers } from "./gathers.js";
 import { Step } from "./step.js";
 
@@ -39,7 +38,7 @@ export class WorkflowAgent {
     this.name = name;
     this.validator = validator;
     this.fn = fn;
-    this.cacheable = !assignsShared(fn);
+    this.concurrent = options.concurrent ?? false;
     /** Counts the executions of the function from its first line. */
     this.starts = 0;
     this.tools = tools;
@@ -88,38 +87,23 @@ export class WorkflowAgent {
     watchSideEffects();
     if (request.replay) return await new Step(this, request).check().then(() => ({}));
 
-    let resumed;
+    let repeated = false;
     const kept = slot?.resume(request);
     if (slot && kept) {
       try {
         const reply = await take(kept, heartbeat);
-        if (!slot.needsComparison(kept) && !slot.needsCheck(request.state.journal.length)) return reply;
-        resumed = effectsOf(reply);
+        repeated = slot.needsCheck(request.state.journal.length);
+        if (!repeated) return reply;
       } catch (error) {
         if (!(error instanceof Diverged)) throw error;
       }
     }
 
     const step = new Step(this, request);
-    step.repeated = resumed !== undefined;
+    step.repeated = repeated;
     slot?.begin(step);
-
-    const reply = await take(step, heartbeat);
-    if (step.repeated && resumed !== effectsOf(reply)) {
-      this.cacheable = false;
-      const cause = "a step's effects depend on more than its journal; keep a run's data in local variables";
-      log(`the workflow ${this.name} is no longer cached: ${cause}`);
-    }
-    return reply;
+    return await take(step, heartbeat);
   }
-}
-
-/**
- * Prints a reply without the entries of its journal.
- * @param {json.Fields} reply
- */
-function effectsOf(reply) {
-  return json.stringify({ ...reply, state: { ...reply.state, journal: undefined } });
 }
 
 /**

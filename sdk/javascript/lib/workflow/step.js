@@ -11,7 +11,7 @@ import * as failure from "../values/failure.js";
 import { typeNotes } from "../values/notes.js";
 import { Reading } from "../values/values.js";
 import { isPlain } from "../values/verbatim.js";
-import { changesCaller } from "./cache/isolation.js";
+import { changesCaller, seeds } from "./cache/isolation.js";
 import { CHILDREN } from "./children.js";
 import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
 import { Execution } from "./execution.js";
@@ -37,8 +37,6 @@ export class Step {
   #resumed = false;
   /** The step has been taken before, and has printed its output then. */
   repeated = false;
-  /** The step has executed a function of ctx.run, so it must not be repeated. */
-  ranFunction = false;
 
   /**
    * @param {import("./agent.js").WorkflowAgent} agent
@@ -60,7 +58,9 @@ export class Step {
   /** Whether the code is exactly where a replay of the journal would leave it. */
   get isSuspended() {
     const { started, ending, restart } = this.lifecycle;
-    return started && !ending && !restart && this.agent.cacheable && !this.scheduler.flow.disturbed;
+    // A second execution of the run in this step may have changed the state of a module.
+    const isIntact = this.agent.concurrent || this.start === this.agent.starts;
+    return started && !ending && !restart && isIntact && !this.scheduler.flow.disturbed;
   }
 
   /** Whether the next step may be a long time away. */
@@ -75,13 +75,14 @@ export class Step {
    * @param {json.Fields} request
    */
   resume(request) {
+    this.start = this.agent.starts;
     const { unattended, features } = this.request;
     const sameRules = request.unattended === unattended && String(request.features) === String(features);
     if (!this.isSuspended || !sameRules || !this.journal.resume(request.state)) return false;
 
     this.request = this.lifecycle.request = request;
     this.before = undefined;
-    this.isTurn = this.ranFunction = false;
+    this.isTurn = false;
     this.#resumed = true;
     this.scheduler.nextStep();
     this.execution.nextStep(request);
@@ -349,12 +350,12 @@ export class Step {
   async #executeRun(heartbeat) {
     const id = this.execution.find("run");
     if (id === undefined) return;
-    this.ranFunction = true;
 
     // A replay discards what the function does to the workflow's variables, and to instances among its arguments.
     const { label, operation, fn, args } = this.execution.get(id);
     const instances = isPlain(args) ? undefined : json.canonicalText(args);
     if (fn && changesCaller(fn, this.agent.fn)) this.scheduler.flow.disturbed = true;
+    if (!this.agent.concurrent && seeds(this.agent.fn)) this.scheduler.flow.disturbed = true;
     this.execution.noteSite(`end of ${label}`, operation.origin);
 
     /** @type {import("../base/scope.js").Scope} */

@@ -85,6 +85,7 @@ class App:
         *,
         name: str | None = ...,
         unattended: bool | None = ...,
+        concurrent: bool = ...,
         schedule: Texts = ...,
         topic: Texts = ...,
         listen: Texts = ...,
@@ -99,6 +100,7 @@ class App:
         name: str | None = None,
         pure: bool = False,
         unattended: bool | None = None,
+        concurrent: bool = False,
         schedule: Texts = None,
         topic: Texts = None,
         listen: Texts = None,
@@ -110,18 +112,23 @@ class App:
         unattended declares that no failure may wait for a person. A call whose outcome is unknown raises Uncertain.
         After a bug or a mismatch with the journal, the run performs its undo list and fails.
 
+        concurrent declares that the runs may share a process as the tasks of any async program do, so the function keeps
+        a run's data in local variables. Many such runs stay in memory between their steps, which saves replays.
+
         Each tick of a schedule, and each message on the MQTT filters of topic, starts a new run with the tick or the
         payload. Without overlap, that is skipped while the previous run of the schedule or the exact topic is
         unfinished. max_age skips a message that has waited for longer. listen has the filters for ctx.message.
         """
         if pure:
             raise TypeError("a workflow cannot be pure, because its steps execute the functions of ctx.run")
+        if not isinstance(concurrent, bool):
+            raise TypeError(f"concurrent must be True or False, not {concurrent!r}")
         _check_unattended(unattended)
         triggers = read_triggers(schedule, topic, listen, overlap, max_age)
 
         def declare(function: W) -> W:
             agent = WorkflowAgent(
-                _decorated(function), name or function.__name__, self._program.tools, unattended, triggers
+                _decorated(function), name or function.__name__, self._program.tools, unattended, triggers, concurrent
             )
             self._program.add(agent)
             return function

@@ -30,7 +30,7 @@ def serve(program: Program) -> None:
         command = shlex.quote(f"python3 {shlex.quote(sys.argv[0])}")
         sys.exit(f"This program is a Postrider app. Run it with: postrider dev --app {command}")
 
-    cache = _cache.Cache(_cache.configured_limit())
+    cache = _cache.configured()
     requests, replies = _take_pipes()
     with replies, contextlib.closing(cache):
         _Server(program, replies, cache).run(map(cache.parse, _lines(requests)))

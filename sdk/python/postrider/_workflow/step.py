@@ -50,7 +50,7 @@ class Definition(Protocol):
     gathers: type[Gathers]
     triggers: Triggers
     warned: set[str]
-    shared: _isolation.Shared
+    starts: int
 
     @property
     def data(self) -> _hints.Field | None: ...
@@ -73,7 +73,7 @@ class Step:
         self.restart: Restart | None = None
         self.replayed = False  # the code has matched the journal
         self.repeated = False  # the step has been taken before, and has printed its output then
-        self.ran_function = False  # it has executed a function of ctx.run, so it must not be repeated
+        self.locks_file = False  # the code has called flock or lockf
         self.abandoned = False  # an abort has taken its place
         self._applied = self.journal.first  # the number of entries
         self._resumed_from: tuple[bytes, Object | None, int] | None = None
@@ -81,7 +81,7 @@ class Step:
         self._side_effects: set[str] = set()
 
     def __enter__(self) -> Step:
-        self.agent.shared.starts += 1
+        self.agent.starts += 1
         _guard.install()
         self._token = _guard.active.set(self)
         return self
@@ -94,18 +94,21 @@ class Step:
             _guard.active.reset(self._token)
 
     def can_resume(self) -> bool:
-        """Reports whether the suspended workflow is what a replay would build, and can wait without affecting others."""
+        """Reports whether the suspended workflow is what a replay would build."""
         journal, scheduler = self.journal, self.execution.scheduler
         if not self.started or self.outcome or self.restart or self.abandoned or journal.aborted or scheduler.halted:
             return False
-        if self._side_effects or not journal.faithful or not self.agent.shared.allows_keeping():
-            return False
-        return not any(_isolation.in_with_block(branch.coroutine, scheduler.loop) for branch in scheduler.moved)
+        return journal.faithful and not self._side_effects
+
+    def holds_resource(self) -> bool:
+        """Reports whether another process may have to wait until the workflow is closed."""
+        scheduler = self.execution.scheduler
+        return self.locks_file or any(_isolation.holds_resource(b.coroutine, scheduler.loop) for b in scheduler.moved)
 
     def suspend(self) -> None:
         """Forgets what belongs to the finished step."""
         self.request, self._resumed_from, self.reply.fields, self.execution.registered = {}, None, {}, []
-        self.reply.enabled = self.journal.live = self.repeated = self.ran_function = False
+        self.reply.enabled = self.journal.live = self.repeated = False
         self.journal.asker, self.journal.leftover = self.asker, None
         self.execution.scheduler.moved.clear()
 
@@ -428,11 +431,10 @@ class Step:
         if id is None or function is None:
             return
 
-        waiting, shared = self.execution.open[id], self.agent.shared
+        waiting = self.execution.open[id]
         args, kwargs = waiting.arguments()
-        variables = self.execution.sites and shared.snapshot_captured(function)
+        variables = self.execution.sites and _isolation.snapshot_captured(function, self.agent.function)
 
-        self.ran_function = True
         self.execution.in_run, self.reply.enabled = True, False
         token = _guard.active.set(None)
         try:
@@ -449,8 +451,8 @@ class Step:
             self.execution.in_run = False
             _guard.active.reset(token)
 
-        if variables and variables != shared.snapshot_captured(function):  # a replay would not repeat the change
-            self.journal.faithful = False
+        if variables and variables != _isolation.snapshot_captured(function, self.agent.function):
+            self.journal.faithful = False  # a replay would not repeat the change
 
     def _waiting(self) -> list[str]:
         return [str(waiting) for waiting in self.execution.open.values()] if self.started else ["start"]

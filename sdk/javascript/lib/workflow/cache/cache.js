@@ -3,10 +3,14 @@
 // A kept workflow is valid only if the bytes of its entries begin the request's journal. That holds whichever process
 // has taken the steps in between, and whichever replies the node has committed.
 //
+// A workflow that is not concurrent is exclusive: it may keep its run's data in the state of a module or a library, which
+// each replay sets up again. So it is dropped before any other run's code executes.
+//
 // To find nondeterministic code early, a step still replays fully when the journal has doubled, after an operation from a
 // call site that no replay of this run has checked, and before a long wait. A call site is an operation's whole stack.
 
 import { getHeapStatistics } from "node:v8";
+import { log } from "../../base/errors.js";
 import * as json from "../../base/json.js";
 import { findMember } from "../journaltext.js";
 import { watchPromises } from "../runtime/patches.js";
@@ -15,6 +19,16 @@ import { watchPromises } from "../runtime/patches.js";
 
 const SETTING = "POSTRIDER_SDK_CACHE_MIB";
 const DEFAULT_MIB = 16;
+
+/** The setting under postrider dev, which SDKs without concurrent workflows read as 0. */
+const DEV = "00";
+
+// The log suggests concurrent when that would have saved this many replays of at least this many entries.
+const COSTLY_REPLAYS = 100;
+const COSTLY_ENTRIES = 50;
+const HINT =
+  "often replays long journals; declare it with { concurrent: true } to keep its runs in memory, but only if it keeps " +
+  "a run's data in local variables: runs would see each other's changes to shared state, such as a client's headers";
 
 const MAX_IDLE_MS = 5 * 60_000;
 
@@ -40,16 +54,12 @@ export class Slot {
   step;
   size = 0;
   usedAt = 0;
-  /** Another run has taken a step since the latest one. */
-  interrupted = false;
 
   /** How many entries the last full replay has checked. */
   #checked = 0;
   /** @type {Map<string, { stack?: string }>} The run's call sites, of which a replay has checked the first few. */
   #sites = new Map();
   #checkedSites = 0;
-  /** @type {Set<string>} See needsComparison. */
-  #compared = new Set();
 
   /**
    * Returns the kept workflow, prepared for a request, unless the step must replay the whole journal.
@@ -73,7 +83,6 @@ export class Slot {
     if (step.repeated) return; // its own call sites are not in the journal yet
 
     this.#checkedSites = this.#sites.size;
-    this.#compared.clear();
   }
 
   /**
@@ -85,20 +94,6 @@ export class Slot {
     if (!hasNewSite && entries >= SHORT_JOURNAL && entries <= GROWTH_BEFORE_WAIT * this.#checked) return false;
     return Boolean(this.step?.waitsLong);
   }
-
-  /**
-   * Reports whether another run may have changed a value that a resumed step has used. No scan of the code finds all
-   * shared state, so each call site is compared with a full replay, once for each way in which others have run.
-   * @param {Step} step
-   */
-  needsComparison({ agent, start, reply, execution, lifecycle, ranFunction }) {
-    const others = [agent.starts !== start, this.interrupted];
-    if (!others.includes(true) || Object.keys(reply.fields).length === 0 || ranFunction) return false;
-
-    const known = this.#compared.size;
-    for (const site of execution.latestSites ?? []) this.#compared.add(`${others} ${site}`);
-    return this.#compared.size > known || Boolean(lifecycle.ending);
-  }
 }
 
 export class Cache {
@@ -107,8 +102,13 @@ export class Cache {
 
   #limit;
   #now;
-  /** The key of the latest step. */
-  #latest = "";
+  #onlyConcurrent = false;
+  /** It may observe the process's promises and memory for good. That of a Sim must not. */
+  #ownsProcess = true;
+  /** The key of the exclusive workflow. */
+  #exclusive = "";
+  /** @type {Map<string, number>} The costly replays of each workflow. */
+  #costly = new Map();
   /** @type {Map<string, Slot>} The least recently used comes first. */
   #slots = new Map();
   /** @type {Set<string>} The keys of those with a short journal, in the same order. */
@@ -143,7 +143,16 @@ export class Cache {
     if (!/^\d+$/.test(text)) {
       throw new TypeError(`${SETTING} must be a whole number of MiB, or 0 for no cache, not "${text}"`);
     }
+    if (text === DEV) return Cache.forConcurrent();
     return Number(text) > 0 ? new Cache(Number(text) * 2 ** 20) : undefined;
+  }
+
+  /** Returns a cache that lets every other workflow replay in each step. */
+  static forConcurrent({ ownsProcess = true } = {}) {
+    const cache = new Cache(DEFAULT_MIB * 2 ** 20);
+    cache.#onlyConcurrent = true;
+    cache.#ownsProcess = ownsProcess;
+    return cache;
   }
 
   /** Drops all kept workflows. None of their code runs. */
@@ -154,7 +163,8 @@ export class Cache {
   }
 
   /**
-   * Parses a line from the node, except for the entries that a kept workflow already has.
+   * Parses a line from the node, except for the entries that a kept workflow already has. It drops the exclusive
+   * workflow, unless the line continues it.
    * @param {Buffer} line
    * @returns {json.Fields}
    */
@@ -163,7 +173,9 @@ export class Cache {
     const state = this.#slots.size > 0 ? findMember(line, 0, ',"state":') : undefined;
     const slot = state && this.#slots.get(keyOf(state.earlier));
     const request = state && slot?.step?.journal.text.parseRequest(line, state.offset);
-    if (!slot || !request || request.replay) return json.parse(line.toString());
+    const matches = slot && request && !request.replay;
+    if (!matches || slot !== this.#slots.get(this.#exclusive)) this.#dropExclusive();
+    if (!matches) return json.parse(line.toString());
 
     this.#matches.set(request, slot);
     return request;
@@ -172,14 +184,13 @@ export class Cache {
   /**
    * Removes the slot of a request's run, so that a failed step keeps nothing. It returns an empty one for a miss.
    * @param {json.Fields} request
+   * @param {{ concurrent: boolean }} workflow
    */
-  take(request) {
-    if (this.#collections === undefined) this.#start();
+  take(request, { concurrent }) {
+    if (this.#onlyConcurrent && !concurrent) return undefined;
+    if (this.#ownsProcess && this.#collections === undefined) this.#start();
 
-    const key = keyOf(request);
-    const slot = this.#remove(key);
-    if (slot) slot.interrupted = key !== this.#latest;
-    this.#latest = key;
+    const slot = this.#remove(keyOf(request));
     return slot && slot === this.#matches.get(request) ? slot : new Slot();
   }
 
@@ -239,6 +250,7 @@ export class Cache {
     this.#remove(key);
     this.#slots.set(key, slot);
     this.size += slot.size;
+    if (!slot.step?.agent.concurrent) this.#exclusive = key;
 
     if (isShort && this.#short.add(key).size > MAX_SHORT) {
       const [oldest] = this.#short;
@@ -254,6 +266,15 @@ export class Cache {
     this.#short.delete(key);
     this.size -= slot?.size ?? 0;
     return slot;
+  }
+
+  #dropExclusive() {
+    const step = this.#remove(this.#exclusive)?.step;
+    if (!step || step.journal.entries.length < COSTLY_ENTRIES) return;
+
+    const { name } = step.agent;
+    this.#costly.set(name, (this.#costly.get(name) ?? 0) + 1);
+    if (this.#costly.get(name) === COSTLY_REPLAYS) log(`workflow.costly_replays: ${name} ${HINT}`);
   }
 
   #evict() {

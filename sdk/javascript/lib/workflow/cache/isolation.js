@@ -11,21 +11,20 @@ const MAX_SOURCES = 1024;
 const ROOT = String.raw`(?<![.#]) ([\p{ID_Start}$_]\S*)`;
 const PLACE = String.raw`${ROOT}(?: \. \S+| \[ [^\]]*\])*`;
 const METHODS = "push|pop|shift|unshift|splice|sort|reverse|fill|set|add|delete|clear|next";
-const ASSIGNMENT = new RegExp(String.raw`${ROOT}(?: \. \S+)* =(?! =)`, "gu");
 const MUTATION = new RegExp(
   String.raw`${PLACE} (?:(?:[-+*/%|&?] ){0,2}=(?! =)|\+ \+|- -|\. (?:${METHODS}) \()|(?:\+ \+|- -|delete|assign \()${ROOT}`,
   "gu",
 );
 
-/** @type {Map<string, { declared: Set<string>, assigned: string[], mutated: string[] }>} */
+/** @type {Map<string, { declared: Set<string>, mutated: string[] }>} */
 const bySource = new Map();
 
 /**
- * Reports whether a workflow sets a variable or other state that it shares with other runs, as each replay would.
+ * Reports whether a workflow seeds a generator, from which a function of ctx.run may draw too.
  * @param {Function} workflow
  */
-export function assignsShared(workflow) {
-  return variablesOf(workflow).assigned.length > 0 || /\b(seed|chdir)\(/.test(sourceOf(workflow));
+export function seeds(workflow) {
+  return /\bseed\(/.test(sourceOf(workflow));
 }
 
 /**
@@ -53,10 +52,9 @@ function variablesOf(fn) {
 
   const tokens = tokenize(source).map((token) => (/^["'`]/.test(token) ? '""' : token));
   const declared = new Set(["this", "let", "const", "var", ...tokens.flatMap((_, i) => declaredAt(tokens, i))]);
-  const outer = (/** @type {RegExp} */ pattern) =>
-    [...tokens.join(" ").matchAll(pattern)].map((match) => match[1] ?? match[2]).filter((name) => !declared.has(name));
+  const changed = [...tokens.join(" ").matchAll(MUTATION)].map((match) => match[1] ?? match[2]);
 
-  const variables = { declared, assigned: outer(ASSIGNMENT), mutated: outer(MUTATION) };
+  const variables = { declared, mutated: changed.filter((name) => !declared.has(name)) };
   if (bySource.size >= MAX_SOURCES) bySource.clear();
   bySource.set(source, variables);
   return variables;

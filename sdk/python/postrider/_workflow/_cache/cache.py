@@ -3,6 +3,9 @@
 A kept workflow is valid if the bytes of its entries begin the request's journal. So it does not matter which process has
 taken the steps since, or whether a reply was committed.
 
+A workflow that is not concurrent is exclusive: it may keep its run's data in the state of a module or a library, which
+each replay sets up again. So it is closed before any other run's code executes, even a finally block.
+
 To find nondeterministic code early, a step still replays fully when the journal has doubled, after an operation from a
 call site that no replay has checked, and before a long wait: for an input, an approval, or a sleep of a minute or more.
 """
@@ -13,7 +16,7 @@ import contextlib
 import os
 import sys
 import time
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from typing import Any, Callable, NamedTuple
 
 from ..._base import json as _json, nesting as _nesting
@@ -26,6 +29,7 @@ from . import isolation as _isolation, memory as _memory
 
 SETTING = "POSTRIDER_SDK_CACHE_MIB"
 
+_DEV = "00"  # the setting under postrider dev, which SDKs without concurrent workflows read as 0
 _DEFAULT_MIB = 16
 _FILL = 0.75  # of the limit, because discarded workflows leave gaps in the heap
 _MAX_IDLE_SECONDS = 300
@@ -35,18 +39,25 @@ _MAX_SHORT = 128  # a process does not learn that another has ended a run, and m
 _MAX_NOTES = 4096  # of checked call sites, and of runs that are too large
 _OBJECTS_PER_STEP = 8  # the average effort for measuring a workflow's variables
 
-_SHARING = "a step's effects depend on more than its journal; keep a run's data in local variables"
+# The log suggests concurrent when that would have saved this many replays of at least this many entries.
+_COSTLY_REPLAYS = 100
+_COSTLY_ENTRIES = 50
+_HINT = (
+    "often replays long journals; declare it with concurrent=True to keep its runs in memory, but only if it keeps "
+    "a run's data in local variables: runs would see each other's changes to shared state, such as a client's headers"
+)
+
 _STATE = b',"state":'
 
 _Key = tuple[Any, ...]
 
 
-def configured_limit() -> int:
-    """Returns the bound in bytes. It exits if the setting is invalid."""
+def configured() -> Cache:
+    """Returns the cache that the environment asks for. It exits if the setting is invalid."""
     text = os.environ.get(SETTING, "").strip() or str(_DEFAULT_MIB)
     if not (text.isascii() and text.isdigit()):
         sys.exit(f"{SETTING} must be a whole number of MiB, or 0 to turn the cache off, not {text!r}")
-    return int(text) << 20
+    return Cache(only_concurrent=True) if text == _DEV else Cache(int(text) << 20)
 
 
 class _Kept:
@@ -59,10 +70,8 @@ class _Kept:
         self.step.execution.sites = self.sites = _isolation.Sites()
         self.replayed = len(self.step.journal.entries)
         self.head = b""  # of the state in its last reply
-        self.shared: _isolation.Snapshot | None = None
         self.used = 0.0
-        self.starts, self.turn = agent.shared.starts, 0
-        self.compared: set[object] = set()  # see needs_comparison
+        self.starts = 0  # of the agent, when the latest step began
         self.size = self._variables = self._measure_at = self._known_sites = 0
 
     def is_due(self, entries: int) -> bool:
@@ -74,22 +83,11 @@ class _Kept:
         entries = len(self.step.journal.entries)
         return entries < _SHORT or 2 * entries > 3 * self.replayed or not self.sites.live <= self.sites.replayed
 
-    def needs_comparison(self, reply: Object, turn: int) -> bool:
-        """Reports whether another run may have changed a value that a resumed step has used. No scan of the code finds all
-        shared state, so each call site is compared with a full replay, once for each way in which others have run."""
-        others = self.agent.shared.starts != self.starts, turn != self.turn + 1
-        if not any(others) or not self.step.reply.fields or self.step.ran_function:
-            return False
-
-        known = len(self.compared)
-        self.compared.update((others, site) for site in self.sites.latest)
-        return len(self.compared) > known or self.step.outcome is not None
-
     def measure(self, limit: int) -> None:
         journal, execution = self.step.journal, self.step.execution
         if len(journal.entries) >= self._measure_at or len(self.sites.live) > self._known_sites:
             others = [self.step, self.step.context, execution, execution.scheduler, execution.scheduler.loop]
-            others += self.agent.shared.values()
+            others += _isolation.outer_values(self.agent.function)
             roots = [*execution.holdings(), *self.context.values(), *self.step.context._latest_calls.values()]
             self._variables, objects = _memory.reachable(roots, others, limit)
             self._measure_at = len(journal.entries) + objects // _OBJECTS_PER_STEP
@@ -98,11 +96,7 @@ class _Kept:
         self.size += self._variables + journal.memory()
 
     def close(self) -> None:
-        shared = self.agent.shared
-        before = shared.snapshot()
         self.context.run(self.step.__exit__)
-        if shared.snapshot() != before:  # a finally block restores something, which other runs would have seen
-            shared.isolated = False
 
 
 class _Match(NamedTuple):
@@ -114,9 +108,10 @@ class _Match(NamedTuple):
 
 
 class Cache:
-    def __init__(self, limit: int) -> None:
-        self._limit, self._size = limit, 0
-        self._turn = 0  # counts the steps
+    def __init__(self, limit: int = _DEFAULT_MIB << 20, only_concurrent: bool = False) -> None:
+        self._limit, self._size, self._only_concurrent = limit, 0, only_concurrent
+        self._exclusive: _Key | None = None
+        self._costly: Counter[str] = Counter()  # by workflow
         self._kept: OrderedDict[_Key, _Kept] = OrderedDict()  # least recently used first
         self._short: OrderedDict[_Key, None] = OrderedDict()
         self._seen: set[int] = set()  # the call sites after which a workflow has been closed
@@ -124,38 +119,40 @@ class Cache:
         self._too_large: dict[int, int] = {}  # by the hash of a key, the number of entries at that time
 
     def parse(self, line: bytes) -> Object:
-        """Parses a message, except for the entries that a kept workflow already has."""
+        """Parses a message, except for the entries that a kept workflow already has.
+
+        It closes the exclusive workflow, unless the message continues it.
+        """
         try:
             request = self._match(line) if self._kept else None
         except (ValueError, TypeError, RecursionError):  # the line has another layout, or is too deep
             request = None
+
+        if request is None or _key(request) != self._exclusive:
+            self._drop_exclusive()
         return request or _parse_whole(line)
 
     def step(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> Object:
         """Answers a request from parse, as agent.step would."""
-        self._turn += 1
-        if not self._limit or request.get("replay") or _is_cheap(request["state"]):
+        enabled = self._limit and (agent.concurrent or not self._only_concurrent)
+        if not enabled or request.get("replay") or _is_cheap(request["state"]):
             return agent.step(request, heartbeat)
 
-        key, match, resumed, compared = _key(request), request["state"], None, set()
+        key, match, repeated = _key(request), request["state"], False
         if isinstance(match, _Match):
             if self._kept.get(key) is match.kept and self._resume(match, request, heartbeat):
                 kept = self._remove(key)
                 reply = self._take(kept)
-                check = _waits_long(kept, reply) and kept.needs_check_before_waiting()
-                if not (kept.needs_comparison(reply, self._turn) or check):
+                repeated = _waits_long(kept, reply) and kept.needs_check_before_waiting()
+                if not repeated:
                     return self._finish(key, kept, reply)
-                resumed, compared = _effects(reply), kept.compared
                 kept.close()
             request = _parse_whole(match.line)
 
         self._drop(key)
         kept = _Kept(agent, request, heartbeat)
-        kept.step.repeated, kept.compared = resumed is not None, compared
+        kept.step.repeated = repeated
         reply = self._take(kept)
-        if resumed is not None and resumed != _effects(reply) and agent.shared.isolated:
-            agent.shared.isolated = False
-            print(f"the workflow {agent.name} is no longer cached: {_SHARING}", file=sys.stderr)
         self._checked |= kept.sites.replayed & self._seen
         return self._finish(key, kept, reply)
 
@@ -190,10 +187,9 @@ class Cache:
     def _resume(self, match: _Match, request: Object, heartbeat: Callable[[], None]) -> bool:
         """Brings a kept workflow up to the request's state. It returns false if the step needs a full replay."""
         kept, rest = match.kept, match.rest
-        journal, shared = kept.step.journal, kept.agent.shared
-        if not shared.isolated or request.get("attempt", 1) > 1 or time.monotonic() - kept.used > _MAX_IDLE_SECONDS:
+        if request.get("attempt", 1) > 1 or time.monotonic() - kept.used > _MAX_IDLE_SECONDS:
             return False
-        if kept.is_due(len(journal.entries) + len(rest["journal"] if rest else ())) or kept.shared != shared.snapshot():
+        if kept.is_due(len(kept.step.journal.entries) + len(rest["journal"] if rest else ())):
             return False
 
         with contextlib.suppress(Exception, StepError):  # the full replay reports it
@@ -201,6 +197,7 @@ class Cache:
         return False
 
     def _take(self, kept: _Kept) -> Object:
+        kept.starts = kept.agent.starts
         try:
             return kept.context.run(kept.agent.take, kept.step)
         except BaseException:
@@ -214,7 +211,7 @@ class Cache:
     def _finish(self, key: _Key, kept: _Kept, reply: Object) -> Object:
         """Keeps or closes a workflow after its step, and returns the reply."""
         kept.head = reply["state"].head
-        if not (self._is_useful(kept, reply) and kept.step.can_resume() and self._fits(key, kept)):
+        if not (self._is_useful(kept, reply) and self._is_safe(kept) and self._fits(key, kept)):
             kept.close()
             if len(self._seen) > _MAX_NOTES:
                 self._seen, self._checked = set(), set()
@@ -222,19 +219,43 @@ class Cache:
             return reply
 
         kept.step.suspend()
-        kept.sites.latest.clear()
-        kept.used, kept.turn, kept.shared = time.monotonic(), self._turn, kept.agent.shared.snapshot()
+        kept.used, self._exclusive = time.monotonic(), None if kept.agent.concurrent else key
         self._kept[key] = kept
         self._size += kept.size
         if len(kept.step.journal.entries) < _SHORT:
             self._short[key] = None
 
-        if len(self._short) > _MAX_SHORT:
-            self._drop(next(iter(self._short)))
-        room = max(kept.size, self._limit * _FILL)
-        while self._size > room or kept.used - next(iter(self._kept.values())).used > _MAX_IDLE_SECONDS:
-            self._drop(next(iter(self._kept)))
+        # An eviction costs an exclusive workflow a replay, so that may also use the room beyond _FILL.
+        if kept.agent.concurrent or self._size > self._limit:
+            self._make_room(kept)
         return reply
+
+    def _make_room(self, newest: _Kept) -> None:
+        evicted = [self._remove(next(iter(self._short)))] if len(self._short) > _MAX_SHORT else []
+        room = max(newest.size, self._limit * _FILL)
+        while self._size > room or newest.used - next(iter(self._kept.values())).used > _MAX_IDLE_SECONDS:
+            evicted.append(self._remove(next(iter(self._kept))))
+
+        self._drop_exclusive()
+        for kept in evicted:
+            kept.close()
+
+    def _is_safe(self, kept: _Kept) -> bool:
+        if not kept.step.can_resume():
+            return False
+        if kept.agent.concurrent:
+            return True
+        if kept.step.holds_resource():
+            self._count_replay(kept)
+            return False
+        return kept.starts == kept.agent.starts  # or a second execution of the run has changed the modules' state
+
+    def _count_replay(self, kept: _Kept) -> None:
+        """Notes that a workflow is closed only because it is not concurrent."""
+        if len(kept.step.journal.entries) >= _COSTLY_ENTRIES:
+            self._costly[kept.agent.name] += 1
+            if self._costly[kept.agent.name] == _COSTLY_REPLAYS:
+                print(f"workflow.costly_replays: {kept.agent.name} {_HINT}", file=sys.stderr)
 
     def _is_useful(self, kept: _Kept, reply: Object) -> bool:
         entries = len(kept.step.journal.entries)
@@ -264,8 +285,13 @@ class Cache:
         if key in self._kept:
             self._remove(key).close()
 
+    def _drop_exclusive(self) -> None:
+        if self._exclusive is not None and self._exclusive in self._kept:
+            self._count_replay(self._kept[self._exclusive])
+            self._drop(self._exclusive)
+
     def _drop_all(self) -> None:
-        for key in list(self._kept):
+        for key in reversed(list(self._kept)):  # the exclusive workflow is the newest
             self._drop(key)
 
 
@@ -284,11 +310,6 @@ def _key(request: Object) -> _Key:
     """Returns all that a replay takes from a request, apart from the state."""
     get = request.get
     return get("tenant"), get("run"), get("branch"), get("agent"), bool(get("unattended")), *get("features", ())
-
-
-def _effects(reply: Object) -> bytes:
-    """Returns a reply without the entries of its journal."""
-    return _json.to_bytes({**reply, "state": None}) + bytes(reply["state"].head)
 
 
 def _is_cheap(state: Any) -> bool:

@@ -1,7 +1,7 @@
-"""Finds out whether a workflow can stay suspended while other runs use the process.
+"""Finds out whether a workflow can stay suspended, although no other run's code executes meanwhile.
 
-A replay sets up again whatever the code has changed outside its own variables, and closing the workflow releases it. A
-kept workflow does neither. These checks see the common cases, and a false alarm only costs a replay.
+Closing a workflow releases what it holds, which another process may need. A replay discards what a function of ctx.run
+has done to the workflow's variables. A kept workflow does neither. A false alarm only costs a replay.
 """
 
 from __future__ import annotations
@@ -11,20 +11,17 @@ import decimal
 import dis
 import functools
 import gc
-import inspect
 import itertools
-import os
 import sys
-import threading
 from collections import deque
-from types import CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
+from types import AsyncGeneratorType, CodeType, FunctionType, GeneratorType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
 
 from ..._base import stack as _stack
 from ..._base.json import SCALARS
 
-# Functions that change the process in a way that no snapshot shows.
-_PROCESS_WIDE = {"acquire", "chdir", "enter_context", "flock", "lockf", "seed", "setlocale", "setstate", "tzset"}
+# Another thread may need a lock, and a function of ctx.run may draw from a seeded generator.
+_NEEDS_REPLAY = {"acquire", "seed"}
 
 # The packages whose own with blocks hold nothing that another run needs, and the managers of which that is true anywhere.
 _HARMLESS_PACKAGES = {"agents", "anyio", "asyncio", "pydantic_ai", "pydantic_graph"}
@@ -32,7 +29,6 @@ _HARMLESS_MANAGERS = {
     *("contextlib.suppress", "contextlib.nullcontext", "asyncio.Timeout", "asyncio.TaskGroup"),
     *("anyio.CancelScope", "anyio.TaskGroup", "anyio.fail_after", "anyio.fail_at", "pydantic_ai.iter"),
 }
-_GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 _MAX_VALUES = 200  # of a snapshot, beyond its roots
 _MAX_ITEMS = 32  # of one container
@@ -51,15 +47,12 @@ class Sites:
     def __init__(self) -> None:
         self.replayed: set[int] = set()
         self.live: set[int] = set()
-        self.latest: set[int] = set()  # of the current step
 
     def add(self, operation: str, live: bool) -> None:
         words = operation.split(" ", 2)
         site: list[Any] = words[: 2 if words[0] == "call" else 1]  # a topic or a type may differ in each iteration
         site += _stack.call_site(sys._getframe(2))
-        (self.live if live else self.replayed).add(key := hash(tuple(site)))
-        if live:
-            self.latest.add(key)
+        (self.live if live else self.replayed).add(hash(tuple(site)))
 
 
 class Snapshot:
@@ -86,9 +79,7 @@ def _parts(value: Any) -> list[Any]:
             return [len(value), *itertools.islice(reversed(items), _MAX_ITEMS), *itertools.islice(items, 1)]
         if issubclass(kind, (set, bytearray)):
             return [len(value), *itertools.islice(value, _MAX_ITEMS)]
-        if value is os.environ:
-            return [hash(tuple(vars(value)["_data"].values()))]
-        if kind in (SimpleNamespace, threading.local) or _stack.defined_in_application(kind):
+        if kind is SimpleNamespace or _stack.defined_in_application(kind):
             return list(vars(value).values()) if hasattr(value, "__dict__") else gc.get_referents(value)
     except Exception:  # another thread is changing it
         return [object()]
@@ -104,110 +95,51 @@ def captured(function: Any) -> list[Any]:
     return [getattr(function, "__self__", function)]
 
 
-class Shared:
-    """The variables of modules, classes and closures that a workflow's code names, directly or through the app's helpers."""
-
-    def __init__(self, function: Any) -> None:
-        self.isolated = True
-        self.starts = 0  # executions of the function from its first line
-        self._function = function
-        self._outside: set[CodeType] = set()  # the functions of ctx.run, which a replay does not execute
-        self._variables: dict[tuple[int, str], Any] = {}  # the namespace of each
-        self._cells: list[Any] = []
-        self._scanned = self._process_wide = False
-
-    def allows_keeping(self) -> bool:
-        self._scan()
-        return self.isolated and not self._process_wide
-
-    def values(self) -> list[Any]:
-        self._scan()
-        return [space.get(name) for (_, name), space in self._variables.items()] + gc.get_referents(*self._cells)
-
-    def snapshot(self) -> Snapshot | None:
-        return Snapshot(values) if (values := self.values()) else None
-
-    def snapshot_captured(self, function: Any) -> Snapshot:
-        """Covers the workflow's own variables that a function of ctx.run could change."""
-        code = getattr(function, "__code__", None)
-        if code is not None and code not in self._outside and len(self._outside) < _MAX_VALUES:
-            self._outside.add(code)
-            self._scanned = False
-
-        values = captured(function)
-        values += [inner for value in values if type(value) is FunctionType for inner in captured(value)]
-        shared = {id(value) for value in self.values() if type(value) not in SCALARS}
-        return Snapshot([value for value in values if id(value) not in shared])
-
-    def _scan(self) -> None:
-        if self._scanned:
-            return
-
-        self._variables, self._cells, self._scanned, self._process_wide = {}, [], True, False
-        pending, seen = [self._function], set()
-        for value in pending:
-            if id(value) not in seen:
-                seen.add(id(value))
-                pending += self._follow(value)
-
-    def _follow(self, value: Any) -> list[Any]:
-        """Returns the values through which a value may lead to more of the app's code."""
-        kind = type(value)
-        if kind in (MethodType, staticmethod, classmethod, property, functools.partial):
-            return gc.get_referents(value)
-        if issubclass(kind, type):
-            return [*vars(value).values(), *value.__bases__] if _stack.defined_in_application(value) else []
-        if kind is not FunctionType:
-            return [kind, *_parts(value)] if kind in (dict, list, tuple) and len(value) < _MAX_ITEMS else [kind]
-
-        if value is not self._function and not _stack.in_application(value.__code__.co_filename):
-            return [] if hasattr(value, "__postrider_tool__") else [getattr(value, "__wrapped__", None)]
-        if value.__code__ in self._outside:
-            return []
-        self._cells += value.__closure__ or ()
-        return captured(value) + self._read(value.__code__, value.__globals__)
-
-    def _read(self, code: CodeType, module: Any) -> list[Any]:
-        """Notes the variables that some code names, and returns their values."""
-        instructions = list(dis.get_instructions(code))
-        assigned = {i.argval for i in instructions if i.opname in ("STORE_GLOBAL", "STORE_ATTR")}
-        if any(not hasattr(module.get(name), "__postrider_tool__") for name in _PROCESS_WIDE & set(code.co_names)):
-            self._process_wide = True
-        if code.co_flags & _GENERATOR and any(i.opname == "WITH_EXCEPT_START" for i in instructions):
-            self._process_wide = True  # in_with_block cannot see where a generator is suspended
-
-        found: list[Any] = []
-        spaces = [(id(module), module)]
-        for owner, space in spaces:
-            for name in [name for name in code.co_names if name in space or name in assigned]:
-                value = space.get(name)
-                if name in assigned or not issubclass(type(value), (FunctionType, type, ModuleType)):
-                    self._variables[owner, name] = space
-                elif _has_variables(value) and not any(value is other for other in found):
-                    spaces.append((id(value), vars(value)))
-                found.append(value)
-
-        for inner in code.co_consts:
-            if isinstance(inner, CodeType) and inner not in self._outside:
-                found += self._read(inner, module)
-        return found
+def outer_values(workflow: Any) -> list[Any]:
+    """Returns the values that outlive a run: those of the app's modules, and of a workflow's closure."""
+    values = captured(workflow)
+    for module in _app_modules(len(sys.modules)):
+        values += vars(module).values()
+    return values
 
 
-def _has_variables(value: Any) -> bool:
-    if isinstance(value, ModuleType):
-        return value is os or _stack.in_application(vars(value).get("__file__") or "<builtin>")
-    return isinstance(value, type) and _stack.defined_in_application(value)
+@functools.lru_cache(maxsize=1)
+def _app_modules(_loaded: int) -> list[ModuleType]:
+    modules = [module for module in list(sys.modules.values()) if type(module) is ModuleType]
+    return [module for module in modules if _stack.in_application(vars(module).get("__file__") or "<builtin>")]
 
 
-def in_with_block(coroutine: Any, loop: object) -> bool:
-    """Reports whether a coroutine waits inside a with block, which may hold a lock, a file or a transaction."""
-    while frame := getattr(coroutine, "cr_frame", None):
-        is_trusted = _stack.in_sdk(frame.f_code.co_filename) or _stack.in_library(frame, _HARMLESS_PACKAGES)
-        depth = 0 if is_trusted else _with_depth(frame.f_code, frame.f_lasti)
-        if depth and depth > _harmless_blocks(coroutine, frame, loop):
+def snapshot_captured(function: Any, workflow: Any) -> Snapshot:
+    """Covers the workflow's own variables that a function of ctx.run could change."""
+    values = captured(function)
+    values += [inner for value in values if type(value) is FunctionType for inner in captured(value)]
+    outer = set(map(id, outer_values(workflow))) if values else ()
+    return Snapshot([value for value in values if type(value) in SCALARS or id(value) not in outer])
+
+
+def holds_resource(coroutine: Any, loop: object) -> bool:
+    """Reports whether a coroutine or a generator may hold a lock, a file or a transaction, as in a with block."""
+    pending = [coroutine]
+    for item in pending:
+        frame = getattr(item, "cr_frame", None) or getattr(item, "ag_frame", None) or getattr(item, "gi_frame", None)
+        if frame is None:
+            continue
+
+        pending.append(_awaited(item))
+        if _stack.in_sdk(frame.f_code.co_filename) or _stack.in_library(frame, _HARMLESS_PACKAGES):
+            continue
+
+        depth = _with_depth(frame.f_code, frame.f_lasti)
+        if (depth and depth > _harmless_blocks(item, frame, loop)) or _NEEDS_REPLAY.intersection(frame.f_code.co_names):
             return True
-        coroutine = coroutine.cr_await
+
+        variables = gc.get_referents(item, frame)
+        pending += [v for v in variables if type(v) in (GeneratorType, AsyncGeneratorType) and v not in pending]
     return False
+
+
+def _awaited(coroutine: Any) -> Any:
+    return getattr(coroutine, "ag_await" if type(coroutine) is AsyncGeneratorType else "cr_await", None)
 
 
 def _harmless_blocks(coroutine: Any, frame: Any, loop: object) -> int:
@@ -219,7 +151,7 @@ def _harmless_blocks(coroutine: Any, frame: Any, loop: object) -> int:
         if type(item) in (MethodType, FunctionType) and getattr(item, "__name__", "") in ("__exit__", "__aexit__")
     ]
 
-    inner = getattr(coroutine.cr_await, "cr_frame", None)
+    inner = getattr(_awaited(coroutine), "cr_frame", None)
     if inner is not None and inner.f_code.co_name == "__aexit__":
         ending = inner.f_locals.get("self")
         if managers and managers[-1] is ending:  # after an exception, which has left the block
