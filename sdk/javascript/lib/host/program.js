@@ -86,7 +86,7 @@ export class Program {
    */
   step(request, heartbeat = () => {}, cache) {
     const declared = this.agents.get(request.agent);
-    const slot = declared?.kind === "workflow" && !request.replay ? cache?.take(request) : undefined;
+    const slot = declared instanceof WorkflowAgent && !request.replay ? cache?.take(request, declared) : undefined;
     const agent = declared ?? this.#formerWorkflow(request);
     const answer = (/** @type {json.Fields} */ fields) => json.stringify({ id: request.id, ...fields });
 

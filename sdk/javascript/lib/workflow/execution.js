@@ -115,7 +115,6 @@ export class Execution {
    */
   nextStep(request) {
     this.#request = request;
-    this.latestSites = new Set();
     this.#lateActs = [];
     this.registered = [];
     this.reply.fields = {};
@@ -132,7 +131,6 @@ export class Execution {
     if (this.sites === undefined) return origin;
 
     const site = `${operation} ${stableFrames(origin)}`;
-    if (this.scheduler.live) this.latestSites?.add(site);
     if (!this.sites.has(site)) this.sites.set(site, { stack: site });
     return this.sites.get(site) ?? origin;
   }

@@ -24,6 +24,7 @@ _SIDE_EFFECTS = {
 class Guarded(Protocol):
     context: Any
     execution: Any
+    locks_file: bool
 
     def misused(self, error: BaseException) -> BaseException: ...
     def side_effect(self, line: str, action: str) -> None: ...
@@ -74,5 +75,7 @@ def install() -> None:
             workflow.side_effect(line, _SIDE_EFFECTS[event])
         elif event == "import" and arguments[0] in _LAST_OF_ASYNCIO and (workflow := active.get()) is not None:
             workflow.execution.provide_loop()
+        elif event in ("fcntl.flock", "fcntl.lockf") and (workflow := active.get()) is not None:
+            workflow.locks_file = True
 
     sys.addaudithook(audit)

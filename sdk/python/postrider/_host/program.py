@@ -178,6 +178,8 @@ def _encode(request: Object, fields: Object) -> list[Any]:
 def _describe_agent(agent: HandlerAgent | WorkflowAgent) -> Object:
     choice = {} if agent.unattended is None else {"unattended": agent.unattended}
     own: Object = {"journal": _journal.VERSION} if isinstance(agent, WorkflowAgent) else {"results": agent.results()}
+    if isinstance(agent, WorkflowAgent) and agent.concurrent:
+        own["concurrent"] = True
     return {"name": agent.name, "kind": agent.kind, "pure": agent.pure, **choice, **own}
 
 
