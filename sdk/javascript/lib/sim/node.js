@@ -8,6 +8,7 @@ import * as json from "../base/json.js";
 import { HASH_LENGTH, MAX_ORIGINAL_NAME, runName } from "../base/names.js";
 import * as time from "../base/time.js";
 import { FEATURES } from "../host/program.js";
+import { Cache } from "../workflow/cache/cache.js";
 import { MESSAGE } from "../workflow/messages.js";
 import { Broker } from "./broker.js";
 import { Calls } from "./calls.js";
@@ -52,6 +53,7 @@ export class SimNode {
   #schedules = new Set();
   #layout = "";
   #broker = new Broker();
+  #cache = Cache.forConcurrent({ ownsProcess: false });
   /** @type {Set<string>} */
   #warned = new Set();
   /** @type {Map<string, { expires: number, content: string }>} By run and ID. */
@@ -78,6 +80,7 @@ export class SimNode {
     program.check();
     program.subscriptions().forEach(checkRule);
     this.program = program;
+    this.#cache.clear();
 
     const old = this.#schedules;
     const rules = program.rules("schedule");
@@ -449,7 +452,7 @@ export class SimNode {
 
     let error;
     for (let attempt = 1; attempt <= attempts; attempt++) {
-      const reply = await exchange(this.program, { ...request, attempt });
+      const reply = await exchange(this.program, { ...request, attempt }, this.#cache);
       const early = awaitsResults(run, reply, input);
       const mayWait = input && input.source !== "call" && !cancelled;
       if (early && mayWait && (run.calls.length === 0 || (await this.calls.performNext(run)))) {
@@ -602,9 +605,12 @@ export class SimNode {
 /**
  * @param {Program} program
  * @param {json.Fields} request
+ * @param {Cache} [cache]
  */
-async function exchange(program, request) {
-  return json.parse(String(await program.step(json.parse(json.stringify(request)))));
+async function exchange(program, request, cache) {
+  const line = json.stringify(request);
+  const reply = await program.step(cache ? cache.parse(Buffer.from(line)) : json.parse(line), undefined, cache);
+  return json.parse(typeof reply === "string" ? reply : Buffer.concat(reply).toString());
 }
 
 /**

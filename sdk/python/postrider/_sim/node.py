@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import heapq
 import itertools
@@ -16,6 +17,7 @@ from .._base import codes as _codes, debugger as _debugger, json as _json, time 
 from .._base.json import Object
 from .._base.names import HASH_LENGTH, MAX_ORIGINAL_NAME, run_name
 from .._host.program import FEATURES, Program
+from .._workflow._cache.cache import Cache
 from .._workflow.messages import MESSAGE
 from . import cron as _cron, ingress as _ingress, refusals as _refusals
 from .broker import Broker, Delivery
@@ -48,6 +50,7 @@ class Node:
         self._questions = Questions(self)
         self._triggers = Triggers(self)
         self._broker = Broker()
+        self._cache = Cache()  # emptied before Sim returns, or finally blocks would run at some point of another test
         self._starting = False  # some overdue timers still wait
         self._active: dict[tuple[str, str], Run] = {}  # the runs that may have something to do
         self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
@@ -91,10 +94,11 @@ class Node:
         self.catch_up(downtime)
 
     def advance(self, end: datetime) -> None:
-        while self._timers and self._timers[0][0] <= end:
-            self.record.now, _, action = heapq.heappop(self._timers)
-            action()
-            self.settle()
+        with contextlib.closing(self._cache):
+            while self._timers and self._timers[0][0] <= end:
+                self.record.now, _, action = heapq.heappop(self._timers)
+                action()
+                self._settle()
         self.record.now = end
 
     def resume(self, run: Run) -> None:
@@ -242,6 +246,10 @@ class Node:
         self._active[run.node, run.name] = run
 
     def settle(self) -> None:
+        with contextlib.closing(self._cache):
+            self._settle()
+
+    def _settle(self) -> None:
         for _ in range(_MAX_STEPS_AT_ONCE):
             if self._starting and not self._active:
                 self._starting, self._active = False, dict(self.runs)
@@ -324,12 +332,21 @@ class Node:
             "features": sorted({*FEATURES, "cancel_unapproved", "topics", "types", "unattended", "withdraw"}),
         }
 
+    def _answer(self, request: Object) -> Any:
+        """Caches only concurrent workflows, as postrider dev does."""
+        if not getattr(self.program.agents.get(request["agent"]), "concurrent", False):
+            return _exchange(self.program, request)
+
+        request["state"] = request.pop("state")  # the cache identifies a run by the members before it
+        reply = self.program.answer(self._cache.parse(_json.to_bytes(request)), lambda: None, self._cache)
+        return _json.loads(b"".join(reply).decode())
+
     def _step(self, run: Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
         """Takes one step through JSON, as a node does. It reports whether the input was consumed."""
         request = {**self._request(run, input, arrived), "cancelled": cancelled, "unattended": self.is_unattended(run)}
         persists = self.is_workflow(run) and self.is_unattended(run)
         for attempt in range(1, (_MAX_UNATTENDED_ATTEMPTS if persists else MAX_ATTEMPTS) + 1):
-            reply = _exchange(self.program, {**request, "attempt": attempt})
+            reply = self._answer({**request, "attempt": attempt})
             may_wait = input and input["source"] not in ("call", "cancel")
             if may_wait and _awaits_results(run, reply) and (not run.calls or self.calls.perform_next(run)):
                 return False
