@@ -85,7 +85,7 @@ type failure struct {
 func newApp(set *Set, name, command string) *App {
 	launch := subprocess.WithDefault(command, "PYTHONHASHSEED", "0") // a replay must see sets in the same order
 	if set.o.Exec.Reload {
-		launch = subprocess.WithDefault(launch, subprocess.SDKCacheVariable, "0") // each step finds nondeterminism
+		launch = subprocess.WithDefault(launch, subprocess.SDKCacheVariable, subprocess.SDKCacheInDev)
 	}
 
 	a := &App{

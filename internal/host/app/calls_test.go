@@ -97,11 +97,11 @@ func TestEnvironmentOfAnApp(t *testing.T) {
 	h.awaitResult("r", `"7"`)
 }
 
-func TestDevTurnsTheSDKCacheOffByDefault(t *testing.T) {
+func TestDevCachesOnlyConcurrentWorkflowsByDefault(t *testing.T) {
 	for _, c := range []struct {
 		dev       bool
 		set, want string
-	}{{false, "", `""`}, {false, "64", `"64"`}, {true, "", `"0"`}, {true, "64", `"64"`}} {
+	}{{false, "", `""`}, {false, "64", `"64"`}, {true, "", `"00"`}, {true, "0", `"0"`}, {true, "64", `"64"`}} {
 		t.Setenv("POSTRIDER_SDK_CACHE_MIB", c.set)
 		h := start(t, source("v1", pay), settings{dev: c.dev})
 		h.call("r", "pay", `{"env":"POSTRIDER_SDK_CACHE_MIB"}`)

@@ -61,7 +61,7 @@ type Exec struct {
 
 	mu          sync.Mutex
 	live        map[*process]struct{} // all processes that are not yet known to have exited
-	idle        []*process            // a stack: the most recently used process is reused first
+	idle        []*process            // a stack: the most recently used process is on top; see takeIdle
 	shrinkTimer *time.Timer           // non-nil while a call of shrink is pending or running
 
 	reserved map[string]chan struct{} // by agent, like slots; nil unless the pool is shared and has no explicit limit
@@ -73,6 +73,7 @@ type Exec struct {
 
 	changingStarts changingStarts
 	crashes        crashLog
+	hints          sync.Map                  // the lines with costlyReplays that have been logged
 	failingSince   atomic.Pointer[time.Time] // the first failed start since the last reply
 }
 
@@ -156,8 +157,10 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	case <-ctx.Done():
 		return agent.Effects{}, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
 	}
+
+	run := runKey{s.Tenant, s.Run}
 	for ctx.Err() == nil {
-		p, err := e.acquire(ctx, true, slow)
+		p, err := e.acquire(ctx, true, need{run, slow})
 		if err != nil {
 			return agent.Effects{}, e.failedStart(s, err)
 		}
@@ -170,6 +173,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			e.replaceOlder(p)
 		}
 
+		p.kept = keptAfter(run, a.effects)
 		e.release(p, a.fault == nil)
 		if s.Unattended && a.fault != nil && !errors.Is(a.fault, errRetired) && e.crashes.add() {
 			e.log.Warn("agent keeps crashing; its stderr is logged at the debug level for up to a minute")
@@ -216,13 +220,13 @@ func newFrame(buffer []byte, s agent.Step, payloads bool) ([]byte, error) {
 	return frame, nil
 }
 
-// acquire returns a process for one request. mayForce is that of acquireAdmitted, and slow that of hasIdle.
-func (e *Exec) acquire(ctx context.Context, mayForce, slow bool) (*process, error) {
+// acquire returns a process for one request. mayForce is that of acquireAdmitted.
+func (e *Exec) acquire(ctx context.Context, mayForce bool, n need) (*process, error) {
 	switch {
 	case e.o.Reload:
-		return e.acquireCurrent(ctx, slow)
+		return e.acquireCurrent(ctx, n)
 	case e.gate != nil:
-		return e.acquireAdmitted(ctx, mayForce, slow)
+		return e.acquireAdmitted(ctx, mayForce, n)
 	}
 
 	e.mu.Lock()
@@ -232,21 +236,21 @@ func (e *Exec) acquire(ctx context.Context, mayForce, slow bool) (*process, erro
 	}
 
 	version := 0
-	if !e.hasIdle(slow) { // only a new process needs one
+	if !e.hasIdle(n.slow) { // only a new process needs one
 		version = e.watcher.current()
 	}
-	return e.idleOrNew(version, slow)
+	return e.idleOrNew(version, n)
 }
 
 // acquireCurrent returns a process that runs the current code. It first stops the idle processes that run outdated code,
 // because they count toward the limit and may hold a port or a device that their successor needs.
-func (e *Exec) acquireCurrent(ctx context.Context, slow bool) (*process, error) {
+func (e *Exec) acquireCurrent(ctx context.Context, n need) (*process, error) {
 	e.watcher.mu.Lock()
 	defer e.watcher.mu.Unlock()
 
 	version := e.watcher.check()
 	for {
-		p, outdated, err := e.take(version, slow)
+		p, outdated, err := e.take(version, n)
 		if len(outdated) == 0 {
 			return p, err
 		}
@@ -255,7 +259,7 @@ func (e *Exec) acquireCurrent(ctx context.Context, slow bool) (*process, error) 
 }
 
 // take returns an idle or new process. If idle processes have another version, it removes and returns those instead.
-func (e *Exec) take(version int, slow bool) (p *process, outdated []*process, err error) {
+func (e *Exec) take(version int, n need) (p *process, outdated []*process, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.isClosing() {
@@ -271,20 +275,20 @@ func (e *Exec) take(version int, slow bool) (p *process, outdated []*process, er
 		return nil, outdated, nil
 	}
 
-	p, err = e.idleOrNew(version, slow)
+	p, err = e.idleOrNew(version, n)
 	return p, nil, err
 }
 
-// idleOrNew returns the idle process that was used last, or else starts one. The caller holds e.mu.
-func (e *Exec) idleOrNew(version int, slow bool) (p *process, err error) {
-	if n := len(e.idle); e.hasIdle(slow) {
-		p, e.idle = e.idle[n-1], e.idle[:n-1]
+// idleOrNew returns an idle process, or else starts one. The caller holds e.mu.
+func (e *Exec) idleOrNew(version int, n need) (p *process, err error) {
+	if e.hasIdle(n.slow) {
+		p = e.takeIdle(n.run)
 	} else if p, err = e.start(version); err != nil {
 		return nil, err
 	}
 
 	p.usage.beginStep(time.Now())
-	p.usage.slow = slow
+	p.usage.slow = n.slow
 	return p, nil
 }
 

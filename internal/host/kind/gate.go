@@ -34,9 +34,9 @@ const admitPoll = 250 * time.Millisecond
 
 // acquireAdmitted is acquire for a pool with a gate. Without mayForce, it returns ErrNoProcess instead of using files
 // that are not admitted.
-func (e *Exec) acquireAdmitted(ctx context.Context, mayForce, slow bool) (*process, error) {
+func (e *Exec) acquireAdmitted(ctx context.Context, mayForce bool, n need) (*process, error) {
 	for {
-		p, released, err := e.takeAdmitted(mayForce, slow)
+		p, released, err := e.takeAdmitted(mayForce, n)
 		if released == nil {
 			return p, err
 		}
@@ -51,14 +51,14 @@ func (e *Exec) acquireAdmitted(ctx context.Context, mayForce, slow bool) (*proce
 }
 
 // takeAdmitted returns a process, or a channel to wait for.
-func (e *Exec) takeAdmitted(mayForce, slow bool) (p *process, released <-chan struct{}, err error) {
+func (e *Exec) takeAdmitted(mayForce bool, n need) (p *process, released <-chan struct{}, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.isClosing() {
 		return nil, nil, errClosed
 	}
-	if e.hasIdle(slow) || len(e.idle) > 0 && !e.admits(e.watcher.current()) {
-		p, err = e.idleOrNew(0, false)
+	if e.hasIdle(n.slow) || len(e.idle) > 0 && !e.admits(e.watcher.current()) {
+		p, err = e.idleOrNew(0, need{run: n.run})
 		return p, nil, err
 	}
 
@@ -74,7 +74,7 @@ func (e *Exec) takeAdmitted(mayForce, slow bool) (p *process, released <-chan st
 		return nil, nil, ErrNoProcess
 	}
 
-	if p, err = e.idleOrNew(version, slow); err == nil {
+	if p, err = e.idleOrNew(version, n); err == nil {
 		p.forced = !admitted
 	}
 	return p, nil, err

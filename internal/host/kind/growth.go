@@ -29,7 +29,7 @@ func poolSize(limit, cores int) (base, maximum int) {
 // usage records how an Exec uses a process. Exec.mu guards it.
 type usage struct {
 	busy    bool      // a step is in flight
-	since   time.Time // when busy last changed
+	since   time.Time // when busy last changed; takeIdle exchanges it among idle processes
 	asleep  int       // consecutive samples that found a slow step using no CPU
 	sampled time.Time
 	started bool // it has loaded its code

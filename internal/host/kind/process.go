@@ -25,6 +25,7 @@ type process struct {
 	log    *slog.Logger
 	served bool // the process has handled a step; only the step in flight accesses this field
 	usage  usage
+	kept   keptRun // belongs to the step in flight; Exec.mu guards it while the process is idle
 
 	version   int  // of the agent's code when the process started; see watcher
 	completed bool // a step has succeeded; accessed like served
@@ -51,13 +52,14 @@ type process struct {
 
 	logLimit subprocess.LogLimit
 	crashes  *crashLog // of the pool
+	hints    *sync.Map // likewise
 
 	cancelGrace func() time.Duration // see Exec.cancelGrace
 }
 
 func (e *Exec) startProcess() (*process, error) {
 	log, crashes := e.o.Logger.With("component", "exec"), &e.crashes
-	p := &process{log: log.With("agent", e.name), stepLog: log, crashes: crashes, importing: e.ofApp}
+	p := &process{log: log.With("agent", e.name), stepLog: log, crashes: crashes, hints: &e.hints, importing: e.ofApp}
 	p.cancelGrace = e.cancelGrace
 	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
 

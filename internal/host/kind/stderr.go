@@ -14,6 +14,9 @@ import (
 // maxStderrTail is the least number of bytes that are kept from the end of a step's stderr. The executor stores fewer.
 const maxStderrTail = 32 << 10
 
+// costlyReplays begins a hint that an SDK writes once in each process. The pool logs it only once.
+const costlyReplays = "workflow.costly_replays: "
+
 // crashDetail matches the lines that Node.js writes after the message of an uncaught exception.
 var crashDetail = regexp.MustCompile(`^(\s|\}$|Node\.js v\d)`)
 
@@ -71,6 +74,12 @@ func (p *process) endStderrLine() {
 	text := strings.TrimRight(string(p.stderr.line), "\r\n")
 	p.stderr.line = p.stderr.line[:0]
 	if text == "" {
+		return
+	}
+	if strings.HasPrefix(text, costlyReplays) {
+		if _, logged := p.hints.LoadOrStore(text, true); !logged {
+			p.log.Warn("a workflow's replays are costly", "hint", strings.TrimPrefix(text, costlyReplays))
+		}
 		return
 	}
 
