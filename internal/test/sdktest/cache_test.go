@@ -4,8 +4,13 @@ package sdktest
 
 import (
 	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strconv"
+	"strings"
+	"syscall"
 	"testing"
 
 	"postrider/internal/test/mqtttest"
@@ -145,6 +150,53 @@ func TestGatherOf1200CallsPerformsEachOnce(t *testing.T) {
 		slices.Sort(want)
 		if got := slices.Sorted(slices.Values(p.log())); !slices.Equal(got, want) {
 			t.Fatalf("the tool has performed %d calls: %v", len(got), got)
+		}
+	})
+}
+
+func TestRunsDoNotShareTheHeaderOfAModulesClient(t *testing.T) {
+	inBothLanguages(t, func(t *testing.T, p *project) {
+		submitted := make(chan struct{})
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			select {
+			case <-submitted: // so the runs overlap
+				w.Header().Set("Content-Type", "text/plain")
+				_, _ = io.WriteString(w, r.Header.Get("Customer"))
+			case <-t.Context().Done():
+			}
+		}))
+		t.Cleanup(server.Close)
+
+		n := p.serve("--app", p.program("cached"), "--agent-procs", "2")
+		customers := []string{"a", "b", "c", "d"}
+		for _, customer := range customers {
+			n.send("export", customer, "start", server.URL)
+		}
+		close(submitted)
+
+		for _, customer := range customers {
+			pages, err := json.Marshal(slices.Repeat([]string{customer}, 30))
+			must(t, err)
+			n.wantResult(customer, string(pages))
+		}
+	})
+}
+
+func TestDevCachesOnlyConcurrentWorkflowsUnlessTheLimitIsSet(t *testing.T) {
+	inBothLanguages(t, func(t *testing.T, p *project) {
+		for mib, cached := range map[string]string{"": "concurrent", "0": "", "16": "concurrent undeclared"} {
+			n := p.newNode("dev", "--app", p.program("cached"), "--mqtt", mqtttest.Port(t))
+			n.env = []string{cacheSetting + "=" + mib}
+			n.start()
+
+			for _, workflow := range []string{"concurrent", "undeclared"} {
+				n.send(workflow, workflow+mib, "start", 30)
+				n.wantResult(workflow+mib, "30")
+				if resumed := n.takeResumed(); (resumed > 0) != strings.Contains(cached, workflow) {
+					t.Errorf("with the limit %q, %d steps have resumed the %s workflow", mib, resumed, workflow)
+				}
+			}
+			n.stop(syscall.SIGTERM)
 		}
 	})
 }

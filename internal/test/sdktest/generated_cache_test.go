@@ -21,7 +21,8 @@ import (
 // steps that kills and the restore have lost, and go to a process that outlives those faults.
 func compareCacheModes(p *project, seed int) {
 	random := rand.New(rand.NewPCG(uint64(seed), 0))
-	resumed := map[string]int{"on the node": p.takeResumed()}
+	p.t.Log("resumed steps on the node:", p.takeResumed()) // depends on the interleaving
+	resumed := map[string]int{}
 
 	for _, version := range []string{"1", "2"} {
 		p.write("version", version)
@@ -41,10 +42,19 @@ func compareCacheModes(p *project, seed int) {
 				}
 			}
 		}
-		compare("on", requests)
 
-		// This process also misses some steps, as if another had taken them.
-		compare("evicted", slices.DeleteFunc(requests, func(string) bool { return random.IntN(8) == 0 }), "PROBE=evict")
+		// An undeclared workflow is kept only for consecutive steps.
+		byRun := slices.Clone(requests)
+		slices.SortStableFunc(byRun, func(a, b string) int {
+			return strings.Compare(runMember.FindString(a), runMember.FindString(b))
+		})
+		compare("on", byRun)
+		compare("concurrent", requests, "PROBE_CONCURRENT=1")
+
+		// These processes also miss some steps, as if another had taken them.
+		missed := func(string) bool { return random.IntN(8) == 0 }
+		compare("evicted", slices.DeleteFunc(byRun, missed), "PROBE=evict")
+		compare("concurrent and evicted", slices.DeleteFunc(requests, missed), "PROBE=evict", "PROBE_CONCURRENT=1")
 	}
 
 	p.t.Log("resumed steps:", resumed)
@@ -54,6 +64,8 @@ func compareCacheModes(p *project, seed int) {
 		}
 	}
 }
+
+var runMember = regexp.MustCompile(`"run":"[^"]*"`)
 
 // recordedSteps returns the requests that the workflows of one version of the code have got. A kill may truncate one.
 func (p *project) recordedSteps(version string) (requests []string) {

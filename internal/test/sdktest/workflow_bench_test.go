@@ -104,6 +104,45 @@ func BenchmarkReportJournal(b *testing.B) {
 	}
 }
 
+// BenchmarkReportUndeclared compares the time of four simultaneous runs of 400 calls with that of concurrent ones.
+// Undeclared runs that take turns in a process replay their journals.
+func BenchmarkReportUndeclared(b *testing.B) {
+	duration := func(p *project, procs string, env ...string) func() float64 {
+		n := p.newNode("serve", "--no-relay", "--app", p.program("bench"))
+		if procs != "default" {
+			n.args = append(n.args, "--agent-procs", procs)
+		}
+		n.env = env
+		n.start()
+		n.timeOfFourRuns(50) // starts the processes
+
+		return func() float64 { return n.timeOfFourRuns(400) }
+	}
+
+	for _, l := range languages {
+		for _, procs := range []string{"1", "default"} {
+			b.Run(l.name+"/"+procs, func(b *testing.B) {
+				undeclared, concurrent := duration(newProject(b, l), procs), duration(newProject(b, l), procs, "CONCURRENT=1")
+				benchtest.Compare(b, 3, "s", undeclared, concurrent)
+			})
+		}
+	}
+}
+
+func (n *node) timeOfFourRuns(calls int) (seconds float64) {
+	db := released.Open(n.t, n.db())
+	defer db.Close()
+
+	begin := time.Now()
+	for range 4 {
+		n.send("calls", rand.Text(), "start", calls)
+	}
+	testkit.Eventually(n.t, "all workflows are done", func() bool {
+		return len(db.Column(`SELECT id FROM run WHERE status != 'done' LIMIT 1`)) == 0
+	})
+	return time.Since(begin).Seconds()
+}
+
 // cpuOfWorkflows runs workflows one after another, and returns the seconds of CPU time of the node and its descendants.
 // It polls the database, because requests would add to that time.
 func (n *node) cpuOfWorkflows(count int, workflow string, data any, result int) float64 {
@@ -128,7 +167,7 @@ func (n *node) cpuOfWorkflows(count int, workflow string, data any, result int) 
 
 // BenchmarkReportWaiting measures the memory that the cache adds to an agent process with 10,000 waiting workflows.
 //
-// Each keeps 400 words from an input of 2 kB. Then 4,900 wait for an input and 4,900 for an approval, and 200 first
+// Each is concurrent, and keeps 400 words from 2 kB. Then 4,900 wait for an input and 4,900 for an approval, and 200 first
 // take 18 turns of "chat", which fills the cache. The result is a difference in anonymous resident memory, and the
 // target is the cache's default limit. Discarded workflows stay resident until V8 collects them, and its timing can
 // even make the result negative.
@@ -150,7 +189,7 @@ func BenchmarkReportWaiting(b *testing.B) {
 
 func (p *project) serveWithCache(mib string) *node {
 	n := p.newNode("serve", "--no-relay", "--app", p.program("bench"), "--agent-procs", "1")
-	n.env = []string{cacheSetting + "=" + mib}
+	n.env = []string{cacheSetting + "=" + mib, "CONCURRENT=1"}
 	n.start()
 	return n
 }

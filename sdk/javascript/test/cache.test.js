@@ -3,14 +3,16 @@ import { execFileSync } from "node:child_process";
 import { mock, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { Failure } from "../index.js";
+import { App, Failure, Sim } from "../index.js";
 import * as json from "../lib/base/json.js";
 import { programs } from "../lib/host/program.js";
 import { Cache } from "../lib/workflow/cache/cache.js";
-import { assignsShared, changesCaller } from "../lib/workflow/cache/isolation.js";
+import { changesCaller } from "../lib/workflow/cache/isolation.js";
 import { Step } from "../lib/workflow/step.js";
 import { MIB, answer, assertSameReplies, withPool } from "./pool.js";
 import { appWith, assertPaused, request, start, z } from "./support.js";
+
+const CONCURRENT = { concurrent: true };
 
 /** A run whose steps a test takes one by one. starts counts the executions of the workflow's function. */
 class Run {
@@ -19,9 +21,9 @@ class Run {
   state = null;
   input = { type: "start", data: null };
 
-  constructor(workflow, cache = new Cache(16 * MIB), name = "r") {
-    const app = appWith((...args) => (this.starts++, workflow(...args)));
-    Object.assign(this, { program: programs.get(app), cache, name });
+  constructor(workflow, cache = new Cache(16 * MIB), name = "r", options = {}) {
+    const app = appWith((...args) => (this.starts++, workflow(...args)), options);
+    Object.assign(this, { app, program: programs.get(app), cache, name });
   }
 
   /** Takes a step without committing it. */
@@ -43,13 +45,13 @@ class Run {
     return this;
   }
 
-  /** Reports whether the next step begins with a full replay. One that is only compared with a replay does not. */
+  /** Reports whether the next step begins with a full replay. One that is only repeated with a replay does not. */
   async replays(fields) {
     const [before, take] = [this.starts, mock.method(Step.prototype, "take")];
     await this.attempt(fields);
-    const comparisons = take.mock.calls.filter((call) => call.this.repeated).length;
+    const repetitions = take.mock.calls.filter((call) => call.this.repeated).length;
     take.mock.restore();
-    return this.starts > before + comparisons;
+    return this.starts > before + repetitions;
   }
 }
 
@@ -109,8 +111,8 @@ test("a workflow is resumed only for its own run, entries and rules", async () =
   }
 });
 
-test("a check leaves the kept workflow alone, and a failed step drops it", async () => {
-  const run = await new Run(calls).advance(6);
+test("a check leaves a concurrent workflow alone, and a failed step drops it", async () => {
+  const run = await new Run(calls, undefined, "r", CONCURRENT).advance(6);
   assert.deepEqual([await run.replays({ replay: "check", input: null }), await run.replays()], [true, false]);
 
   await run.advance(1);
@@ -231,7 +233,7 @@ test("a module variable that a workflow sets does not leak between runs", async 
 
 for (const inLoop of [false, true]) {
   for (const lead of [0, 9, 37]) {
-    test(`shared state that no scan finds reaches no tool: ${inLoop}, ${lead}`, async () => {
+    test(`the state of a library reaches no other run: ${inLoop}, ${lead}`, async () => {
       const library = new Map();
       const a = new Run(async (ctx) => {
         library.set("customer", ctx.runName);
@@ -253,7 +255,7 @@ for (const inLoop of [false, true]) {
 
 test("a function runs once after another branch has failed", async () => {
   const executed = mock.fn();
-  const a = new Run(async (ctx) => {
+  const workflow = async (ctx) => {
     async function fail() {
       await ctx.call("act");
       throw new Failure("refused");
@@ -264,36 +266,111 @@ test("a function runs once after another branch has failed", async () => {
     }
     await ctx.call("act");
     await ctx.gather(fail(), read());
-  });
+  };
 
+  const a = new Run(workflow, undefined, "a", CONCURRENT);
   const b = new Run(calls, a.cache, "b");
   const features = [...request().features, "withdraw"];
   for (let i = 0; i < 45; i++) for (const run of [a, b]) await run.advance(1, { features });
   assert.equal(executed.mock.callCount(), 40);
 });
 
-test("interleaved runs are seldom replayed", async () => {
-  const a = new Run(calls);
+test("concurrent runs are seldom replayed", async () => {
+  const a = new Run(calls, undefined, "a", CONCURRENT);
   const b = Object.assign(new Run(calls, a.cache, "b"), { program: a.program });
   for (let i = 0; i < 400; i++) for (const run of [a, b]) await run.advance(1);
   assert.ok(a.starts < 60, `${a.starts} replays`);
 });
 
-test("assignments to outer variables are found in the source", () => {
-  const compile = (body) => (0, eval)(`async (ctx, { id }) => { ${body} }`);
-  for (const body of [
-    "user = id;",
-    "faker.seed(1);",
-    "if (user) { config.user.id = id; }",
-    "const a = 1; globalThis.x = a;",
-  ]) {
-    assert.ok(assignsShared(compile(body)), body);
-  }
-  const local = ["let a, b = f(1, 2); a = b;", "const { a = 1 } = f(); id = a;", "f(x => { x.y = 1; }); g().y = 2;"];
-  for (const body of [...local, "if (x == 1 || x <= 2) log('x = 1');", "try {} catch (e) { e.x = 1; } count++;"]) {
-    assert.ok(!assignsShared(compile(body)), body);
+test("a workflow is dropped before other code executes", async () => {
+  const begin = { state: null, input: { type: "start", data: null } };
+  const others = [
+    { ...begin, agent: "handler", run: "h" },
+    { ...begin, run: "short" },
+    { replay: "check", input: null },
+    { tenant: "other" },
+    { branch: "other" },
+  ];
+  for (const other of others) {
+    const run = new Run(calls);
+    run.app.agent("handler").on("start", () => {});
+    await run.advance(20);
+    await run.attempt(other);
+    assert.ok(await run.replays(), JSON.stringify(other));
   }
 
+  const concurrent = await new Run(calls, undefined, "c", CONCURRENT).advance(20);
+  const run = await new Run(calls, concurrent.cache).advance(20);
+  assert.deepEqual([await concurrent.replays(), await run.replays()], [false, true]);
+});
+
+test("a function of run does not advance the generator that a workflow has seeded", async () => {
+  let n;
+  const generator = { seed: () => (n = 0), draw: () => n++ };
+  const run = new Run(calls);
+  run.app.workflow("seeded", async (ctx) => {
+    generator.seed();
+    for (;;) await ctx.call("act", { value: [await ctx.run(generator.draw), generator.draw()] });
+  });
+  await run.advance(90, { agent: "seeded" });
+});
+
+test("a second execution of the run does not reach a kept workflow", () =>
+  assertSameReplies(1, async () => {
+    let current;
+    await start(async (ctx, _, { act, revert }) => {
+      async function fail() {
+        await ctx.call(act);
+        throw new Failure("refused");
+      }
+      async function repeat() {
+        for (let i = 0; i < 10; i++) await ctx.call(act, current);
+      }
+
+      current = "set";
+      ctx.undo(revert);
+      await ctx.gather(fail(), repeat()).catch(() => (current = "handled"));
+    });
+  }));
+
+test("costly replays suggest the declaration once", async (t) => {
+  async function hints(names, options, steps) {
+    const write = t.mock.method(process.stderr, "write", () => true);
+    const cache = new Cache(16 * MIB);
+    const runs = names.map((name) => new Run(calls, cache, name, options));
+    for (let i = 0; i < steps; i++) for (const run of runs) await run.advance(1);
+    write.mock.restore();
+    return write.mock.calls.filter((call) => /concurrent: true.*shared state/.test(call.arguments[0])).length;
+  }
+
+  assert.equal(await hints(["a", "b"], {}, 95), 0);
+  assert.equal(await hints(["a", "b"], {}, 160), 1);
+  assert.equal(await hints(["a", "b"], CONCURRENT, 160), 0);
+  assert.equal(await hints(["a"], {}, 160), 0);
+});
+
+test("Sim shows the state that concurrent runs share", async () => {
+  for (const concurrent of [false, true]) {
+    const [app, seen] = [new App(), new Set()];
+    let current;
+    app.workflow("w", { concurrent }, async (ctx) => {
+      current = ctx.runName;
+      for (;;) {
+        await ctx.sleep("1s");
+        await ctx.run((name) => void seen.add(current === name), ctx.runName);
+      }
+    });
+
+    const sim = new Sim(app);
+    for (const name of ["a", "b"]) await sim.send("w", name, "start");
+    await sim.advance("30s");
+    assert.equal(seen.has(false), concurrent);
+  }
+  assert.throws(() => appWith(calls, { concurrent: 4 }), /concurrent must be true or false/);
+});
+
+test("changes of a workflow's variables are found in the source", () => {
+  const compile = (body) => (0, eval)(`async (ctx, { id }) => { ${body} }`);
   const bodies = { "a.push(1)": true, "a[0].n += 1": true, "++id": true, "db.set(id, a)": false, "f(a === id)": false };
   for (const [body, want] of Object.entries(bodies)) {
     const workflow = compile(`const a = []; await ctx.run(() => ${body});`);
@@ -310,7 +387,7 @@ test("the least recently used workflows make room, and one that is too large is 
   cache.calibrate = () => {};
 
   const runs = [];
-  for (let i = 0; i < 6; i++) runs.push(await new Run(calls, cache, `r${i}`).advance(6));
+  for (let i = 0; i < 6; i++) runs.push(await new Run(calls, cache, `r${i}`, CONCURRENT).advance(6));
   assert.ok(cache.size <= 100_000);
   assert.deepEqual([await runs[4].replays(), await runs[0].replays()], [false, true]);
   assert.ok(await (await new Run(calls, cache).advance(50)).replays());
@@ -318,7 +395,7 @@ test("the least recently used workflows make room, and one that is too large is 
 
 test("the estimate is within a factor of two of the memory that the workflows hold", async () => {
   const cache = new Cache(1000 * MIB);
-  for (let i = 0; i < 30; i++) await new Run(calls, cache, `r${i}`).advance(30);
+  for (let i = 0; i < 30; i++) await new Run(calls, cache, `r${i}`, CONCURRENT).advance(30);
 
   const [estimate, before] = [cache.size, usedMemory()];
   cache.clear();
@@ -335,7 +412,7 @@ test("large local variables count towards the bound", async () => {
   };
 
   cache.calibrate(usedMemory());
-  for (let i = 0; i < 40; i++) await new Run(large, cache, `r${i}`).advance(1);
+  for (let i = 0; i < 40; i++) await new Run(large, cache, `r${i}`, CONCURRENT).advance(1);
   cache.calibrate(usedMemory());
 
   const before = usedMemory();

@@ -23,10 +23,11 @@ export async function answer(program, cache, request) {
  * Runs a body, and returns the replies that its Sims have got. With eager, the caches skip the replays that look for
  * nondeterminism, which would hide most of their work in a short test.
  */
-export async function withPool({ processes = 1, eager, evicts, discards, seed = 1 }, body) {
+export async function withPool({ processes = 1, eager, evicts, discards, concurrent, seed = 1 }, body) {
   const [replies, pools, next] = [[], new Map(), random(seed)];
 
   Program.prototype.step = async function (request) {
+    for (const agent of this.agents.values()) agent.concurrent = Boolean(concurrent);
     if (!pools.has(this)) pools.set(this, []);
     const pick = () => (processes > 0 ? (pools.get(this)[next(processes)] ??= new Cache(16 * MIB)) : undefined);
     if (evicts && next(4) === 0) pick().clear();
@@ -61,8 +62,8 @@ export async function withPool({ processes = 1, eager, evicts, discards, seed = 
 const POOLS = [
   {},
   { eager: true },
-  { eager: true, evicts: true },
-  { eager: true, processes: 3 },
+  { eager: true, evicts: true, concurrent: true },
+  { eager: true, processes: 3, concurrent: true },
   { eager: true, processes: 2, discards: true },
 ];
 

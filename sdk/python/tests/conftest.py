@@ -81,9 +81,9 @@ def line_of(marker):
     return f"{path.name}:{number + 1}"
 
 
-def app_of(function):
+def app_of(function, **options):
     app = App()
-    app.workflow(name="flow")(function)
+    app.workflow(name="flow", **options)(function)
     return app
 
 

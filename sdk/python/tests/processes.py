@@ -3,6 +3,7 @@
 import contextlib
 import io
 import random
+from unittest import mock
 
 from postrider._base import json as _json
 from postrider._workflow._cache import cache as _cache
@@ -19,14 +20,24 @@ def answer(program, cache, request):
 
 
 class Pool:
-    """Takes Sim's steps in one process. With a seed, it also changes processes, evicts, and discards replies."""
+    """Takes Sim's steps in one process. With a seed, it also changes processes, evicts, and discards replies.
+
+    With an odd seed, every workflow is concurrent.
+    """
 
     def __init__(self, seed=None, limit=16 << 20, compare=False):
         self.random = None if seed is None else random.Random(seed)
         self.limit, self.compare, self.caches = limit, compare, {}
-        self.replies = []
+        self.replies, self.concurrent = [], bool(seed and seed % 2)
 
     def exchange(self, program, request):
+        agent = program.agents.get(request["agent"])
+        if not (self.concurrent and hasattr(agent, "concurrent")):
+            return self.take_step(program, request)
+        with mock.patch.object(agent, "concurrent", True):
+            return self.take_step(program, request)
+
+    def take_step(self, program, request):
         caches = self.caches.setdefault(program, [_cache.Cache(self.limit), _cache.Cache(self.limit)])
         if self.random:
             self.disturb(program, caches, request)

@@ -3,10 +3,12 @@
 import contextlib
 import contextvars
 import decimal
+import fcntl
 import gc
 import io
 import itertools
 import random
+import sqlite3
 import threading
 import tracemalloc
 from dataclasses import dataclass
@@ -15,7 +17,7 @@ import pytest
 from conftest import app_of
 from processes import answer, frame
 
-from postrider import Failure
+from postrider import Failure, Sim, on
 from postrider._base import json as _json
 from postrider._host import program as _program, server as _server
 from postrider._workflow import checksums as _checksums, step as _step
@@ -134,14 +136,14 @@ def test_other_circumstances_need_a_replay(change, cache, replayed):
     assert len(replayed) == 22
 
 
-def test_a_check_neither_uses_nor_disturbs_the_cache(cache, replayed):
-    run = Run(app_of(endless), cache).step(22)
+def test_a_check_neither_uses_nor_disturbs_a_concurrent_workflow(cache, replayed):
+    run = Run(app_of(endless, concurrent=True), cache).step(22)
     replayed.clear()
     answer(run.program, cache, {**run.request, "input": None, "replay": "check"})
     assert len(replayed) == 22
     assert len(cache._kept) == 1
     run.step(5)
-    assert len(replayed) == 44  # one comparison, because the check has executed the workflow's code
+    assert len(replayed) == 22
 
 
 @pytest.mark.parametrize("before", [0, 20])
@@ -293,7 +295,7 @@ def test_the_bound_holds_for_measured_memory(shape):
             held.append(await ctx.receive("message"))
 
     with contextlib.closing(_cache.Cache(int(limit / _cache._FILL))) as cache:
-        app = app_of(flow)
+        app = app_of(flow, concurrent=True)
         request = Run(app, cache, result=result).step(17).request
         tracemalloc.start()
         for i in range(25):
@@ -309,7 +311,7 @@ def test_the_bound_holds_for_measured_memory(shape):
 
 @pytest.mark.parametrize("in_loop", [False, True])
 @pytest.mark.parametrize("lead", [0, 9, 37])
-def test_shared_state_that_no_scan_finds_reaches_no_tool(in_loop, lead, cache, capsys):
+def test_the_state_of_a_library_reaches_no_other_run(in_loop, lead, cache):
     library = io.StringIO()
 
     async def flow(ctx):
@@ -327,11 +329,10 @@ def test_shared_state_that_no_scan_finds_reaches_no_tool(in_loop, lead, cache, c
 
     assert (a.error, b.error) == (None, None)
     assert "second" not in str(a.calls) and "first" not in str(b.calls)
-    assert capsys.readouterr().err.count("no longer cached") == 1
 
 
 def test_a_function_runs_once_after_another_branch_has_failed(cache):
-    executed = io.StringIO()  # a list would count as shared state, and prevent caching
+    executed = io.StringIO()
 
     async def fail(ctx):
         await ctx.call("act")
@@ -345,7 +346,7 @@ def test_a_function_runs_once_after_another_branch_has_failed(cache):
     async def flow(ctx):
         await ctx.gather(fail(ctx), read(ctx))
 
-    app = app_of(flow)
+    app = app_of(flow, concurrent=True)
     runs = [Run(app, cache, name) for name in "ab"]
     for run in runs:
         run.request["features"].append("withdraw")
@@ -354,12 +355,210 @@ def test_a_function_runs_once_after_another_branch_has_failed(cache):
     assert executed.getvalue().split() == [f"{name}{i}" for i in range(40) for name in "ab"]
 
 
-def test_interleaved_runs_replay_few_entries(cache, replayed):
-    app = app_of(endless)
+def test_concurrent_runs_replay_few_entries_even_in_a_with_block(cache, replayed):
+    async def flow(ctx):
+        with io.StringIO():
+            await repeat(ctx)
+
+    app = app_of(flow, concurrent=True)
     a, b = Run(app, cache, "a"), Run(app, cache, "b")
     for _ in range(400):
         a.step(), b.step()
     assert len(replayed) < 6 * 800
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"agent": "handler", "run": "h", "state": None, "input": {"type": "start", "data": None}},
+        {"run": "short", "state": None, "input": {"type": "start", "data": None}},
+        {"agent": "declared", "run": "c"},
+        {"replay": "check", "input": None},
+        {"tenant": "other"},
+        {"branch": "other"},
+    ],
+)
+def test_a_workflow_is_closed_before_other_code_executes(other, cache):
+    events = []
+
+    async def flow(ctx):
+        events.append("executed")
+        try:
+            await repeat(ctx)
+        finally:
+            events.append("closed")
+
+    app = app_of(flow)
+    app.workflow(name="declared", concurrent=True)(flow)
+
+    @app.agent
+    class Handler:
+        @on("start")
+        def start(self, ctx):
+            events.append("executed")
+
+    run = Run(app, cache).step(22)
+    events.clear()
+    answer(run.program, cache, {**run.request, **other})
+    assert events[:2] == ["closed", "executed"]
+
+
+def test_a_workflow_is_closed_before_a_concurrent_one_resumes(cache):
+    async def flow(ctx):
+        await repeat(ctx, lambda: set_current("other"))
+
+    other, run = Run(app_of(flow, concurrent=True), cache, "other").step(22), Run(app_of(sets_a_variable), cache)
+    for _ in range(30):
+        run.step(), other.step()
+    assert run.error is None and "other" not in str(run.calls)
+
+
+def test_an_eviction_does_not_reach_a_kept_workflow(replayed):
+    async def flow(ctx):
+        try:
+            await repeat(ctx)
+        finally:
+            set_current("evicted")
+
+    with contextlib.closing(_cache.Cache(1 << 20)) as cache:
+        for i in range(30):
+            Run(app_of(flow, concurrent=True), cache, str(i)).step(20)
+        before = len(cache._kept)
+        replayed.clear()
+
+        run = Run(app_of(sets_a_variable), cache).step(500)
+        assert run.error is None and "evicted" not in str(run.calls)
+        assert len(cache._kept) < before and len(replayed) < 4 * 500
+
+
+def test_a_second_execution_of_the_run_does_not_reach_a_kept_workflow(cache, always_resume):
+    async def fail(ctx):
+        await ctx.call("act")
+        raise Failure("refused")
+
+    async def flow(ctx):
+        set_current("set")
+        ctx.undo("act")
+        try:
+            await ctx.gather(fail(ctx), repeat(ctx, lambda: current))
+        except Failure:
+            set_current("handled")
+
+    run = Run(app_of(flow), cache)
+    run.request["features"].append("withdraw")
+    assert run.step(20).error is None and "handled" not in str(run.calls)
+
+
+@pytest.mark.parametrize("how", ["with", "generator", "async generator"])
+def test_a_transaction_is_not_held_between_steps(how, cache, tmp_path):
+    db, tool = (sqlite3.connect(tmp_path / "db", timeout=0) for _ in range(2))
+
+    def rows():
+        with db:
+            yield db.execute("BEGIN EXCLUSIVE")
+
+    async def pages(ctx):
+        with db:
+            db.execute("BEGIN EXCLUSIVE")
+            yield await repeat(ctx)
+
+    async def flow(ctx):
+        if how == "generator":
+            for _ in rows():
+                await repeat(ctx)
+        if how == "async generator":
+            async for _ in pages(ctx):
+                pass
+        with db:
+            db.execute("BEGIN EXCLUSIVE")
+            await repeat(ctx)
+
+    with contextlib.closing(db), contextlib.closing(tool):
+        assert Run(app_of(flow), cache).step(22).error is None
+        tool.execute("BEGIN EXCLUSIVE")
+
+
+def test_a_file_lock_is_not_held_between_steps(cache, tmp_path):
+    async def flow(ctx):
+        fcntl.flock(own, fcntl.LOCK_EX)
+        try:
+            await repeat(ctx)
+        finally:
+            fcntl.flock(own, fcntl.LOCK_UN)
+
+    with open(tmp_path / "lock", "w") as own, open(tmp_path / "lock") as tool:
+        assert Run(app_of(flow), cache).step(22).error is None
+        fcntl.flock(tool, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+async def shares_a_generator_with_run(ctx):
+    random.seed(1)
+    while True:
+        await ctx.run(random.random)
+        await ctx.call("act", random.random())
+
+
+@pytest.mark.parametrize("flow", [changes_a_variable_in_run, shares_a_generator_with_run])
+def test_a_function_of_run_does_not_affect_a_kept_workflow(flow, cache):
+    assert Run(app_of(flow), cache).step(90).calls == Run(app_of(flow), _cache.Cache(0)).step(90).calls
+
+
+class Library:
+    requests = 0
+
+    def get(self):
+        self.requests += 1
+
+
+LIBRARY = Library()
+
+
+def test_a_function_of_run_may_change_the_state_of_a_module(cache, replayed):
+    async def flow(ctx):
+        while True:
+            await ctx.run(LIBRARY.get)
+
+    assert Run(app_of(flow), cache).step(200).error is None
+    assert len(replayed) < 4 * 200
+
+
+@pytest.mark.parametrize("names, concurrent, hints", [("ab", False, 1), ("ab", True, 0), ("a", False, 0)])
+def test_costly_replays_suggest_the_declaration_once(names, concurrent, hints, cache, capsys):
+    app = app_of(endless, concurrent=concurrent)
+    runs = [Run(app, cache, name) for name in names]
+    for steps, want in (95, 0), (65, hints):
+        for run in runs * steps:
+            run.step()
+        log = capsys.readouterr().err
+        assert log.count("concurrent=True") == log.count("shared state") == want
+
+
+@pytest.mark.parametrize("concurrent", [False, True])
+def test_sim_shows_the_state_that_concurrent_runs_share(concurrent):
+    seen, active = set(), []
+
+    async def flow(ctx):
+        set_current(name := ctx.run_name)
+        active.append(name)
+        try:
+            while True:
+                await ctx.sleep("1s")
+                await ctx.run(lambda: seen.add(current == name))
+        finally:
+            active.remove(name)
+
+    sim = Sim(app_of(flow, concurrent=concurrent))
+    for name in "ab":
+        sim.send("flow", name, "start")
+    sim.advance("30s")
+    assert (False in seen) == concurrent and not active
+
+
+def test_concurrent_is_declared_only_if_true():
+    assert "concurrent" not in app_of(endless)._program.describe()["agents"][0]
+    assert app_of(endless, concurrent=True)._program.describe()["agents"][0]["concurrent"] is True
+    with pytest.raises(TypeError, match="concurrent must be True or False"):
+        app_of(endless, concurrent=4)
 
 
 def test_a_short_workflow_is_not_kept_during_a_long_wait(cache):
@@ -372,7 +571,7 @@ def test_a_short_workflow_is_not_kept_during_a_long_wait(cache):
 
 
 def test_a_line_is_parsed_by_its_structure(cache):
-    run, rng = Run(app_of(endless), cache).step(12), random.Random(1)
+    run, rng = Run(app_of(endless, concurrent=True), cache).step(12), random.Random(1)
     line, state = frame(run.request), run.request["state"]
     inserts = [b" ", b"0", b"]", b"}", b",{}", b',"state":1', b',"run":"x"', b',"journal":[]', b',"replay":"check"']
     inserts += [b',"x":' + _json.to_bytes(state), b',"x":' + line.strip()]
@@ -427,8 +626,8 @@ def test_the_checksum_of_a_growing_list_sees_every_change():
 def test_the_setting(monkeypatch):
     for text, limit in {"": 16 << 20, "0": 0, "3": 3 << 20}.items():
         monkeypatch.setenv(_cache.SETTING, text)
-        assert _cache.configured_limit() == limit
+        assert _cache.configured()._limit == limit
     for text in ("-1", "1.5", "16MiB"):
         monkeypatch.setenv(_cache.SETTING, text)
         with pytest.raises(SystemExit, match="POSTRIDER_SDK_CACHE_MIB must be a whole number"):
-            _cache.configured_limit()
+            _cache.configured()

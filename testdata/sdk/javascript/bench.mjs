@@ -3,6 +3,7 @@
 import { App } from "../../../sdk/javascript/index.js";
 
 const app = new App();
+const options = process.env.CONCURRENT ? { concurrent: true } : {}; // 0.4.0 lacks the option
 
 app.agent("counter", { state: { count: 0 } }).on("reading", (state, ctx, /** @type {{ celsius: number }} */ reading) => {
   state.count++;
@@ -20,7 +21,7 @@ app.workflow("loop", async (ctx, /** @type {{ tool: string, calls: number, total
   return state.total;
 });
 
-app.workflow("calls", async (ctx, /** @type {number} */ count) => {
+app.workflow("calls", options, async (ctx, /** @type {number} */ count) => {
   let n = 0;
   for (let i = 0; i < count; i++) n = await ctx.call(increment, n);
   return n;
@@ -42,7 +43,7 @@ app.workflow("chat", chat);
 const sign = app.tool("sign", { approve: true }, () => {});
 
 // Waits for an approval or an input, with a variable that is larger than its journal.
-app.workflow("waiting", async (ctx, /** @type {string} */ text) => {
+app.workflow("waiting", options, async (ctx, /** @type {string} */ text) => {
   const words = text.split(" ");
   if (words[0] === "chat") await chat(ctx, 18);
   await (words[0] === "approval" ? ctx.call(sign) : ctx.receive("go"));

@@ -39,5 +39,25 @@ app.workflow("wide", async (ctx, /** @type {number} */ calls) => {
   return await ctx.gather(...Array.from({ length: calls }, (_, i) => ctx.call(note, String(i))));
 });
 
+const headers = new Headers();
+const readPage = async (/** @type {string} */ url) => await (await fetch(url, { headers })).text();
+
+// Keeps its customer in the headers of the module's requests.
+app.workflow("export", async (ctx, /** @type {string} */ url) => {
+  headers.set("Customer", ctx.runName);
+  const pages = [];
+  for (let page = 0; page < 30; page++) pages.push(await ctx.run(readPage, `${url}/${page}`));
+  return pages;
+});
+
+/** @type {(ctx: import("../../../sdk/javascript/index.js").Workflow, calls: number) => Promise<number>} */
+async function count(ctx, calls) {
+  for (let i = 0; i < calls; i++) await ctx.call(note, String(i));
+  return calls;
+}
+
+app.workflow("undeclared", count);
+app.workflow("concurrent", { concurrent: true }, count);
+
 probeCache(version);
 app.main(import.meta);

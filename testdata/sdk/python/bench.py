@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
+from typing import Any
 
 from postrider import App, Context, Workflow, on
 
 app = App()
+options: dict[str, Any] = {"concurrent": True} if os.environ.get("CONCURRENT") else {}  # 0.4.0 lacks the option
 
 
 @dataclass
@@ -46,7 +49,7 @@ async def loop(ctx: Workflow, state: Loop) -> int:
     return state.total
 
 
-@app.workflow
+@app.workflow(**options)
 async def calls(ctx: Workflow, count: int) -> int:
     n = 0
     for _ in range(count):
@@ -79,7 +82,7 @@ def sign() -> None:
     pass
 
 
-@app.workflow
+@app.workflow(**options)
 async def waiting(ctx: Workflow, text: str) -> int:
     """Waits for an approval or an input, with a variable that is larger than its journal."""
     words = text.split()

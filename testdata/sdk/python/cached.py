@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import urllib.request
 import uuid
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +13,7 @@ from postrider import App, Workflow
 
 app = App()
 version = int(Path(app.watch("version")).read_text())
+client = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 @dataclass
@@ -50,6 +52,27 @@ async def spell(ctx: Workflow) -> None:
 async def wide(ctx: Workflow, calls: int) -> list[str]:
     return list(await ctx.gather(*(ctx.call(note, str(i)) for i in range(calls))))
 
+
+def read_page(url: str) -> str:
+    with client.open(url) as response:
+        return str(response.read().decode())
+
+
+@app.workflow
+async def export(ctx: Workflow, url: str) -> list[str]:
+    """Keeps its customer in the module's HTTP client."""
+    client.addheaders = [("Customer", ctx.run_name)]
+    return [await ctx.run(read_page, f"{url}/{page}") for page in range(30)]
+
+
+async def count(ctx: Workflow, calls: int) -> int:
+    for i in range(calls):
+        await ctx.call(note, str(i))
+    return calls
+
+
+app.workflow(name="undeclared")(count)
+app.workflow(name="concurrent", concurrent=True)(count)
 
 if __name__ == "__main__":
     probe_cache(version)
