@@ -316,21 +316,23 @@ test("a function of run does not advance the generator that a workflow has seede
 });
 
 test("a second execution of the run does not reach a kept workflow", () =>
-  assertSameReplies(1, async () => {
+  withPool({ eager: true }, async () => {
     let current;
+    const seen = new Set();
     await start(async (ctx, _, { act, revert }) => {
       async function fail() {
         await ctx.call(act);
         throw new Failure("refused");
       }
       async function repeat() {
-        for (let i = 0; i < 10; i++) await ctx.call(act, current);
+        for (let i = 0; i < 10; i++) seen.add(await ctx.call(act, current));
       }
 
       current = "set";
       ctx.undo(revert);
       await ctx.gather(fail(), repeat()).catch(() => (current = "handled"));
     });
+    assert.deepEqual([...seen], ["set"]);
   }));
 
 test("costly replays suggest the declaration once", async (t) => {

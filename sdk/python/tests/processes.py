@@ -22,13 +22,13 @@ def answer(program, cache, request):
 class Pool:
     """Takes Sim's steps in one process. With a seed, it also changes processes, evicts, and discards replies.
 
-    With an odd seed, every workflow is concurrent.
+    With half of the seeds, every workflow is concurrent.
     """
 
     def __init__(self, seed=None, limit=16 << 20, compare=False):
         self.random = None if seed is None else random.Random(seed)
         self.limit, self.compare, self.caches = limit, compare, {}
-        self.replies, self.concurrent = [], bool(seed and seed % 2)
+        self.replies, self.concurrent = [], seed is not None and self.random.random() < 0.5
 
     def exchange(self, program, request):
         agent = program.agents.get(request["agent"])

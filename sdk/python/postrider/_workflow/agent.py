@@ -18,6 +18,7 @@ from .._base.json import Object
 from .._base.limits import MAX_STATE
 from .._values import hints as _hints
 from . import messages as _messages, undo as _undo
+from ._cache import isolation as _isolation
 from ._edits import defaults as _defaults
 from .execution import Execution
 from .gathers import Gathers
@@ -45,6 +46,7 @@ class WorkflowAgent:
         self.function, self.name, self.tools, self.unattended = function, name, tools, unattended
         self.triggers, self.concurrent = triggers, concurrent
         self.warned: set[str] = set()  # the lines with side effects that this process has logged
+        self.outer = _isolation.Outer(function)
         self.starts = 0  # executions of the function from its first line
         if not inspect.iscoroutinefunction(function) or len(_hints.signature(function).parameters) not in (1, 2):
             raise TypeError(f"the workflow {name} must be an async function that takes (ctx) or (ctx, data)")

@@ -50,6 +50,7 @@ class Definition(Protocol):
     gathers: type[Gathers]
     triggers: Triggers
     warned: set[str]
+    outer: _isolation.Outer
     starts: int
 
     @property
@@ -433,7 +434,8 @@ class Step:
 
         waiting = self.execution.open[id]
         args, kwargs = waiting.arguments()
-        variables = self.execution.sites and _isolation.snapshot_captured(function, self.agent.function)
+        outer = self.agent.outer.by_id() if self.execution.sites else {}
+        variables = self.execution.sites and _isolation.snapshot_captured(function, outer)
 
         self.execution.in_run, self.reply.enabled = True, False
         token = _guard.active.set(None)
@@ -451,7 +453,7 @@ class Step:
             self.execution.in_run = False
             _guard.active.reset(token)
 
-        if variables and variables != _isolation.snapshot_captured(function, self.agent.function):
+        if variables and variables != _isolation.snapshot_captured(function, outer):
             self.journal.faithful = False  # a replay would not repeat the change
 
     def _waiting(self) -> list[str]:

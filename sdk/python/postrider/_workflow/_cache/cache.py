@@ -87,9 +87,8 @@ class _Kept:
         journal, execution = self.step.journal, self.step.execution
         if len(journal.entries) >= self._measure_at or len(self.sites.live) > self._known_sites:
             others = [self.step, self.step.context, execution, execution.scheduler, execution.scheduler.loop]
-            others += _isolation.outer_values(self.agent.function)
             roots = [*execution.holdings(), *self.context.values(), *self.step.context._latest_calls.values()]
-            self._variables, objects = _memory.reachable(roots, others, limit)
+            self._variables, objects = _memory.reachable(roots, others, self.agent.outer.by_id(), limit)
             self._measure_at = len(journal.entries) + objects // _OBJECTS_PER_STEP
             self._known_sites = len(self.sites.live)
         self.size = _memory.WORKFLOW + _memory.OPERATION * len(execution.open) + 3 * len(self.head)

@@ -13,6 +13,7 @@ import functools
 import gc
 import itertools
 import sys
+import time
 from collections import deque
 from types import AsyncGeneratorType, CodeType, FunctionType, GeneratorType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
@@ -32,6 +33,7 @@ _HARMLESS_MANAGERS = {
 
 _MAX_VALUES = 200  # of a snapshot, beyond its roots
 _MAX_ITEMS = 32  # of one container
+_REFRESH_SECONDS = 10  # listing the values of a large app takes longer than a step
 
 
 def new_context() -> contextvars.Context:
@@ -95,25 +97,40 @@ def captured(function: Any) -> list[Any]:
     return [getattr(function, "__self__", function)]
 
 
-def outer_values(workflow: Any) -> list[Any]:
-    """Returns the values that outlive a run: those of the app's modules, and of a workflow's closure."""
-    values = captured(workflow)
-    for module in _app_modules(len(sys.modules)):
-        values += vars(module).values()
-    return values
+class Outer:
+    """The values that outlive a workflow's runs: those of the app's modules, classes and closures."""
+
+    def __init__(self, workflow: Any) -> None:
+        self._workflow, self._expires = workflow, 0.0
+        self._values: dict[int, Any] = {}
+
+    def by_id(self) -> dict[int, Any]:
+        if time.monotonic() >= self._expires:
+            self._values, self._expires = self._list(), time.monotonic() + _REFRESH_SECONDS
+        return self._values
+
+    def _list(self) -> dict[int, Any]:
+        pending, found = [self._workflow], {}
+        for module in list(sys.modules.values()):
+            if type(module) is ModuleType and _stack.in_application(vars(module).get("__file__") or "<builtin>"):
+                pending += vars(module).values()
+
+        for value in pending:
+            if id(value) in found:
+                continue
+
+            found[id(value)] = value
+            if type(value) is FunctionType:
+                pending += captured(value)
+            elif type(value) is type and _stack.defined_in_application(value):
+                pending += vars(value).values()
+        return found
 
 
-@functools.lru_cache(maxsize=1)
-def _app_modules(_loaded: int) -> list[ModuleType]:
-    modules = [module for module in list(sys.modules.values()) if type(module) is ModuleType]
-    return [module for module in modules if _stack.in_application(vars(module).get("__file__") or "<builtin>")]
-
-
-def snapshot_captured(function: Any, workflow: Any) -> Snapshot:
+def snapshot_captured(function: Any, outer: dict[int, Any]) -> Snapshot:
     """Covers the workflow's own variables that a function of ctx.run could change."""
     values = captured(function)
     values += [inner for value in values if type(value) is FunctionType for inner in captured(value)]
-    outer = set(map(id, outer_values(workflow))) if values else ()
     return Snapshot([value for value in values if type(value) in SCALARS or id(value) not in outer])
 
 

@@ -24,13 +24,16 @@ def of_json(text: bytes) -> int:
     return len(text) * 9 // 8 + len(text) * width + values
 
 
-def reachable(roots: list[Any], others: list[Any], limit: int) -> tuple[int, int]:
-    """Returns the bytes and the number of the objects that roots keep alive. It stops at others, and beyond limit."""
+def reachable(roots: list[Any], others: list[Any], outer: dict[int, Any], limit: int) -> tuple[int, int]:
+    """Returns the bytes and the number of the objects that roots keep alive.
+
+    It stops at others, at the IDs in outer, and beyond limit.
+    """
     seen, size, pending = set(map(id, others)), 0, list(roots)
     while pending and size <= limit:
         value = pending.pop()
         kind = type(value)
-        if id(value) in seen or (kind not in _ATOMS and issubclass(kind, _PROGRAM)):
+        if id(value) in seen or id(value) in outer or (kind not in _ATOMS and issubclass(kind, _PROGRAM)):
             continue
 
         seen.add(id(value))
