@@ -13,11 +13,8 @@ export function askerOf(input: json.Fields): json.Fields | undefined;
  * @returns {json.Fields}
  */
 export function command(agent: string, run: string, type: string, data: unknown, reply: Reply): json.Fields;
-/** @import { Note } from "../values/notes.js" */
-/** @import { Validator } from "../values/validators.js" */
-/** @typedef {Map<string, { readerOf(type?: string): { validator?: Validator } | undefined }>} Peers */
 /**
- * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ * A command has a type. An answer has local instead, which says that the asker is on this node and validates it.
  * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
  */
 export const ASK_PREFIX: "ask:";
@@ -27,15 +24,12 @@ export const CANCEL_ASK: "postrider.ask.cancel";
 export const CANCEL_ANSWER: "reply.cancel";
 /** Collects the fields of one step's reply. While it is disabled, it discards them. */
 export class Reply {
-    /**
-     * @param {json.Fields} request
-     * @param {Peers} [peers] The agents of the app.
-     */
-    constructor(request?: json.Fields, peers?: Peers);
+    /** @param {json.Fields} request */
+    constructor(request?: json.Fields, rules?: ValueRules);
     /** @type {json.Fields} */
     fields: json.Fields;
     enabled: boolean;
-    conversions: Conversions;
+    rules: ValueRules;
     /**
      * Returns the data and the types of a command.
      * @param {unknown} value
@@ -57,7 +51,7 @@ export class Reply {
         types?: json.Fields;
     };
     /**
-     * Lets the answer to a local question have all original inputs. The receiver cannot tell which askers are local.
+     * Says that the answer to a question will be validated on this node. The receiver cannot tell which askers are local.
      * @param {json.Fields} question
      */
     askForOriginals(question: json.Fields): void;
@@ -146,13 +140,8 @@ export class Effects {
     }): void;
     #private;
 }
-export type Peers = Map<string, {
-    readerOf(type?: string): {
-        validator?: Validator;
-    } | undefined;
-}>;
 /**
- * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ * A command has a type. An answer has local instead, which says that the asker is on this node and validates it.
  */
 export type Receiver = {
     agent: string;
@@ -169,6 +158,5 @@ export type Effect = {
     args?: unknown;
 };
 import * as json from "../base/json.js";
-import { Conversions } from "../values/conversions.js";
+import { ValueRules } from "./rules.js";
 import * as time from "../base/time.js";
-import type { Validator } from "../values/validators.js";

@@ -140,8 +140,6 @@ export class HandlerAgent {
         unattended?: boolean;
     }, tools: Tools, ignored: Linter);
     kind: string;
-    /** @type {import("./effects.js").Peers | undefined} The agents of the app. */
-    peers: import("./effects.js").Peers | undefined;
     name: string;
     pure: boolean;
     unattended: boolean | undefined;
@@ -167,6 +165,8 @@ export class HandlerAgent {
      * @param {string} [type]
      */
     readerOf(type?: string): Handler | undefined;
+    /** @param {string} tool */
+    validatesResult(tool: string): boolean;
     /** Returns the tools whose results have a handler. "*" stands for all. */
     results(): string[];
     /**

@@ -8,13 +8,15 @@
  */
 export function checkReturned(handler: string, state: json.Fields, answer: any, asked: boolean): void;
 /** @import { Note } from "../values/notes.js" */
+/** @import { ValueRules } from "./rules.js" */
 /**
  * A state during its step.
  * @typedef {object} Loaded
  * @property {json.Fields} state
  * @property {unknown} stored
  * @property {unknown} input What the validator has made it from.
- * @property {Conversions} conversions
+ * @property {ValueRules} rules
+ * @property {Note[]} [originals] In a strict app: the validator converts the stored state, and needs these inputs.
  * @property {boolean} [hasUnknown] Some of its objects have stored fields that the validator does not know.
  * @property {boolean} [verbatim] It has been saved as it is, so it is known to load.
  */
@@ -28,14 +30,16 @@ export class State {
     constructor(agent: string, declared: unknown, migrate?: (old: any) => unknown);
     /**
      * @param {unknown} saved The handler may change its parts in place.
+     * @param {ValueRules} rules
+     * @param {boolean} [checking] Refuses a converted value that no handler of a strict app could change.
      * @returns {Loaded}
      */
-    load(saved: unknown, conversions?: Conversions): Loaded;
+    load(saved: unknown, rules: ValueRules, checking?: boolean): Loaded;
     /**
      * @param {unknown} stored
-     * @param {Conversions} conversions
+     * @param {ValueRules} rules
      */
-    loadUnattended(stored: unknown, conversions: Conversions): Loaded;
+    loadUnattended(stored: unknown, rules: ValueRules): Loaded;
     /**
      * Encodes a state. A mistake is reported in the step that makes it, while the stored state is still valid.
      * @param {Loaded} loaded
@@ -59,7 +63,11 @@ export type Loaded = {
      * What the validator has made it from.
      */
     input: unknown;
-    conversions: Conversions;
+    rules: ValueRules;
+    /**
+     * In a strict app: the validator converts the stored state, and needs these inputs.
+     */
+    originals?: Note[] | undefined;
     /**
      * Some of its objects have stored fields that the validator does not know.
      */
@@ -70,4 +78,5 @@ export type Loaded = {
     verbatim?: boolean | undefined;
 };
 import * as json from "../base/json.js";
-import { Conversions } from "../values/conversions.js";
+import type { ValueRules } from "./rules.js";
+import type { Note } from "../values/notes.js";

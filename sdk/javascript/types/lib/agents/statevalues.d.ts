@@ -2,32 +2,65 @@
 /** @import { Change, Keys } from "../values/places.js" */
 /** @import { Validator } from "../values/validators.js" */
 /**
- * Validates a stored state. kept has the places for which no input is known, and which have the stored value in place
- * of the validator's output.
+ * @typedef {object} StateReading
+ * @property {Reading} reading
+ * @property {Change[]} kept The places without a known input, which have the stored value and not the validator's.
+ * @property {boolean} [converts] In a strict app: the validator alone does not give the state back.
+ */
+/**
  * @param {Validator} validator
  * @param {unknown} stored
  * @param {Note[]} notes
- * @returns {{ reading: Reading, kept: Change[] }}
+ * @returns {StateReading}
  */
-export function readState(validator: Validator, stored: unknown, notes: Note[]): {
-    reading: Reading;
-    kept: Change[];
-};
+export function readState(validator: Validator, stored: unknown, notes: Note[]): StateReading;
 /**
- * Returns a substitute input for each value that a transform refuses, because the handler has computed it from an
- * output: a list that was split from a text and has grown, or a sum of cents above the limit for euros.
- * @param {Validator} validator
- * @param {{ state: unknown, data: unknown, notes: Note[] }} left
- * @param {(at: Keys) => unknown[]} earlierInputs
- * @returns {Note[]}
+ * Returns the notes with which a strict app can store converted values again. It throws Changed for one that migrate
+ * has made.
+ * @param {StateReading} read
+ * @param {unknown} stored
+ * @param {unknown} original Before migrate.
+ * @param {boolean} [refuse] Throws for the others too.
  */
-export function substitutesFor(validator: Validator, { state, data, notes }: {
-    state: unknown;
-    data: unknown;
-    notes: Note[];
-}, earlierInputs: (at: Keys) => unknown[]): Note[];
+export function keepConverted({ reading, kept }: StateReading, stored: unknown, original: unknown, refuse?: boolean): Note[];
+/**
+ * Throws Changed if a place that the validator converts has got a new value.
+ * @param {{ at: Keys }[]} converted
+ * @param {unknown} now
+ * @param {unknown} before
+ */
+export function checkUntouched(converted: {
+    at: Keys;
+}[], now: unknown, before: unknown): void;
+/**
+ * Throws unless a value is within the bounds that follow its transform.
+ * @param {Validator} validator
+ * @param {unknown} state
+ * @param {Keys} keys
+ */
+export function checkOutput(validator: Validator, state: unknown, keys: Keys): void;
+/**
+ * Returns the changes whose output the validator would refuse or change again. Trimming a text is not one of them.
+ * @template {Change} C
+ * @param {Validator} validator
+ * @param {unknown} input
+ * @param {C[]} changes
+ * @returns {C[]}
+ */
+export function unstable<C extends Change>(validator: Validator, input: unknown, changes: C[]): C[];
+export type StateReading = {
+    reading: Reading;
+    /**
+     * The places without a known input, which have the stored value and not the validator's.
+     */
+    kept: Change[];
+    /**
+     * In a strict app: the validator alone does not give the state back.
+     */
+    converts?: boolean | undefined;
+};
 import type { Validator } from "../values/validators.js";
 import type { Note } from "../values/notes.js";
-import { Reading } from "../values/values.js";
-import type { Change } from "../values/places.js";
 import type { Keys } from "../values/places.js";
+import type { Change } from "../values/places.js";
+import { Reading } from "../values/values.js";

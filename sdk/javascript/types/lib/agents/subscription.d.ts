@@ -28,6 +28,8 @@ export function readTriggers({ schedule, topic, listen, overlap, maxAge }: Workf
  * @typedef {object} WorkflowOptions
  * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
  *   After a bug or a mismatch, the run performs its undo list and fails.
+ * @property {boolean} [concurrent] The runs may share a process as the tasks of any async program do, so the function
+ *   keeps a run's data in local variables. Many such runs stay in memory between their steps, which saves replays.
  * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
  * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
  * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
@@ -66,6 +68,11 @@ export type WorkflowOptions = {
      * After a bug or a mismatch, the run performs its undo list and fails.
      */
     unattended?: boolean | undefined;
+    /**
+     * The runs may share a process as the tasks of any async program do, so the function
+     * keeps a run's data in local variables. Many such runs stay in memory between their steps, which saves replays.
+     */
+    concurrent?: boolean | undefined;
     /**
      * Each tick starts a new run, whose data is the tick.
      */

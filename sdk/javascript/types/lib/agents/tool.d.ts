@@ -1,6 +1,7 @@
 /** @import { Call } from "../base/scope.js" */
 /** @import { Note } from "../values/notes.js" */
 /** @import { Validator } from "../values/validators.js" */
+/** @import { ValueRules } from "./rules.js" */
 /**
  * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
  * @typedef {Validator | string | readonly [string, Validator]} Param
@@ -51,6 +52,8 @@ export class Tool {
     constructor(name: string, options: ToolOptions & {
         params?: readonly Param[];
     }, fn: AnyFunction);
+    /** @type {Tools | undefined} Those of its app. A Sim has it in another list too. */
+    owner: Tools | undefined;
     name: string;
     options: ToolOptions & {
         params?: readonly Param[];
@@ -108,15 +111,21 @@ export class Tool {
     /**
      * Returns the function's arguments for a call's JSON, or throws Invalid.
      * @param {unknown} named
+     * @param {boolean} [unchanged] The validators must not convert it.
      */
-    decode(named: unknown): any[];
+    decode(named: unknown, unchanged?: boolean): any[];
     /**
      * Returns the JSON of a call, with the notes that the tool needs. It throws Invalid if the tool would refuse it.
      * @param {any} named
-     * @param {Conversions} conversions
+     * @param {ValueRules} rules
      * @param {boolean} live A replay has no use for errors and warnings.
      */
-    packArguments(named: any, conversions: Conversions, live: boolean): any;
+    packArguments(named: any, rules: ValueRules, live: boolean): any;
+    /**
+     * Returns undefined for an invalid result. Without a validator, the value is the data itself.
+     * @param {import("../values/notes.js").Sent} sent
+     */
+    readResult(sent: import("../values/notes.js").Sent): Reading | undefined;
     /**
      * Warns if the result validator would have made a difference to code that reads the result without it.
      * @param {import("../values/notes.js").Sent} sent
@@ -134,11 +143,17 @@ export class Tool {
 }
 /** The tools of an app. */
 export class Tools {
-    /** @param {boolean} strict As the app has declared. */
-    constructor(strict?: boolean);
+    /**
+     * @param {boolean} strict As the app has declared.
+     * @param {typeof ValueRules} Rules
+     * @param {import("./rules.js").Peers} agents
+     */
+    constructor(strict: boolean, Rules: typeof ValueRules, agents: import("./rules.js").Peers);
     /** @type {Map<string, Tool>} */
     byName: Map<string, Tool>;
     strict: boolean;
+    agents: import("./rules.js").Peers;
+    newRules: () => ValueRules;
     /** @param {Tool} tool */
     add(tool: Tool): void;
     /** @param {AnyFunction} fn */
@@ -161,13 +176,13 @@ export class Tools {
     /**
      * Returns the JSON of a request's arguments. Wrong ones for a function are the caller's bug, and not a failed call.
      * @param {{ name: string, args: unknown, tool?: Tool }} request
-     * @param {Conversions} conversions
+     * @param {ValueRules} rules
      */
     pack({ name, args, tool }: {
         name: string;
         args: unknown;
         tool?: Tool;
-    }, conversions: Conversions, live?: boolean): any;
+    }, rules: ValueRules, live?: boolean): any;
     #private;
 }
 /**
@@ -218,4 +233,5 @@ export type Outcome = {
 import type { Call } from "../base/scope.js";
 import type { Validator } from "../values/validators.js";
 import * as json from "../base/json.js";
-import { Conversions } from "../values/conversions.js";
+import type { ValueRules } from "./rules.js";
+import { Reading } from "../values/values.js";

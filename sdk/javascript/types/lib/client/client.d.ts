@@ -31,15 +31,17 @@ export class ResultTimeout extends NoResult {
 /** A client of a node. A signal ends a call, and does not affect the run. */
 export class Client {
     /**
-     * timeout limits each call, with its retries. caFile has a CA certificate, as PEM.
+     * timeout limits each call, with its retries. caFile has a CA certificate, as PEM. If JSON would change a value, a
+     * client warns, and a strict one throws before it sends anything.
      * @param {string | URL | Sim} [node]
-     * @param {{ token?: string, tenant?: string, caFile?: string, timeout?: Duration }} [options]
+     * @param {{ token?: string, tenant?: string, caFile?: string, timeout?: Duration, strict?: boolean }} [options]
      */
     constructor(node?: string | URL | Sim, options?: {
         token?: string;
         tenant?: string;
         caFile?: string;
         timeout?: Duration;
+        strict?: boolean;
     });
     /**
      * Stores the start, and returns the run's name. A repeat with the same run and data changes nothing.

@@ -11,18 +11,6 @@ export function typeNotes(value: unknown): Note[];
  */
 export function inputNote(at: Keys, value: unknown, siblings?: json.Fields): Note;
 /**
- * Reports whether a note reveals nothing that a transform may have been meant to hash, mask or remove.
- * @param {Note} note
- * @param {unknown} data
- */
-export function isDiscreet({ at, from }: Note, data: unknown): boolean;
-/**
- * Reports whether a stored value is a string other than a time.
- * @param {unknown} stored
- * @returns {stored is string}
- */
-export function isText(stored: unknown): stored is string;
-/**
  * Returns the notes in the types of an input or an entry. Any agent may have written them.
  * @param {any} types
  * @returns {Note[] | undefined}
@@ -62,6 +50,8 @@ export function choose(validator: Validator, data: unknown, notes: Note[], repai
     input: unknown;
     used: Note[];
 };
+/** @type {Note} */
+export const OWN: Note;
 export const JSON_KINDS: Set<string>;
 export type Note = {
     at: Keys;
@@ -88,6 +78,10 @@ export type Note = {
      * In a state: from is any valid input, because none is known to give the value.
      */
     substitute?: boolean | undefined;
+    /**
+     * A strict app has sent the value to itself, so a validator must not change it.
+     */
+    own?: boolean | undefined;
     /**
      * In a question: the asker is on this node, and validates the answer.
      */

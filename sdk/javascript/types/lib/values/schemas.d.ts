@@ -1,4 +1,11 @@
 /**
+ * Reports whether a schema's input has a field. It returns undefined if the schema does not show that.
+ * @param {unknown} validator
+ * @param {Keys} keys
+ * @returns {boolean | undefined}
+ */
+export function declaresField(validator: unknown, keys: Keys): boolean | undefined;
+/**
  * A union takes its first member that fits. This adds to the output the fields that another member keeps.
  * @param {Validator} validator
  * @param {unknown} input
@@ -18,5 +25,5 @@ export function transformAt(validator: Validator, keys: Keys): {
     output?: Validator;
     reversible: boolean;
 } | undefined;
-import type { Validator } from "./validators.js";
 import type { Keys } from "./places.js";
+import type { Validator } from "./validators.js";

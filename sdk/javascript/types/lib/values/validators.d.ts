@@ -83,6 +83,11 @@ export function jsonSchema(validator: any, pointer: string): json.Fields;
 /** A value does not have its declared type. The message names the field. */
 export class Invalid extends Error {
 }
+/** A validator would change a value that a strict app has sent to itself. That is a bug in the app. */
+export class Changed extends Invalid {
+    /** @param {string} field */
+    constructor(field: string, dropped?: boolean);
+}
 /**
  * A validator that implements Standard Schema, such as a zod schema. T is the type of its output.
  */

@@ -19,27 +19,34 @@ export class Reading {
     data: unknown;
     notes: Note[];
     input: any;
+    /** Prepares the value for code that may change it, and returns what the validator has added or converted. */
+    unshare(): Change[];
     /**
-     * Returns the value for code that may send it on.
-     * @param {import("./conversions.js").Conversions} conversions
+     * Returns where the validator has done more than rebuild a type or add a default.
+     * @param {unknown} sent As JSON.
+     * @returns {{ changes: Change[], dropped: Keys[] }}
      */
-    handTo(conversions: import("./conversions.js").Conversions): any;
-    /** Gives up the original inputs without which the validator has the same output. A sender need not store those. */
-    prune(): this;
+    differences(sent?: unknown): {
+        changes: Change[];
+        dropped: Keys[];
+    };
     /**
-     * Returns the notes that the validator has needed, and those that a later one may need if they are discreet and small.
-     * @param {Note[]} spare
+     * Throws Changed for the first such difference.
+     * @param {unknown} [sent]
+     * @param {(at: Keys) => boolean} matters
      */
-    withSpare(spare: Note[]): Note[];
+    checkUnchanged(sent?: unknown, matters?: (at: Keys) => boolean): this;
     /** Throws for a Map or a Set that would arrive as a list. */
     checkCollections(): this;
     /**
-     * Warns of each difference from what the code has sent.
+     * Warns of each value that arrives as another type.
      * @param {string} owner The tool or the agent that declares the validator.
      */
-    audit(owner: string, sent?: unknown): this;
+    audit(owner: string): this;
     #private;
 }
 import type { Note } from "./notes.js";
 import type { Validator } from "./validators.js";
+import type { Change } from "./places.js";
+import type { Keys } from "./places.js";
 import type { Sent } from "./notes.js";

@@ -10,15 +10,13 @@ export class WorkflowAgent {
     kind: string;
     pure: boolean;
     Gathers: typeof Gathers;
-    /** @type {import("../agents/effects.js").Peers | undefined} The agents of the app. */
-    peers: import("../agents/effects.js").Peers | undefined;
     declaration: Error;
     /** @type {Set<string>} The lines with side effects that this process has logged. */
     warned: Set<string>;
     name: string;
     validator: import("../values/validators.js").Validator<any> | undefined;
     fn: (ctx: Workflow, data: any) => unknown;
-    cacheable: boolean;
+    concurrent: boolean;
     /** Counts the executions of the function from its first line. */
     starts: number;
     tools: import("../agents/tool.js").Tools;

@@ -66,7 +66,6 @@ export class Execution {
      * @param {Fields} request
      */
     nextStep(request: Fields): void;
-    latestSites: Set<any> | undefined;
     /**
      * Notes a call site. It returns the stack that all operations from there share, to save memory.
      * @param {string} operation Without a topic or a type, which may differ each time.

@@ -15,11 +15,15 @@ export class Inputs {
     countUnread(): Fields;
     /** @param {Fields} entry */
     deliver(entry: Fields): void;
-    /** @param {Invalid} error */
-    rejection({ message }: Invalid): Refused | import("../base/errors.js").Stuck;
+    /**
+     * Changed is a bug in the app, so the input waits for the fix.
+     * @param {Invalid} error
+     */
+    rejection(error: Invalid): Refused | Stuck;
     #private;
 }
 import type { Fields } from "../base/json.js";
 import { Invalid } from "../values/validators.js";
 import { Refused } from "../base/errors.js";
+import { Stuck } from "../base/errors.js";
 import type { Execution } from "./execution.js";

@@ -10,8 +10,6 @@ export class Step {
     isTurn: boolean;
     /** The step has been taken before, and has printed its output then. */
     repeated: boolean;
-    /** The step has executed a function of ctx.run, so it must not be repeated. */
-    ranFunction: boolean;
     agent: import("./agent.js").WorkflowAgent;
     request: json.Fields;
     journal: Journal;

@@ -4,8 +4,6 @@ export class Slot {
     step: Step | undefined;
     size: number;
     usedAt: number;
-    /** Another run has taken a step since the latest one. */
-    interrupted: boolean;
     /**
      * Returns the kept workflow, prepared for a request, unless the step must replay the whole journal.
      * @param {json.Fields} request
@@ -18,12 +16,6 @@ export class Slot {
      * @param {number} entries
      */
     needsCheck(entries: number): boolean;
-    /**
-     * Reports whether another run may have changed a value that a resumed step has used. No scan of the code finds all
-     * shared state, so each call site is compared with a full replay, once for each way in which others have run.
-     * @param {Step} step
-     */
-    needsComparison({ agent, start, reply, execution, lifecycle, ranFunction }: Step): boolean;
     #private;
 }
 export class Cache {
@@ -32,6 +24,10 @@ export class Cache {
      * @param {Record<string, string | undefined>} environment
      */
     static from(environment: Record<string, string | undefined>): Cache | undefined;
+    /** Returns a cache that lets every other workflow replay in each step. */
+    static forConcurrent({ ownsProcess }?: {
+        ownsProcess?: boolean | undefined;
+    }): Cache;
     /**
      * @param {number} limit In bytes.
      * @param {() => number} [now] In milliseconds.
@@ -42,7 +38,8 @@ export class Cache {
     /** Drops all kept workflows. None of their code runs. */
     clear(): void;
     /**
-     * Parses a line from the node, except for the entries that a kept workflow already has.
+     * Parses a line from the node, except for the entries that a kept workflow already has. It drops the exclusive
+     * workflow, unless the line continues it.
      * @param {Buffer} line
      * @returns {json.Fields}
      */
@@ -50,8 +47,11 @@ export class Cache {
     /**
      * Removes the slot of a request's run, so that a failed step keeps nothing. It returns an empty one for a miss.
      * @param {json.Fields} request
+     * @param {{ concurrent: boolean }} workflow
      */
-    take(request: json.Fields): Slot;
+    take(request: json.Fields, { concurrent }: {
+        concurrent: boolean;
+    }): Slot | undefined;
     /**
      * Prints the reply of a successful step, and keeps its workflow if that is safe and worthwhile.
      * @param {json.Fields} request

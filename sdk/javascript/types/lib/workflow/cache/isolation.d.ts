@@ -1,8 +1,8 @@
 /**
- * Reports whether a workflow sets a variable or other state that it shares with other runs, as each replay would.
+ * Reports whether a workflow seeds a generator, from which a function of ctx.run may draw too.
  * @param {Function} workflow
  */
-export function assignsShared(workflow: Function): boolean;
+export function seeds(workflow: Function): boolean;
 /**
  * Reports whether a function of ctx.run changes a variable of its workflow. A replay would discard that change.
  * @param {Function} fn

@@ -8,15 +8,33 @@ export class Signatures {
     constructor(journal: import("../journal.js").Journal, scheduler: import("../scheduler.js").Scheduler, tools: import("../../agents/tool.js").Tools, checking: boolean);
     /** @param {number} first The index of the first entry whose notes are new. */
     load(first: number): void;
-    /** Frees what only a replay with changed code needs. */
+    /** Follows a replay, and frees what only one with changed code needs. */
     release(): void;
     /**
      * Notes a call or an undo that the code has requested.
      * @param {Tool | undefined} tool
      * @param {unknown} args
      * @param {string} checksum
+     * @param {json.Fields} call
      */
-    note(tool: Tool | undefined, args: unknown, checksum: string): void;
+    note(tool: Tool | undefined, args: unknown, checksum: string, call: json.Fields): void;
+    /**
+     * Starts a call with its retries. In a strict app, a replay has not checked the arguments that a retry sends again.
+     * @template {{ done: boolean }} T
+     * @param {json.Fields} call
+     * @param {() => T} attempt
+     * @param {(attempt: () => T) => T} start
+     */
+    guardRetries<T extends {
+        done: boolean;
+    }>(call: json.Fields, attempt: () => T, start: (attempt: () => T) => T): T;
+    /**
+     * Gives a replayed undo the notes of the stored one, which may be from before the app was strict. If the code has
+     * changed the undo, its receiver must check it.
+     * @param {import("../journal.js").Undo} undo
+     * @param {number} index
+     */
+    restoreNotes({ field, effect, name, checksum }: import("../journal.js").Undo, index: number): void;
     /**
      * Returns the checksum of a call under the names that its entry has used. stranded is the error for a call that the
      * tool would misread if the node still had to perform it.
@@ -34,7 +52,7 @@ export class Signatures {
      */
     adapt(call: json.Fields): json.Fields;
     /**
-     * Throws if a tool would refuse the arguments of a call.
+     * Throws if a tool would refuse the arguments of a call, or convert them in a strict app.
      * @param {string} owner
      * @param {json.Fields} call
      */
@@ -46,5 +64,5 @@ export class Signatures {
  */
 export type Default = [keys: (string | number)[], value: unknown];
 import type { Tool } from "../../agents/tool.js";
-import { Stuck } from "../../base/errors.js";
 import * as json from "../../base/json.js";
+import { Stuck } from "../../base/errors.js";

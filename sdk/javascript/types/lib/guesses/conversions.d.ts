@@ -1,12 +1,3 @@
-/**
- * Returns the changes whose output the validator would refuse or change again. Trimming a text is not one of them.
- * @template {Change} C
- * @param {Validator} validator
- * @param {unknown} input
- * @param {C[]} changes
- * @returns {C[]}
- */
-export function unstable<C extends Change>(validator: Validator, input: unknown, changes: C[]): C[];
 export class Conversions {
     /**
      * Remembers how a validator has made an output.
@@ -60,6 +51,6 @@ export type Conversion = {
     text?: string;
     holder: any;
 };
-import type { Change } from "./places.js";
-import type { Validator } from "./validators.js";
-import type { Note } from "./notes.js";
+import type { Validator } from "../values/validators.js";
+import type { Change } from "../values/places.js";
+import type { Note } from "../values/notes.js";

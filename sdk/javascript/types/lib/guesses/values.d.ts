@@ -1,0 +1,4 @@
+export class GuessingRules extends ValueRules {
+    #private;
+}
+import { ValueRules } from "../agents/rules.js";
