@@ -7,6 +7,15 @@
 //
 // New code must be able to continue the unfinished runs. reload.go and trial.go refuse it otherwise, pool.go keeps refused
 // code from taking steps, and stranded.go reports the runs if such code runs anyway.
+//
+// A reload checks the unfinished runs without pausing steps, because a check of many runs takes seconds. Instead, each
+// reply of the old code is checked too: before the switch it can cause a refusal, and after it the new code repeats a
+// step that does not fit. Old and new code are compared for each part of a run, so an input that neither accepts hides
+// no other problem.
+//
+// The node keeps no copy of the old code, because it cannot know all files of a program. Only processes have it. When
+// the last agent process is gone, steps use the files even if they were refused: otherwise nothing could close a valve.
+// The same goes for calls when the tool process is gone.
 package app
 
 import (

@@ -25,6 +25,9 @@ import (
 
 // A node and a fold lose power under load, while the broker stays up. The node has an ordinary and a pure agent.
 // POSTRIDER_TEST_CUTS sets the number of cuts, and POSTRIDER_TEST_SEED the numbers of events between them.
+//
+// The databases are on an ext4 image on a loop device. For each cut, the test freezes the processes, shuts the file
+// system down without flushing it (EXT4_IOC_SHUTDOWN), kills the processes and mounts the image again.
 func TestPowerCutsLoseNothing(t *testing.T) {
 	t.Parallel()
 	cuts, seed := envNumber(t, "POSTRIDER_TEST_CUTS", 6), envNumber(t, "POSTRIDER_TEST_SEED", 1)

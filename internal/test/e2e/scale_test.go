@@ -8,6 +8,11 @@ import (
 )
 
 // The fleets run one after the other, because each needs most of two cores.
+//
+// After a steady minute, some nodes go down for 30 seconds. Up to here, no health check or log may report a problem.
+// Then the broker is killed, and returns after 5 seconds without its state. A proxy also drops events, including the
+// last ones of a run. The fleet has recovered when PostgreSQL has exactly the expected events, and the fold and all
+// real nodes are ok.
 func TestLargeFleetRecovers(t *testing.T) {
 	const period = 30 * time.Second
 	scaled := func(t *testing.T, nodes int) int {

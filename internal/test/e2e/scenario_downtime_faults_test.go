@@ -9,6 +9,10 @@ import (
 )
 
 // These scripts have the cases of the gateway scenario that need an exact order of events, or an operator.
+//
+// The test imitates hours of downtime and boots with a wrong clock, by editing the times that the stopped node
+// has stored. Each device must see an exact list of messages. For example, an alarm that was disarmed meanwhile stays
+// silent.
 func TestGatewayDowntime(t *testing.T) {
 	t.Parallel()
 	cases := []struct {

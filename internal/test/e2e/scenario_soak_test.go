@@ -25,6 +25,8 @@ const (
 
 // The gateway scenario runs on a small file system, with --max-disk as its only retention. In each of ten laps, weather
 // stations send as many bytes as the file system has. The scenario's faults follow, while the budget is used up.
+//
+// The stations wait for a node that falls behind, because pending inputs are never deleted.
 func TestGatewaySoak(t *testing.T) {
 	s := &soak{totals: map[string][]int{}, scenario: startScenario(t, scenarioOptions{
 		seed: envNumber(t, "POSTRIDER_TEST_SEED", 1), unattended: true, toolTimeout: scenarioToolTimeout,

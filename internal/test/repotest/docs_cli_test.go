@@ -51,8 +51,9 @@ func generateCLIReference(t *testing.T) string {
 The flags under [postrider](#postrider) are global, although a command refuses those that have no meaning for it. Most
 flags of a node are under [Shared flags](#shared-flags). An error is one line on stderr, followed by a "hint:" line if there
 is something you can do about it.`}
+	described := map[string]*cobra.Command{}
 	for i, c := range commands {
-		blocks = append(blocks, describeCommand(c)...)
+		blocks = append(blocks, describeCommand(c, described)...)
 		blocks = append(blocks, flags[i].without(shared).describe(), flags[i].linkTo(shared))
 	}
 
@@ -64,8 +65,9 @@ is something you can do about it.`}
 	return strings.Join(slices.DeleteFunc(blocks, func(block string) bool { return block == "" }), "\n\n") + "\n"
 }
 
-// describeCommand returns the Markdown blocks of a command's section, without its flags.
-func describeCommand(c *cobra.Command) []string {
+// describeCommand returns the Markdown blocks of a command's section, without its flags. described has the first command
+// of each paragraph so far, to which a repetition links.
+func describeCommand(c *cobra.Command, described map[string]*cobra.Command) []string {
 	blocks := []string{"## " + c.CommandPath()}
 	if c.HasParent() && c.Parent().HasParent() {
 		blocks[0] = "#" + blocks[0]
@@ -77,16 +79,30 @@ func describeCommand(c *cobra.Command) []string {
 	// Indented lines are preformatted.
 	description := strings.ReplaceAll(cmp.Or(c.Long, c.Short+"."), ":\n  ", ":\n\n  ")
 	for paragraph := range strings.SplitSeq(description, "\n\n") {
-		if strings.Contains("\n"+paragraph, "\n  ") {
+		described[paragraph] = cmp.Or(described[paragraph], c)
+		switch first := described[paragraph].CommandPath(); {
+		case strings.HasPrefix(paragraph, "Not read from the environment:"): // the root command states the rule
+		case first != c.CommandPath() && c.Parent() == c.Root():
+			blocks = append(blocks, fmt.Sprintf("The notes on connections and credentials under [%s](#%s) apply too.", first, anchors("# " + first)[0]))
+			blocks = slices.Compact(blocks)
+		case strings.Contains("\n"+paragraph, "\n  "):
 			blocks = append(blocks, fenced("text", paragraph))
-		} else {
+		default:
 			blocks = append(blocks, literal(paragraph))
 		}
 	}
 	if len(c.Aliases) > 0 {
 		blocks = append(blocks, "Alias: `"+strings.Join(c.Aliases, "`, `")+"`.")
 	}
-	blocks = append(blocks, fenced("sh", c.Example))
+
+	// A subcommand has its own examples, and one without arguments would repeat the heading.
+	examples := slices.DeleteFunc(strings.Split(c.Example, "\n"), func(line string) bool {
+		return strings.TrimSpace(line) == c.CommandPath() || c.HasParent() &&
+			slices.ContainsFunc(c.Commands(), func(sub *cobra.Command) bool { return strings.Contains(line, sub.CommandPath()) })
+	})
+	if len(examples) > 0 {
+		blocks = append(blocks, fenced("sh", strings.Join(examples, "\n")))
+	}
 
 	if !c.HasParent() {
 		table := "| Command | Purpose |\n|---|---|"

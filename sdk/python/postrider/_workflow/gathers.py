@@ -1,6 +1,8 @@
 """Waits for the branches of ctx.gather, and decides what the failure of one means for the others.
 
-They continue, but their calls that await approval are withdrawn. With fail_fast, the workflow stops instead.
+They continue, but their calls that await approval are withdrawn. With fail_fast, the workflow stops instead. That
+needs a declaration, because it is wrong if the workflow recovers, or if a branch was about to close its valve. Even then a
+gather waits for the started calls, or a finally block could close a valve before it opens.
 """
 
 from __future__ import annotations

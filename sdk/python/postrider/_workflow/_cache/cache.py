@@ -4,7 +4,8 @@ A kept workflow is valid if the bytes of its entries begin the request's journal
 taken the steps since, or whether a reply was committed.
 
 A workflow that is not concurrent is exclusive: it may keep its run's data in the state of a module or a library, which
-each replay sets up again. So it is closed before any other run's code executes, even a finally block.
+each replay sets up again. So it is closed before any other run's code executes, even a finally block. No search for
+such state would find all of it.
 
 To find nondeterministic code early, a step still replays fully when the journal has doubled, after an operation from a
 call site that no replay has checked, and before a long wait: for an input, an approval, or a sleep of a minute or more.
