@@ -33,6 +33,7 @@ var differences = []struct{ since, language, text string }{
 	{"0.4.0", "", "The older SDK cannot continue a workflow that has taken a step with this one."},
 
 	{"0.5.0", "", "A process caches one run, unless its workflow is declared concurrent. Long runs that alternate are slower."},
+	{"0.5.0", "", "A workflow that sets a module's variable is cached too, so a function of ctx.run must not change that."},
 	{"0.5.0", "python", "An instance from a client keeps its class in a union, instead of becoming the first member that fits."},
 	{"0.5.0", "python", "A client runs the validators of an instance that it sends, and warns if the value would change."},
 	{"0.5.0", "node", "A client warns of a value that JSON would change."},

@@ -19,10 +19,12 @@ import (
 // compareCacheModes repeats the steps of the generated workflows with the cache off, on and evicted at random. Separate
 // nodes would interleave the steps differently, so all modes get the requests that one node has sent. These include the
 // steps that kills and the restore have lost, and go to a process that outlives those faults.
-func compareCacheModes(p *project, seed int) {
+func compareCacheModes(p *project, seed int, concurrent bool) {
 	random := rand.New(rand.NewPCG(uint64(seed), 0))
-	p.t.Log("resumed steps on the node:", p.takeResumed()) // depends on the interleaving
-	resumed := map[string]int{}
+	resumed := map[string]int{"on the node": p.takeResumed()}
+	if !concurrent { // whether a run has taken consecutive steps depends on the interleaving
+		clear(resumed)
+	}
 
 	for _, version := range []string{"1", "2"} {
 		p.write("version", version)

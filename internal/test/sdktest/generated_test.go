@@ -25,8 +25,7 @@ func TestGeneratedWorkflows(t *testing.T) {
 		for _, strict := range []bool{false, true} {
 			t.Run(fmt.Sprintf("seed=%d,strict=%t", first+i, strict), func(t *testing.T) {
 				inBothLanguages(t, func(t *testing.T, p *project) {
-					p.write("strict", fmt.Sprint(strict))
-					testGeneratedWorkflows(t, p, first+i)
+					testGeneratedWorkflows(t, p, first+i, strict)
 				})
 			})
 		}
@@ -44,9 +43,14 @@ var generatedFaults = []struct {
 	{"restore", (*trial).restoreBackup},
 }
 
-func testGeneratedWorkflows(t *testing.T, p *project, seed int) {
+// The workflows of the strict app are also concurrent.
+func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
+	p.write("strict", fmt.Sprint(strict))
 	n := p.newNode("serve", "--no-relay", "--app", p.program("generated"), "--agent-procs", "2", "--tool-timeout", "10m")
 	n.env = []string{"PROBE=record"}
+	if strict {
+		n.env = append(n.env, "PROBE_CONCURRENT=1")
+	}
 	n.start()
 	counts := map[string]int{}
 
@@ -68,7 +72,7 @@ func testGeneratedWorkflows(t *testing.T, p *project, seed int) {
 	t.Log(counts)
 
 	n.stop(syscall.SIGTERM)
-	compareCacheModes(p, seed)
+	compareCacheModes(p, seed, strict)
 }
 
 // trial is one round: some programs, their operator and a fault.

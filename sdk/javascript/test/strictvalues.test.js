@@ -129,7 +129,18 @@ test("a validator may refuse a value, rebuild its type or add defaults", async (
   }
 });
 
-test("data from another app or node is converted, whatever its notes say", async (t) => {
+test("the app's agents on another node are within the app", async (t) => {
+  warningsOf(t);
+  const seen = [];
+  await assert.rejects(begin(new Sim(shop((ctx, o) => ctx.send("a@cloud", "k", "take", o), { seen }))), CHANGED);
+
+  const app = shop(async (ctx) => seen.push(await ctx.ask("prices@cloud", "p", "get", null, { answer: Euros })));
+  app.agent("prices").on("get", () => ({ amount: 1200 }));
+  await assert.rejects(begin(new Sim(app)), CHANGED);
+  assert.deepEqual(seen, []);
+});
+
+test("data from another app is converted, whatever its notes say", async (t) => {
   warningsOf(t);
   for (const strict of [true, false]) {
     const [other, seen] = [new App({ strict }), []];
@@ -140,9 +151,9 @@ test("data from another app or node is converted, whatever its notes say", async
       assert.deepEqual(await ctx.call("quote", { o }), o); // without notes
     });
 
-    const sim = await begin(new Sim([shop((ctx, o) => ctx.send("a@cloud", "k", "take", o), { seen }), other]));
+    const sim = new Sim([shop(undefined, { seen }), other]);
     await sim.send("other", "o", "start", { amount: 12 });
-    assert.deepEqual(seen, Array(4).fill({ amount: 120_000 }));
+    assert.deepEqual(seen, Array(3).fill({ amount: 120_000 }));
   }
 
   const js = [

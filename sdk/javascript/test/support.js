@@ -39,7 +39,9 @@ export function request(agent, fields) {
 
 /** Returns the app's reply to one request. */
 export async function step(app, agent, fields) {
-  return json.parse(await programs.get(app).step(json.copy(request(agent, fields))));
+  const program = programs.get(app);
+  const needs = program.tools.strict && { features: [...FEATURES, "topics", "types", "unattended", "withdraw"] };
+  return json.parse(await program.step(json.copy(request(agent, { ...needs, ...fields }))));
 }
 
 /** Returns an app with the workflow w, which gets these tools as its third argument. */

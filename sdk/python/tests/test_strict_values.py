@@ -20,6 +20,7 @@ from test_values import CASES, MORNING, Box, Price, perform
 
 from postrider import App, Failure, Paused, Sim, on
 from postrider._agents.tool import Call, ModelArguments
+from postrider._host.program import FEATURES
 from postrider._values import types as _types
 
 calls = []
@@ -589,11 +590,18 @@ def test_a_warning_about_a_guess_names_the_declaration(warnings):
     assert "App(strict=True)" in warnings()[0]
 
 
-def test_an_instance_with_validators_cannot_pass_a_node_without_notes(app):
+def test_a_strict_app_refuses_a_node_without_notes(app):
     @app.agent
     class Till:
         @on("go")
         def go(self, ctx):
             ctx.timer("go", "1s", Plain(3))
 
-    assert "update the node" in step(app, "till", input={"type": "go", "data": None})["error"]["detail"]
+    reply = step(app, "till", input={"type": "go", "data": None}, features=sorted(FEATURES))
+    assert reply["error"]["message"] == "the app needs Postrider 0.4.0 or later, because it uses strict"
+
+
+@pytest.mark.parametrize("declared", [Marked, Model, Whole, Hybrid])
+def test_an_instance_of_another_class_is_not_converted(app, declared):
+    with pytest.raises(Paused, match="amount: would change"):
+        paying(app, declared, lambda ctx, pay, data: ctx.call(pay, Plain(4)), {"amount": 1})

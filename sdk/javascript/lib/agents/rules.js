@@ -115,8 +115,8 @@ export class ValueRules {
    * @param {Receiver} receiver
    * @param {boolean} live A replay has no use for errors.
    */
-  commandNotes({ data, notes }, { agent, type, local = true }, live) {
-    const peer = local ? this.agents.get(agent) : undefined;
+  commandNotes({ data, notes }, { agent, type }, live) {
+    const peer = this.agents.get(agent.split("@")[0]);
     const reader = peer?.readerOf(type);
     if (!peer || data === null || (reader && !reader.validator)) return notes.length > 0 ? notes : undefined;
 

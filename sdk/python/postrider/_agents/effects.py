@@ -148,7 +148,7 @@ class Effects:
             return {"data": data, **_notes.field(note)}
 
         if note:
-            self._tools.rules.unsent(value, data, place, self._is_own(receiver))
+            self._tools.rules.unsent(value, data, place)
         return {"data": data}
 
     def _describe(self, receiver: str, value: Any, data: Any, place: str) -> _notes.Note:

@@ -249,7 +249,7 @@ class Tools:
         """Returns the arguments as JSON. Wrong arguments for a function are the caller's bug, and not a failed call."""
         data, tool = _json.encode(request.arguments, path=request.name), self.by_name.get(request.name)
         if tool is None:
-            self.rules.unsent(request.arguments, data, f"an argument of {request.name}", own=False)
+            self.rules.unsent(request.arguments, data, f"an argument of {request.name}")
             return data
         if isinstance(request.arguments, ModelArguments):
             has_record = any(_records.has_record(field.hint) for field in tool.parameters.values())

@@ -39,7 +39,7 @@ class GuessingRules(Rules):
         note = _describe(value, data, place)
         return {**note, "validated": True} if self._validators and own else note
 
-    def unsent(self, value: Any, data: Any, place: str, own: bool) -> None:
+    def unsent(self, value: Any, data: Any, place: str) -> None:
         if _notes.has(_describe(value, data), "converted"):
             _warnings.warn(place, "changes if the receiver validates it with the same class; send plain values")
 

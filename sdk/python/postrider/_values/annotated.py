@@ -15,7 +15,7 @@ from .notes import Note
 if TYPE_CHECKING:
     from .types import Reader
 
-_CHANGED = "would be changed by its validator; send the value that it returns, or convert in a field of a class"
+_CHANGED = "would be changed by its validator; send the value that it returns, or convert in a dataclass or a model"
 
 
 def read(reader: Reader, hint: Any, outer: Any, metadata: tuple[Any, ...], value: Any, path: str, note: Note) -> Any:

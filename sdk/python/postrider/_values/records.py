@@ -51,6 +51,7 @@ def read(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note
     if reader.origin == "outside":
         return _read_outside(reader, kind, hint, value, path, note)
 
+    was_instance = reader.origin == "own" and not reader.guess and "instance" in note
     if "type" in note:
         kind, note = _noted_class(reader, kind, value, path, note)
     if "fields" in note and type(value) is dict:
@@ -79,6 +80,8 @@ def read(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note
         if hasattr(kind, "__post_init__"):
             _warnings.warn(path, "is kept although __post_init__ refuses it, and may lack the attributes that it sets")
 
+    if was_instance and "instance" not in note and (change := _values.changed_json(value, record)) is not None:
+        raise Invalid(path + change, f"would change, because it is read as a new {kind.__name__}; send that class")
     if "attributes" in note:
         private = getattr(record, "__pydantic_private__", None)
         (vars(record) if private is None else private).update(_json.copy(note["attributes"]))

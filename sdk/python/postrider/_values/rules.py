@@ -77,12 +77,10 @@ class Rules:
             raise TypeError(f"{place}: {marks.lost[0]} {LOST}")
         return {**note, "own": True} if own else note
 
-    def unsent(self, value: Any, data: Any, place: str, own: bool) -> None:
+    def unsent(self, value: Any, data: Any, place: str) -> None:
         """Reports a value that depends on its note, which cannot reach the receiver."""
         marks = _Marks()
         marks.describe(value, data)
-        if marks.validates and own:
-            raise TypeError(f"{place} has validators, which would run again; update the node to 0.4.0 or later")
         if marks.validates:
             _warnings.warn(place, "is validated again if the receiver declares the same class; send plain values")
 

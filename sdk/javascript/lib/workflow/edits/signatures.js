@@ -8,7 +8,7 @@ import { Stuck } from "../../base/errors.js";
 import * as json from "../../base/json.js";
 import { stem } from "../../base/source.js";
 import { OWN, attach, detach } from "../../values/notes.js";
-import { Invalid } from "../../values/validators.js";
+import { Changed, Invalid } from "../../values/validators.js";
 
 /** @import { Signature } from "../../agents/parameters.js" */
 /** @import { Tool } from "../../agents/tool.js" */
@@ -188,7 +188,8 @@ export class Signatures {
       this.#tools.byName.get(call.tool)?.decode(this.adapt(call).args, unchanged);
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
-      throw new Stuck(`${owner} has invalid arguments for the tool ${call.tool}: ${error.message}`);
+      const advice = error instanceof Changed ? "; let the run end first, or the tool gets this value unconverted" : "";
+      throw new Stuck(`${owner} has invalid arguments for the tool ${call.tool}: ${error.message}${advice}`);
     }
   }
 
