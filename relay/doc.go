@@ -48,4 +48,7 @@
 //	device    runs a second publisher and receiver for a device broker, moves the rules' subscriptions, and keeps the status
 //	broker    settles the records of a node whose broker is off
 //	topic     probes the broker's ACL, and chooses the named or the legacy topic
+//
+// Poison records are found by experiment, because MQTT 3.1.1 has no negative acknowledgement. The relay sends a suspect
+// record alone between two probes, which tells a rejected record from an outage.
 package relay

@@ -30,6 +30,9 @@ import (
 // A question is unattended if either agent is, or if the asker's app is strict.
 //
 // The asker may compensate after that answer, so an answered question is never delivered.
+//
+// No table links parent and child workflows. The child's journal names its asker, so the link follows rewinds and
+// restores. An answer that nobody waits for is kept as dropped, because a rewind can make its run wait again.
 
 // answeredNote ends the reason of a dead letter that the node has answered.
 const answeredNote = "; its sender was told that it has failed"

@@ -52,7 +52,7 @@ export class ValueRules {
      * @param {Receiver} receiver
      * @param {boolean} live A replay has no use for errors.
      */
-    commandNotes({ data, notes }: Encoded, { agent, type, local }: Receiver, live: boolean): Note[] | undefined;
+    commandNotes({ data, notes }: Encoded, { agent, type }: Receiver, live: boolean): Note[] | undefined;
     /**
      * Returns the notes that travel with an argument.
      * @param {Reading} reading
