@@ -23,13 +23,20 @@ func runWithStrace(t *testing.T, program, path, killAt string, flags ...string) 
 	}
 	cmd.Env = append(cmd.Env, "POSTRIDER_TEST_KILL_AT="+killAt)
 	cmd.Path, cmd.Args = strace, append(append([]string{"strace", "-f", "-y", "-qq", "-o", file}, flags...), cmd.Args...)
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	b, rerr := os.ReadFile(file)
 	if rerr != nil {
 		t.Fatal(rerr)
 	}
-	if cmd.ProcessState.ExitCode() > 0 {
-		t.Fatalf("%s: %v\n%s", program, err, out)
+
+	// If SIGKILL meets a thread that has stopped for a signal, such as Go's SIGURG, strace can take that for a group stop.
+	// It then exits with 1, in place of reporting the kill.
+	killed := strings.Contains(stderr.String(), "ptrace(PTRACE_LISTEN") &&
+		(killAt != "" || strings.Contains(strings.Join(flags, " "), "signal=KILL"))
+	if cmd.ProcessState.ExitCode() > 0 && !killed {
+		t.Fatalf("%s: %v\n%s\n%s", program, err, stderr.String(), out)
 	}
 	return strings.Split(strings.TrimSpace(string(out)), "\n"), string(b)
 }
