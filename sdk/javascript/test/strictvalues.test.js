@@ -113,6 +113,7 @@ test("a validator may refuse a value, rebuild its type or add defaults", async (
     [z.array(z.int()).transform((list) => list.sort()), [2, 1], /o\[0\]: the validator would change/],
     [z.date().transform((date) => new Date(date - 1)), new Date(5), /would change/],
     [z.coerce.date(), "1970-01-01T01:00:00+01:00", new Date(0)],
+    [z.coerce.date(), "1970-01-01", new Date(0)],
     [z.int().max(5), 6, /o: Too big/],
     [Plain, { amount: 1, id: "o" }, /o.id: the validator would drop.*declare the field/],
     [Either, { amount: 1, id: "o" }],

@@ -12,7 +12,7 @@ import { Changed, Invalid, decode } from "./validators.js";
 /** @import { Change, Keys } from "./places.js" */
 /** @import { Validator } from "./validators.js" */
 
-const TIME_WITH_OFFSET = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
+const ABSOLUTE_TIME = /^\d{4}-\d\d-\d\d(T[\d:.]+(Z|[+-]\d\d:\d\d))?$/; // a date alone is in UTC
 
 /** A validator's output for a value that was sent. */
 export class Reading {
@@ -140,5 +140,5 @@ export class Reading {
  * @param {unknown} date
  */
 function isSameTime(text, date) {
-  return date instanceof Date && TIME_WITH_OFFSET.test(String(text)) && Date.parse(String(text)) === date.getTime();
+  return date instanceof Date && ABSOLUTE_TIME.test(String(text)) && Date.parse(String(text)) === date.getTime();
 }
