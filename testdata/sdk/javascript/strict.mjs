@@ -31,4 +31,34 @@ app.workflow("orders", async (ctx) => {
   return "recovered";
 });
 
+app.workflow("delivery", async (ctx) => {
+  try {
+    await ctx.call(ship, "parcel");
+  } finally {
+    await ctx.receive("packed");
+    await ctx.call(ship, "the rest");
+  }
+});
+
+app.workflow("receipt", async () => {});
+
+app.workflow("purchase", async (ctx) => {
+  async function pay() {
+    throw new Failure(String(await ctx.receive("declined")));
+  }
+
+  async function confirm() {
+    await ctx.receive("confirm");
+    await ctx.ask("receipt", "receipt", "start");
+  }
+
+  try {
+    await ctx.gather(ctx.ask("delivery", "child", "start"), pay(), confirm());
+  } catch (error) {
+    if (error instanceof Failure) return error.message;
+    throw error;
+  }
+  return "shipped";
+});
+
 app.main(import.meta);

@@ -38,5 +38,35 @@ async def orders(ctx: Workflow) -> str:
     return "recovered"
 
 
+@app.workflow
+async def delivery(ctx: Workflow) -> None:
+    try:
+        await ctx.call(ship, "parcel")
+    finally:
+        await ctx.receive("packed")
+        await ctx.call(ship, "the rest")
+
+
+@app.workflow
+async def receipt(ctx: Workflow) -> None:
+    pass
+
+
+@app.workflow
+async def purchase(ctx: Workflow) -> str:
+    async def pay() -> None:
+        raise Failure(await ctx.receive("declined"))
+
+    async def confirm() -> None:
+        await ctx.receive("confirm")
+        await ctx.ask("receipt", "receipt", "start")
+
+    try:
+        await ctx.gather(ctx.ask("delivery", "child", "start"), pay(), confirm())
+    except Failure as failure:
+        return str(failure)
+    return "shipped"
+
+
 if __name__ == "__main__":
     app.main()

@@ -24,6 +24,7 @@ import { checkUntouched, readState } from "./statevalues.js";
 
 /**
  * @typedef {Map<string, {
+ *   kind: string,
  *   readerOf(type?: string): { validator?: Validator } | undefined,
  *   validatesResult?(tool: string): boolean,
  * }>} Peers

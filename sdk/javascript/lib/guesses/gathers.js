@@ -45,7 +45,7 @@ export class PredictingGathers extends Gathers {
    * Finds out whether a gather has begun to wait only to throw an error that the workflow will not handle.
    * @param {import("../workflow/step.js").Step} step
    */
-  afterInput = async (step) => {
+  async afterInput(step) {
     const { stopped, canWithdraw, journal, reply } = this.execution;
     if (stopped !== undefined || this.doom || !canWithdraw || this.failing().length === 0) return;
 
@@ -53,14 +53,14 @@ export class PredictingGathers extends Gathers {
       journal.next = { kind: DOOMED };
       reply.fields.withdraw = this.#withdrawal();
     }
-  };
+  }
 
   afterUndo() {
     this.#interrupt();
   }
 
   /** The branches continue, but nobody may approve them. */
-  withdrawUnapproved() {
+  afterStep() {
     if (this.doom && this.execution.stopped === undefined) this.execution.reply.fields.withdraw = "unapproved";
   }
 

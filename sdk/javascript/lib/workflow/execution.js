@@ -16,7 +16,7 @@ import { decodeEntry } from "./edits/defaults.js";
 import { Fingerprints } from "./edits/fingerprints.js";
 import { Signatures } from "./edits/signatures.js";
 import { TIMER, cancellationText } from "./entries.js";
-import { DOOMED, INTERRUPTED } from "./gathers.js";
+import { DOOMED, INTERRUPTED, WITHDRAW } from "./gathers.js";
 import { Inputs } from "./inputs.js";
 import { deliver } from "./messages.js";
 import { Combinators } from "./runtime/combinators.js";
@@ -362,6 +362,7 @@ export class Execution {
     if (entry.kind === "message") return deliver(this, entry);
     if (entry.kind === "cancel") return this.#cancel(entry.reason);
     if (entry.kind === DOOMED) return this.gathers.markDoomed();
+    if (entry.kind === WITHDRAW) return;
     if (entry.op === CHILDREN) return this.children.cancelling.forEach((id) => this.children.end(id, false));
 
     const waiting = this.open.get(entry.op);
@@ -437,7 +438,8 @@ export class Execution {
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       const mayBeRequeued = waiting.kind === "ask" && !this.unattended && !waiting.name.endsWith(" start");
-      if (mayBeRequeued) throw this.inputs.rejection(error);
+      // A pause would stop the timeout.
+      if (mayBeRequeued && (waiting.timer || !this.gathers.strict)) throw this.inputs.rejection(error);
       const problem = `the result of ${waiting.name} does not have its declared type: ${error.message}`;
       throw new Stuck(`${this.scheduler.waitingAt()}: ${problem}`);
     }

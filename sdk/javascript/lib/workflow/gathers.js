@@ -1,23 +1,32 @@
 // Waits for the branches of ctx.gather, and decides what the failure of one means for the others.
 //
 // They continue, but their calls that await approval are withdrawn. With failFast, the workflow stops instead.
+//
+// A child workflow of the app is a part of its branch, so its parent tells it to withdraw its calls too. That command is
+// a reply.cancel to the parent's own question: a node drops it if the child has ended, and an older SDK ignores it.
 
+import { ASK_PREFIX, CANCEL_ANSWER } from "../agents/effects.js";
 import { Cancelled, Uncertain, isFailed } from "../base/errors.js";
 import { Extent } from "./runtime/extent.js";
 
+/** @import { Fields } from "../base/json.js" */
 /** @import { Operation } from "./scheduler.js" */
 
 /**
  * @typedef {object} Gather
  * @property {Operation} operation
  * @property {Operation[]} branches
- * @property {import("../base/json.js").Fields} entry The one that has started it.
+ * @property {Gather[]} inner The gathers that are branches, so that no code in between can catch their failure.
+ * @property {Fields} entry The one that has started it.
  * @property {boolean} failFast
  */
 
 // The kind of an entry and a value of Execution.stopped, which only guesses/gathers.js writes.
 export const DOOMED = "doomed";
 export const INTERRUPTED = "a parallel branch has failed";
+
+/** The kind of the entry for a parent's command. */
+export const WITHDRAW = "withdraw";
 
 const FAILED_FAST = "a branch has ended the workflow";
 
@@ -27,11 +36,21 @@ export class Gathers {
   interruptedBy;
   /** @type {Gather[]} */
   all = [];
+  /** The workflow is a child in a gather that has failed. */
+  noApprovals = false;
+  /** @type {Set<string>} The asks whose children know of such a failure. */
+  #notified = new Set();
   #mayFailFast = false;
 
   /** @param {import("./execution.js").Execution} execution */
   constructor(execution) {
     this.execution = execution;
+  }
+
+  /** @param {Fields} entry */
+  begin({ no_approvals, notified }) {
+    if (no_approvals) this.noApprovals = true;
+    if (notified) for (const id of notified) this.#notified.add(id);
   }
 
   /**
@@ -49,7 +68,8 @@ export class Gathers {
     if (this.strict) operation.trace.extent = new Extent(scheduler.flow, traces.filter(Boolean));
 
     this.#mayFailFast ||= failFast;
-    this.all.push({ operation, branches, entry: journal.entry, failFast });
+    const inner = traces.flatMap((trace) => (trace?.extent ? this.all.filter((g) => g.operation.trace === trace) : []));
+    this.all.push({ operation, branches, inner, entry: journal.entry, failFast });
     return this.execution.branches.track("gather", operation);
   }
 
@@ -118,22 +138,45 @@ export class Gathers {
     fields.calls &&= fields.calls.filter((/** @type {{ id: string }} */ call) => execution.open.has(call.id));
   }
 
-  /** Ends each step. It names all calls of the failing gathers, because only the node knows which need approval. */
-  withdrawUnapproved() {
-    const { open, stopped, reply, features, canWithdraw } = this.execution;
-    const failing = this.failing();
-    if (stopped !== undefined || failing.length === 0) return;
+  /**
+   * Names all calls of the failing gathers, because only the node knows which need approval.
+   * @param {import("./step.js").Step} step
+   * @returns {void | Promise<void>}
+   */
+  afterInput({ agent }) {
+    const { open, stopped, journal, reply, features, canWithdraw } = this.execution;
+    if (stopped !== undefined) return;
+
+    const actions = this.noApprovals ? [...open] : this.#failingActions();
+    const calls = actions.filter(([, { kind }]) => kind === "call").map(([id]) => id);
+    if (calls.length > 0 && features.includes("cancel_unapproved")) reply.fields.cancel_unapproved = calls;
+    else if (calls.length > 0 && canWithdraw) reply.fields.withdraw ??= "unapproved";
+
+    for (const [id, { child }] of actions) {
+      if (!child || this.#notified.has(id)) continue;
+      if (agent.tools.agents.get(child.agent.split("@")[0])?.kind !== "workflow") continue;
+
+      const command = { ...child, type: CANCEL_ANSWER, reply_to: ASK_PREFIX + id, data: { no_approvals: true } };
+      (reply.fields.commands ??= []).push(command);
+      (journal.entry.notified ??= []).push(id);
+      this.#notified.add(id);
+    }
+  }
+
+  /** Returns the open calls and asks that the branches of the failing gathers have started or wait for. */
+  #failingActions() {
+    const failed = new Set(this.failing());
+    if (failed.size === 0) return [];
+
+    for (const gather of this.all) if (gather.inner.some((inner) => failed.has(inner))) failed.add(gather);
+    const failing = this.all.filter((gather) => failed.has(gather));
 
     // A branch may wait for a gather that other code has started earlier.
     const isPart = (/** @type {Operation} */ part) => failing.some((g) => g.operation.trace.extent?.has(part.trace));
     const earlier = this.all.slice(0, this.all.indexOf(failing[failing.length - 1]));
     for (const gather of earlier.reverse()) if (isPart(gather.operation)) failing.push(gather);
 
-    const calls = [...open].filter(([, { kind, whole }]) => kind === "call" && whole && isPart(whole()));
-    if (calls.length === 0) return;
-
-    if (features.includes("cancel_unapproved")) reply.fields.cancel_unapproved = calls.map(([id]) => id);
-    else if (canWithdraw) reply.fields.withdraw ??= "unapproved";
+    return [...this.execution.open].filter(([, w]) => (w.whole || w.child) && isPart(w.whole?.() ?? w.operation));
   }
 
   // Only an app that is not strict has a use for these.
@@ -143,8 +186,7 @@ export class Gathers {
     return undefined;
   }
 
-  /** @type {((step: import("./step.js").Step) => Promise<void>) | undefined} */
-  afterInput;
+  afterStep() {}
 
   afterUndo() {}
 
@@ -158,4 +200,13 @@ export class Gathers {
 export function failureOf(gather) {
   const error = gather?.branches.find(({ error }) => error !== undefined && isFailed(error))?.error;
   return isFailed(error) ? error : undefined;
+}
+
+/**
+ * Reports whether an input is the command of a parent whose gather has failed.
+ * @param {Fields} input
+ * @param {Fields} [parent]
+ */
+export function isWithdrawal({ type, reply_to, data }, parent) {
+  return type === CANCEL_ANSWER && Boolean(parent && reply_to === parent.id && data?.no_approvals);
 }

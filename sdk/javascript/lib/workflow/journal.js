@@ -220,9 +220,13 @@ export class Journal {
    */
   mismatch(where, action) {
     const recorded = this.expected === undefined ? "nothing more" : `"${this.expected}"`;
+    const remedy =
+      this.expected === "interrupt"
+        ? "let the run end with the old code, which has stopped its gather: restore that"
+        : "restore the old code or guard the change with ctx.changed";
     return new Stuck(
       `the code does not match the run's journal: ${where} now ${action}, but step ${this.entry.step} recorded ` +
-        `${recorded}; restore the old code or guard the change with ctx.changed, then resume the run`,
+        `${recorded}; ${remedy}, then resume the run`,
     );
   }
 

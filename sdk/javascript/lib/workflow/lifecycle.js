@@ -1,6 +1,6 @@
 // A workflow's function from its start to its end: a result, a restart, or the undo list and a failure.
 
-import { ANSWER, FAILED_ANSWER } from "../agents/effects.js";
+import { ANSWER, CANCEL_ANSWER, FAILED_ANSWER } from "../agents/effects.js";
 import { Cancelled, Failure, Refused, Restart, Timeout, Uncertain, Untraced, isExpected } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { location, synchronousLocation } from "../base/stack.js";
@@ -8,7 +8,7 @@ import * as failure from "../values/failure.js";
 import { Invalid } from "../values/validators.js";
 import { Workflow } from "./context.js";
 import { INTERRUPTED } from "./gathers.js";
-import { FOREIGN_AWAIT } from "./scheduler.js";
+import { FOREIGN_AWAIT, Withdrawn } from "./scheduler.js";
 import { performUndo } from "./undo.js";
 
 export class Lifecycle {
@@ -56,6 +56,7 @@ export class Lifecycle {
     const { execution, scheduler } = this;
     scheduler.flow.untraced = false;
     this.journal.begin(entry, live);
+    execution.gathers.begin(entry);
     if (entry.kind === "start") this.#start(entry);
     else if (entry.kind === "abort") this.#finishLeftover(entry).catch((bug) => scheduler.halt(bug));
     else execution.apply(entry);
@@ -207,7 +208,9 @@ export class Lifecycle {
       reply.answer(this.asker, ANSWER, ending.result, this.#resultTypes);
       reply.emit("workflow.done", ending.result);
     } else {
-      reply.answer(this.asker, FAILED_ANSWER, this.#failedAnswer);
+      const isWithdrawn = this.error instanceof Withdrawn && execution.gathers.noApprovals && !execution.incomplete;
+      if (isWithdrawn) reply.answer(this.asker, CANCEL_ANSWER, { confirmed: true });
+      else reply.answer(this.asker, FAILED_ANSWER, this.#failedAnswer);
       reply.emit("workflow.failed", ending);
     }
   }

@@ -15,6 +15,7 @@ import { changesCaller, seeds } from "./cache/isolation.js";
 import { CHILDREN } from "./children.js";
 import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
 import { Execution } from "./execution.js";
+import { WITHDRAW, isWithdrawal } from "./gathers.js";
 import { Journal } from "./journal.js";
 import { Lifecycle } from "./lifecycle.js";
 import { MESSAGE, offer, triggerOf } from "./messages.js";
@@ -132,12 +133,12 @@ export class Step {
     });
 
     const { execution, journal, reply } = this;
-    if (journal.live) await execution.gathers.afterInput?.(this);
+    if (journal.live) await execution.gathers.afterInput(this);
 
     // A step with an input could become a dead letter if the function fails, and effects should not wait for it.
     if (this.request.input === null && Object.keys(reply.fields).length === 0) await this.#executeRun(heartbeat);
 
-    execution.gathers.withdrawUnapproved();
+    execution.gathers.afterStep();
     return this.#conclude();
   }
 
@@ -284,6 +285,7 @@ export class Step {
     if (type === TIMER)
       return execution.open.get(data)?.timer || data === CHILDREN ? { kind: "timer", op: data } : undefined;
     if (type === MESSAGE) return offer(execution, input);
+    if (isWithdrawal(input, this.lifecycle.asker)) return { kind: WITHDRAW, no_approvals: true };
 
     const result = readResult({ ...input, types }, this.agent.tools);
     if (result) {
@@ -408,6 +410,7 @@ export class Step {
       journal.changes = [];
       const { data, types } = this.lifecycle.restart;
       journal.next = { kind: "start", data, types, asker: this.lifecycle.asker, topic: this.lifecycle.topic };
+      if (execution.gathers.noApprovals) journal.next.no_approvals = true;
       return { state: journal.state({ waiting: ["restart"], unread }), next: "continue" };
     }
 

@@ -11,7 +11,7 @@ import functools
 import inspect
 import re
 import threading
-from collections.abc import Container, Coroutine
+from collections.abc import Container, Coroutine, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, TypeVar
@@ -205,7 +205,7 @@ class Tools:
         self.rules = rules
         self.strict = strict  # as the app has declared
         self.by_name: dict[str, Tool] = {}
-        self.agents: Container[str] = ()
+        self.agents: Mapping[str, Any] = {}
         self._by_function: dict[Callable[..., Any], Tool] = {}
 
     def add(self, tool: Tool) -> None:

@@ -57,7 +57,7 @@ class PredictingGathers(Gathers):
     def after_undo(self) -> None:
         self._interrupt()
 
-    def withdraw_unapproved(self) -> None:
+    def after_step(self) -> None:
         if self.doomed and self._execution.stopped is None:  # the branches continue, but nobody may approve them
             self._execution.reply.fields["withdraw"] = "unapproved"
 

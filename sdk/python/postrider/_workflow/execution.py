@@ -30,7 +30,7 @@ from . import journal as _journal, messages as _messages
 from ._cache.isolation import Sites
 from ._edits import defaults as _defaults
 from ._edits.fingerprints import Fingerprints
-from .gathers import DOOMED, INTERRUPTED, Gathers
+from .gathers import DOOMED, INTERRUPTED, WITHDRAW, Gathers
 from .journal import Journal
 from .scheduler import DEADLINE, Branch, Operation, Scheduler, Wait, Withdrawn, settled, source_line
 
@@ -75,7 +75,7 @@ class Open:
     cancelling: bool = False
     withdrawal: BaseException | None = None  # what it raises if withdraw has come in time
     brief: bool = False  # its entry is likely to come within a minute
-    creator: Branch | None = None  # of a call
+    creator: Branch | None = None  # of a call or an ask
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".rstrip()
@@ -187,6 +187,7 @@ class Execution:
     def begin(self, entry: Object, live: bool) -> None:
         self.journal.begin(entry, live)
         self.defaults.begin(entry)
+        self.gathers.begin(entry)
 
     def record(self, operation: str, where: str | None = None) -> str | None:
         """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
@@ -231,6 +232,8 @@ class Execution:
         if kind in ("sleep", "receive", "select", "message"):
             operation = Wait(self.scheduler, functools.partial(self._note_forgotten, kind, self._actions))
             waiting.operation = weakref.ref(operation)
+        elif kind in ("call", "ask"):
+            waiting.creator = self.scheduler.running
 
         id = self.record(f"{waiting} {detail}".rstrip())
         if id is not None:
@@ -250,7 +253,6 @@ class Execution:
     def call(self, call: Object, checksum: str, **fields: Any) -> Operation[Any]:
         id, operation = self.start("call", call["tool"], checksum, arguments=call["args"], **fields)
         if id is not None:
-            self.open[id].creator = self.scheduler.running
             self.reply.add("calls", {"id": id, **call})
         return operation
 
@@ -483,6 +485,8 @@ class Execution:
             self._cancel(entry["reason"])
         elif kind == DOOMED:
             self.gathers.mark_doomed()
+        elif kind == WITHDRAW:
+            return
         elif entry["op"] == CHILDREN:
             for id in [id for id, waiting in self.open.items() if waiting.cancelling]:
                 self._end_child(id, confirmed=False)
@@ -559,7 +563,8 @@ class Execution:
         try:
             value = self.defaults.decode(waiting.hint, entry, "result")
         except _errors.Invalid as error:
-            if waiting.kind == "ask" and not (self.unattended or waiting.name.endswith(" start")):
+            may_be_requeued = waiting.kind == "ask" and not (self.unattended or waiting.name.endswith(" start"))
+            if may_be_requeued and (waiting.timer or not self.gathers.strict):  # a pause would stop the timeout
                 self._reject(error)
             declaration = "answer=" if waiting.kind == "ask" else "the return annotation"
             raise Stuck(

@@ -3,6 +3,9 @@
 They continue, but their calls that await approval are withdrawn. With fail_fast, the workflow stops instead. That
 needs a declaration, because it is wrong if the workflow recovers, or if a branch was about to close its valve. Even then a
 gather waits for the started calls, or a finally block could close a valve before it opens.
+
+A child workflow of the app is a part of its branch, so its parent tells it to withdraw its calls too. That command is a
+reply.cancel to the parent's own question: a node drops it if the child has ended, and an older SDK ignores it.
 """
 
 from __future__ import annotations
@@ -10,6 +13,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from .._agents.effects import ASK_PREFIX, CANCEL_ANSWER
 from .._base.errors import Cancelled, Failure, Uncertain
 from .._base.json import Object
 from .scheduler import Branch, Operation, settled
@@ -21,6 +25,8 @@ if TYPE_CHECKING:
 # The kind of an entry and a value of Execution.stopped, which only _guesses/gathers.py writes.
 DOOMED = "doomed"
 INTERRUPTED = "a parallel branch has failed"
+
+WITHDRAW = "withdraw"  # the kind of the entry for a parent's command
 
 _FAILED_FAST = "a branch has ended the workflow"
 
@@ -44,9 +50,15 @@ class Gathers:
     def __init__(self, execution: Execution) -> None:
         self._execution = execution
         self.fatal: BaseException | None = None  # the failure with which fail_fast has stopped the workflow
+        self.no_approvals = False  # the workflow is a child in a gather that has failed
+        self._notified: set[str] = set()  # the asks whose children know of such a failure
         self._all: list[Gather] = []
         self._may_fail_fast = False
         self._sound_at = 0  # the scheduler's count of failures when no gather was failing
+
+    def begin(self, entry: Object) -> None:
+        self.no_approvals |= "no_approvals" in entry
+        self._notified.update(entry.get("notified", ()))
 
     def add(self, branches: list[Operation[Any]], fail_fast: bool) -> Operation[Any]:
         execution = self._execution
@@ -122,19 +134,41 @@ class Gathers:
         """Reports whether an except or finally block for that failure is running."""
         return self.fatal is not None and follows(sys.exc_info()[1], self.fatal)
 
-    def withdraw_unapproved(self) -> None:
-        """Ends each step. It names all calls of the failing gathers, because only the node knows which need approval."""
+    def after_input(self, step: Step) -> None:
+        """Names all calls of the failing gathers, because only the node knows which need approval."""
         execution = self._execution
-        if execution.stopped is not None or not (failing := self.failing()) or not (calls := self._calls_of(failing)):
+        if execution.stopped is not None or not (self.no_approvals or self.failing()):
             return
 
-        if "cancel_unapproved" in execution.features:
-            execution.reply.fields["cancel_unapproved"] = calls
-        elif execution.can_withdraw:
-            execution.reply.fields.setdefault("withdraw", "unapproved")
+        ids = list(execution.open) if self.no_approvals else self._actions_of(self._with_outer(self.failing()))
+        if calls := [id for id in ids if execution.open[id].kind == "call"]:
+            if "cancel_unapproved" in execution.features:
+                execution.reply.fields["cancel_unapproved"] = calls
+            elif execution.can_withdraw:
+                execution.reply.fields.setdefault("withdraw", "unapproved")
 
-    def _calls_of(self, gathers: list[Gather]) -> list[str]:
-        """Returns the IDs of the open calls that the branches have started or wait for, also through other branches."""
+        for id in ids:
+            child = execution.open[id].child
+            agent = child and step.agent.tools.agents.get(child["agent"].partition("@")[0])
+            if child and agent and agent.kind == "workflow" and id not in self._notified:
+                self._notify(id, child)
+
+    def _notify(self, ask: str, child: Object) -> None:
+        command = {**child, "type": CANCEL_ANSWER, "reply_to": ASK_PREFIX + ask, "data": {"no_approvals": True}}
+        self._execution.reply.add("commands", command)
+        self._execution.journal.entry.setdefault("notified", []).append(ask)
+        self._notified.add(ask)
+
+    def _with_outer(self, failing: list[Gather]) -> list[Gather]:
+        """Adds each gather that has one of these as a branch, since no code in between can catch the failure."""
+        found = {id(gather.operation): gather for gather in failing}
+        for gather in self._all:
+            if any(id(branch) in found for branch in gather.branches):
+                found[id(gather.operation)] = gather
+        return list(found.values())
+
+    def _actions_of(self, gathers: list[Gather]) -> list[str]:
+        """Returns the IDs of the open calls and asks that the branches have started or wait for, also through others."""
         execution = self._execution
         started: dict[Branch | None, dict[Any, None]] = {}
         for part, creator in [*((b, b.parent) for b in execution.scheduler.branches), *self._creators()]:
@@ -160,11 +194,11 @@ class Gathers:
         return [id for id, _ in self._creators() if id in ids]
 
     def _creators(self) -> list[tuple[Any, Branch | None]]:
-        return [(id, waiting.creator) for id, waiting in self._execution.open.items() if waiting.kind == "call"]
+        return [(id, w.creator) for id, w in self._execution.open.items() if w.kind in ("call", "ask")]
 
     # Only an app that is not strict reacts to these.
 
-    def after_input(self, step: Step) -> None: ...
+    def after_step(self) -> None: ...
 
     def after_undo(self) -> None: ...
 
@@ -172,6 +206,13 @@ class Gathers:
 
     def interrupted(self) -> list[Operation[Any]]:
         return []
+
+
+def is_withdrawal(input: Object, parent: Object | None) -> bool:
+    """Reports whether an input is the command of a parent whose gather has failed."""
+    if parent is None or input["type"] != CANCEL_ANSWER or input.get("reply_to") != parent["id"]:
+        return False
+    return isinstance(input["data"], dict) and "no_approvals" in input["data"]
 
 
 def _failures(branches: list[Operation[Any]]) -> list[BaseException]:

@@ -9,9 +9,9 @@
 #
 # In an unattended workflow, an item of undo has after: the action that it follows. No SDK reads waiting or unread.
 #
-# An entry's kind is start, input, message, result, timer, cancel, doomed (see _guesses/gathers.py) or abort. An abort
-# has its own undo and open, and a replay begins there. Entries of earlier versions replay as they were recorded.
-# An entry may have:
+# An entry's kind is start, input, message, result, timer, cancel, withdraw (see gathers.py), doomed (see
+# _guesses/gathers.py) or abort. An abort has its own undo and open, and a replay begins there. Entries of earlier
+# versions replay as they were recorded. An entry may have:
 #
 #   ops             the operations that it has caused, with checksums, as in "call charge ca1ab0b9c83a". In Python,
 #                   "sleep timeout", "withdraw ID" and "expire ID" record asyncio's timeouts and cancellations.
@@ -19,6 +19,8 @@
 #   op, status      the ID of the operation that a result ends, and its outcome
 #   failure         the class, code, data, retry and other fields of a result's Failure
 #   not_undone      marks a result that the code has not seen, because of an abort
+#   notified        the asks whose children the step has told of a failed gather
+#   no_approvals    marks the entry from which such a child withdraws its calls that need approval
 #   topic           the topic, if data is a payload
 #   encoding, text  json, text or base64, and the payload's exact text if that is not the compact JSON
 #   waits           the operations that have taken a message
@@ -196,9 +198,14 @@ class Journal:
     def mismatch(self, where: str, action: str) -> Stuck:
         """Describes a difference between the code at a source line and the entry that is being replayed."""
         recorded = "nothing more" if self.expected is None else f'"{self.expected}"'
+        remedy = "restore the old code or guard the change with ctx.changed, then resume the run"
+        if self.expected == "interrupt":
+            remedy = (
+                "let the run end with the old code, which has stopped its gather: restore that, then resume the run"
+            )
         return Stuck(
             f"the code does not match the run's journal: {where} now {action}, but step {self.entry['step']} recorded "
-            f"{recorded}; restore the old code or guard the change with ctx.changed, then resume the run"
+            f"{recorded}; {remedy}"
         )
 
     def memory(self) -> int:

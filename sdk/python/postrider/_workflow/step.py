@@ -26,9 +26,9 @@ from . import journal as _journal, messages as _messages, undo as _undo
 from ._cache import isolation as _isolation
 from .context import Workflow
 from .execution import CHILDREN, TIMER, Execution, cancellation_text
-from .gathers import Gathers
+from .gathers import WITHDRAW, Gathers, is_withdrawal
 from .journal import Journal
-from .scheduler import Restart
+from .scheduler import Restart, Withdrawn
 
 WARN_ENTRIES = 500
 MAX_ENTRIES = 5000
@@ -196,7 +196,7 @@ class Step:
         if self.request["input"] is None and not self.reply.fields:
             self._execute_run()
 
-        self.execution.gathers.withdraw_unapproved()
+        self.execution.gathers.after_step()
         return self._conclude()
 
     def abort(self, entry: Object, result_handled: bool) -> Object:
@@ -238,6 +238,8 @@ class Step:
             return {"kind": "timer", "op": data} if awaited or data == CHILDREN else None
         if type == _messages.MESSAGE:
             return _messages.offer(self.execution, input)
+        if is_withdrawal(input, self.asker):
+            return {"kind": WITHDRAW, "no_approvals": True}
 
         if (entry := _read_result(input)) is not None:
             if entry["op"] not in open and type != _effects.CANCEL_ANSWER:
@@ -391,7 +393,10 @@ class Step:
 
         # A Failure would tell the parent that nothing is left of the child's work, so that it may start another.
         unknown = _failure.answer(Uncertain(answer["error"])) if self.execution.incomplete else None
-        self.reply.answer(self.asker, _effects.FAILED_ANSWER, unknown or answer)
+        if isinstance(error, Withdrawn) and self.execution.gathers.no_approvals and not unknown:
+            self.reply.answer(self.asker, _effects.CANCEL_ANSWER, {"confirmed": True})  # the ask is withdrawn too
+        else:
+            self.reply.answer(self.asker, _effects.FAILED_ANSWER, unknown or answer)
 
         event = {"cause": cause, "error": answer["error"]}
         if getattr(error, "code", None) is not None:
@@ -475,6 +480,8 @@ class Step:
             journal.changes, journal.next = [], _start(self.restart.data, self.asker)
             if topic := execution.start_entry.get("topic"):
                 journal.next["topic"] = topic
+            if execution.gathers.no_approvals:
+                journal.next["no_approvals"] = True
             return {"state": journal.state(waiting=b'["restart"]', unread=unread), "next": "continue"}
 
         leftover = {} if journal.aborted else execution.leftover()  # an abort entry needs no code to replay

@@ -8,6 +8,7 @@
 /** @typedef {{ data: any, notes: Note[] }} Encoded */
 /**
  * @typedef {Map<string, {
+ *   kind: string,
  *   readerOf(type?: string): { validator?: Validator } | undefined,
  *   validatesResult?(tool: string): boolean,
  * }>} Peers
@@ -90,6 +91,7 @@ export type Encoded = {
     notes: Note[];
 };
 export type Peers = Map<string, {
+    kind: string;
     readerOf(type?: string): {
         validator?: Validator;
     } | undefined;

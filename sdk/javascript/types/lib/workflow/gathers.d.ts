@@ -3,16 +3,26 @@
  * @param {Pick<Gather, "branches">} [gather]
  */
 export function failureOf(gather?: Pick<Gather, "branches">): import("../base/errors.js").Failure | Uncertain | undefined;
+/**
+ * Reports whether an input is the command of a parent whose gather has failed.
+ * @param {Fields} input
+ * @param {Fields} [parent]
+ */
+export function isWithdrawal({ type, reply_to, data }: Fields, parent?: Fields): boolean;
+/** @import { Fields } from "../base/json.js" */
 /** @import { Operation } from "./scheduler.js" */
 /**
  * @typedef {object} Gather
  * @property {Operation} operation
  * @property {Operation[]} branches
- * @property {import("../base/json.js").Fields} entry The one that has started it.
+ * @property {Gather[]} inner The gathers that are branches, so that no code in between can catch their failure.
+ * @property {Fields} entry The one that has started it.
  * @property {boolean} failFast
  */
 export const DOOMED: "doomed";
 export const INTERRUPTED: "a parallel branch has failed";
+/** The kind of the entry for a parent's command. */
+export const WITHDRAW: "withdraw";
 export class Gathers {
     /** @param {import("./execution.js").Execution} execution */
     constructor(execution: import("./execution.js").Execution);
@@ -21,7 +31,11 @@ export class Gathers {
     interruptedBy: Error | undefined;
     /** @type {Gather[]} */
     all: Gather[];
+    /** The workflow is a child in a gather that has failed. */
+    noApprovals: boolean;
     execution: import("./execution.js").Execution;
+    /** @param {Fields} entry */
+    begin({ no_approvals, notified }: Fields): void;
     /**
      * @param {PromiseLike<unknown>[]} promises
      * @param {boolean} failFast
@@ -39,12 +53,15 @@ export class Gathers {
     get isDue(): boolean;
     /** Is called when all code waits. */
     advance(): Promise<void>;
-    /** Ends each step. It names all calls of the failing gathers, because only the node knows which need approval. */
-    withdrawUnapproved(): void;
+    /**
+     * Names all calls of the failing gathers, because only the node knows which need approval.
+     * @param {import("./step.js").Step} step
+     * @returns {void | Promise<void>}
+     */
+    afterInput({ agent }: import("./step.js").Step): void | Promise<void>;
     /** @returns {Error | undefined} The failure that the workflow is waiting to throw. */
     get doom(): Error | undefined;
-    /** @type {((step: import("./step.js").Step) => Promise<void>) | undefined} */
-    afterInput: ((step: import("./step.js").Step) => Promise<void>) | undefined;
+    afterStep(): void;
     afterUndo(): void;
     markDoomed(): void;
     #private;
@@ -53,10 +70,15 @@ export type Gather = {
     operation: Operation;
     branches: Operation[];
     /**
+     * The gathers that are branches, so that no code in between can catch their failure.
+     */
+    inner: Gather[];
+    /**
      * The one that has started it.
      */
-    entry: import("../base/json.js").Fields;
+    entry: Fields;
     failFast: boolean;
 };
 import { Uncertain } from "../base/errors.js";
+import type { Fields } from "../base/json.js";
 import type { Operation } from "./scheduler.js";
