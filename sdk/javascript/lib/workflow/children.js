@@ -16,7 +16,7 @@ const DEADLINE = "5m";
 const MAX_TIMED_OUT = 100;
 
 export class Children {
-  /** @type {import("../base/json.js").Fields[]} The asks whose children may still be running. */
+  /** @type {[string, Open][]} The asks whose children may still be running. */
   timedOut = [];
   #execution;
 
@@ -34,8 +34,8 @@ export class Children {
    * @param {string} id
    * @param {Open} ask
    */
-  noteTimeout(id, { kind, name, child }) {
-    if (child && this.timedOut.push({ id, kind, name, child }) > MAX_TIMED_OUT) this.timedOut.shift();
+  noteTimeout(id, ask) {
+    if (ask.child && this.timedOut.push([id, ask]) > MAX_TIMED_OUT) this.timedOut.shift();
   }
 
   /**

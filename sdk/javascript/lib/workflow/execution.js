@@ -285,7 +285,7 @@ export class Execution {
    */
   stop(reason, { children = true } = {}) {
     if (!this.isEnding) this.stopped = reason;
-    if (children) for (const ask of this.children.timedOut.splice(0)) this.reopen(ask);
+    if (children) for (const ask of this.children.timedOut.splice(0)) this.reopen(describe(...ask));
 
     for (const [id, waiting] of this.open) {
       if (waiting.kind === "call" || waiting.cancelling || (children && this.children.cancel(id, waiting))) continue;
@@ -324,7 +324,7 @@ export class Execution {
     for (const [id, waiting] of this.open) {
       if (waiting.timer || waiting.kind === "call" || waiting.kind === "ask") open.push(describe(id, waiting));
     }
-    return { undo: [...this.undo], open: open.concat(this.children.timedOut) };
+    return { undo: [...this.undo], open: open.concat(this.children.timedOut.map((ask) => describe(...ask))) };
   }
 
   /**

@@ -144,10 +144,10 @@ export class Gathers {
    * @returns {void | Promise<void>}
    */
   afterInput({ agent }) {
-    const { open, stopped, journal, reply, features, canWithdraw } = this.execution;
+    const { stopped, journal, reply, features, canWithdraw } = this.execution;
     if (stopped !== undefined) return;
 
-    const actions = this.noApprovals ? [...open] : this.#failingActions();
+    const actions = this.noApprovals ? this.#actions() : this.#failingActions();
     const calls = actions.filter(([, { kind }]) => kind === "call").map(([id]) => id);
     if (calls.length > 0 && features.includes("cancel_unapproved")) reply.fields.cancel_unapproved = calls;
     else if (calls.length > 0 && canWithdraw) reply.fields.withdraw ??= "unapproved";
@@ -163,7 +163,13 @@ export class Gathers {
     }
   }
 
-  /** Returns the open calls and asks that the branches of the failing gathers have started or wait for. */
+  /** Returns the open calls, and the asks whose children may be running. */
+  #actions() {
+    const { open, children } = this.execution;
+    return [...open, ...children.timedOut].filter(([, { kind, child }]) => kind === "call" || child);
+  }
+
+  /** Returns the actions that the branches of the failing gathers have started or wait for. */
   #failingActions() {
     const failed = new Set(this.failing());
     if (failed.size === 0) return [];
@@ -176,7 +182,7 @@ export class Gathers {
     const earlier = this.all.slice(0, this.all.indexOf(failing[failing.length - 1]));
     for (const gather of earlier.reverse()) if (isPart(gather.operation)) failing.push(gather);
 
-    return [...this.execution.open].filter(([, w]) => (w.whole || w.child) && isPart(w.whole?.() ?? w.operation));
+    return this.#actions().filter(([, { whole, operation }]) => isPart(whole?.() ?? operation));
   }
 
   // Only an app that is not strict has a use for these.

@@ -111,9 +111,9 @@ class Listing:
         self._update()
         return _journal.array(self._waiting.values())
 
-    def open(self, timed_out: Iterable[Object]) -> bytes:
+    def open(self, timed_out: Iterable[tuple[str, Open]]) -> bytes:
         self._update()
-        return _journal.array([*self._open.values(), *map(_json.to_bytes, timed_out)])
+        return _journal.array([*self._open.values(), *(_json.to_bytes(ask.stored(id)) for id, ask in timed_out)])
 
     def undo(self, stack: list[Object]) -> bytes:
         same = min(len(stack), len(self._undo))
@@ -158,7 +158,7 @@ class Execution:
         self._refusals = self._not_called = 0
         self._actions = 0
         self._forgotten: Stuck | None = None
-        self._timed_out: deque[Object] = deque(maxlen=_MAX_TIMED_OUT)  # the asks whose children may still be running
+        self.timed_out: deque[tuple[str, Open]] = deque(maxlen=_MAX_TIMED_OUT)  # asks whose children may be running
 
     def __enter__(self) -> None:
         """Must surround the workflow's code, so that asyncio finds the workflow's loop."""
@@ -367,8 +367,9 @@ class Execution:
         """Makes every wait and every new operation raise Cancelled. Calls and children stay open: they may be acting."""
         if not self.is_ending:
             self.stopped = reason
-        while children and self._timed_out:
-            self.track("ask", self.reopen(self._timed_out.popleft()))
+        while children and self.timed_out:
+            id, ask = self.timed_out.popleft()
+            self.track("ask", self.reopen(ask.stored(id)))
 
         for id, waiting in list(self.open.items()):
             if waiting.kind == "call" or waiting.cancelling or (waiting.is_deadline and reason == INTERRUPTED):
@@ -390,7 +391,7 @@ class Execution:
 
     def leftover(self) -> dict[str, bytes]:
         """Returns what must be finished if the code is given up, as members of the state."""
-        return {"undo": self.listing.undo(self.undo), "open": self.listing.open(self._timed_out)}
+        return {"undo": self.listing.undo(self.undo), "open": self.listing.open(self.timed_out)}
 
     def expects_input_soon(self) -> bool:
         return any(map(attrgetter("brief"), self.open.values()))
@@ -497,7 +498,7 @@ class Execution:
         elif kind == "timer":
             waiting.timer = False
             if waiting.child:
-                self._timed_out.append(waiting.stored(entry["op"]))
+                self.timed_out.append((entry["op"], waiting))
             self.close(entry["op"], error=None if waiting.kind == "sleep" else Timeout(f"{waiting} timed out"))
         else:
             self._finish(entry)

@@ -19,7 +19,7 @@ from .._base.json import Object
 from .scheduler import Branch, Operation, settled
 
 if TYPE_CHECKING:
-    from .execution import Execution
+    from .execution import Execution, Open
     from .step import Step
 
 # The kind of an entry and a value of Execution.stopped, which only _guesses/gathers.py writes.
@@ -140,15 +140,16 @@ class Gathers:
         if execution.stopped is not None or not (self.no_approvals or self.failing()):
             return
 
-        ids = list(execution.open) if self.no_approvals else self._actions_of(self._with_outer(self.failing()))
-        if calls := [id for id in ids if execution.open[id].kind == "call"]:
+        actions = {id: w for id, w in [*execution.open.items(), *execution.timed_out] if w.kind == "call" or w.child}
+        ids = list(actions) if self.no_approvals else self._within(self._with_outer(self.failing()), actions)
+        if calls := [id for id in ids if actions[id].kind == "call"]:
             if "cancel_unapproved" in execution.features:
                 execution.reply.fields["cancel_unapproved"] = calls
             elif execution.can_withdraw:
                 execution.reply.fields.setdefault("withdraw", "unapproved")
 
         for id in ids:
-            child = execution.open[id].child
+            child = actions[id].child
             agent = child and step.agent.tools.agents.get(child["agent"].partition("@")[0])
             if child and agent and agent.kind == "workflow" and id not in self._notified:
                 self._notify(id, child)
@@ -167,11 +168,11 @@ class Gathers:
                 found[id(gather.operation)] = gather
         return list(found.values())
 
-    def _actions_of(self, gathers: list[Gather]) -> list[str]:
-        """Returns the IDs of the open calls and asks that the branches have started or wait for, also through others."""
-        execution = self._execution
+    def _within(self, gathers: list[Gather], actions: dict[str, Open]) -> list[str]:
+        """Returns the IDs of the actions that the branches have started or wait for, also through other branches."""
+        creators: list[tuple[Any, Branch | None]] = [(b, b.parent) for b in self._execution.scheduler.branches]
         started: dict[Branch | None, dict[Any, None]] = {}
-        for part, creator in [*((b, b.parent) for b in execution.scheduler.branches), *self._creators()]:
+        for part, creator in creators + [(id, action.creator) for id, action in actions.items()]:
             while creator is not None:
                 started.setdefault(creator, {})[part] = None
                 part, creator = creator, creator.parent
@@ -191,10 +192,7 @@ class Gathers:
                 found.append(item.branch)
 
         ids = {item for item in found if isinstance(item, str)}
-        return [id for id, _ in self._creators() if id in ids]
-
-    def _creators(self) -> list[tuple[Any, Branch | None]]:
-        return [(id, w.creator) for id, w in self._execution.open.items() if w.kind in ("call", "ask")]
+        return [id for id in actions if id in ids]
 
     # Only an app that is not strict reacts to these.
 

@@ -4,15 +4,15 @@ export const CHILDREN: "children";
 export class Children {
     /** @param {Execution} execution */
     constructor(execution: Execution);
-    /** @type {import("../base/json.js").Fields[]} The asks whose children may still be running. */
-    timedOut: import("../base/json.js").Fields[];
+    /** @type {[string, Open][]} The asks whose children may still be running. */
+    timedOut: [string, Open][];
     /** The asks whose children have not yet confirmed their cancellation. */
     get cancelling(): string[];
     /**
      * @param {string} id
      * @param {Open} ask
      */
-    noteTimeout(id: string, { kind, name, child }: Open): void;
+    noteTimeout(id: string, ask: Open): void;
     /**
      * Reports whether it has cancelled the child of an ask. The ask then stays open.
      * @param {string} id
