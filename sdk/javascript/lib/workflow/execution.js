@@ -438,8 +438,8 @@ export class Execution {
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       const mayBeRequeued = waiting.kind === "ask" && !this.unattended && !waiting.name.endsWith(" start");
-      // A pause would stop the timeout.
-      if (mayBeRequeued && (waiting.timer || !this.gathers.strict)) throw this.inputs.rejection(error);
+      const hasOtherWait = waiting.timer || this.open.size > 1; // which a pause would stop too
+      if (mayBeRequeued && (hasOtherWait || !this.gathers.strict)) throw this.inputs.rejection(error);
       const problem = `the result of ${waiting.name} does not have its declared type: ${error.message}`;
       throw new Stuck(`${this.scheduler.waitingAt()}: ${problem}`);
     }

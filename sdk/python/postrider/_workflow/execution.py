@@ -565,7 +565,8 @@ class Execution:
             value = self.defaults.decode(waiting.hint, entry, "result")
         except _errors.Invalid as error:
             may_be_requeued = waiting.kind == "ask" and not (self.unattended or waiting.name.endswith(" start"))
-            if may_be_requeued and (waiting.timer or not self.gathers.strict):  # a pause would stop the timeout
+            has_other_wait = waiting.timer or len(self.open) > 1  # which a pause would stop too
+            if may_be_requeued and (has_other_wait or not self.gathers.strict):
                 self._reject(error)
             declaration = "answer=" if waiting.kind == "ask" else "the return annotation"
             raise Stuck(
