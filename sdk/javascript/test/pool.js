@@ -27,6 +27,7 @@ export async function withPool({ processes = 1, eager, evicts, discards, concurr
   const [replies, pools, next] = [[], new Map(), random(seed)];
 
   Program.prototype.step = async function (request) {
+    delete request.resident; // the replies must not depend on when a function ends
     for (const agent of this.agents.values()) agent.concurrent = Boolean(concurrent);
     if (!pools.has(this)) pools.set(this, []);
     const pick = () => (processes > 0 ? (pools.get(this)[next(processes)] ??= new Cache(16 * MIB)) : undefined);

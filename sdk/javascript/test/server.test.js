@@ -45,6 +45,14 @@ app.workflow("chatty", async (ctx) => {
   console.error("third");
 });
 
+if (process.env.RESIDENT) {
+  app.workflow("slow", { concurrent: true }, (ctx) => ctx.run(() => new Promise((resolve) => {
+    process.stdout.write("one ");
+    console.error("line");
+    ctx.signal.onabort = () => resolve(process.stdout.write("interrupted"));
+  })));
+}
+
 if (process.env.POSTRIDER_HOSTED) setInterval(() => {}, 1000);
 app.main(import.meta);
 `;
@@ -100,6 +108,24 @@ function launch(t, command = '{ cat | "$0" link.mjs 2>&1 >&3 | cat >&2; } 3>&1 |
   };
   return app;
 }
+
+test("the resident process reports a function's output and end, and exits without waiting", async (t) => {
+  const app = launch(t, 'cat | RESIDENT=1 "$0" link.mjs | cat');
+  const ask = (fields) => app.ask(request("slow", { resident: true, branch: "b", ...fields }));
+  const output = (text) => ({ output: text, run: "default/r", agent: "slow" });
+
+  const { state } = await ask({ input: { type: "start", data: null } });
+  assert.equal((await ask({ id: "2", state })).defer, true);
+  assert.deepEqual(await app.read(), output("one line"));
+
+  app.write({ interrupt: "default/r", branch: "other" });
+  assert.deepEqual(await ask({ id: "check", state, resident: undefined, replay: "check" }), { id: "check" });
+  app.write({ interrupt: "default/r", branch: "b" });
+  assert.deepEqual([await app.read(), await app.read()], [output("interrupted"), { wake: "default/r" }]);
+
+  assert.equal((await ask({ id: "3", state })).defer, true);
+  assert.equal(await app.end(), "loading\n");
+});
 
 test("declarations", async (t) => {
   const app = launch(t);

@@ -125,3 +125,20 @@ export function random(seed) {
     return Math.floor((seed / 2 ** 32) * bound);
   };
 }
+
+/** Functions that ignore their signals, and return their names when the test says so. */
+export class Gates {
+  started = [];
+  aborted = [];
+  #waiting = [];
+
+  wait(name, signal) {
+    this.started.push(name);
+    signal.addEventListener("abort", () => this.aborted.push(name));
+    return new Promise((resolve) => this.#waiting.push({ name, resolve }));
+  }
+
+  open(name) {
+    for (const gate of this.#waiting) if (gate.name === name) gate.resolve(name);
+  }
+}

@@ -23,7 +23,7 @@ import { CONTEXT_LOST, Toolbox, refusal } from "./tools.js";
 
 const RETRIES = 300; // about a day
 const JOURNAL_SHARE = 0.9; // beyond this, nothing is retried, because a full journal would pause the run for good
-const REQUEST_MS = 14 * 60_000; // the node ends a step after 15 minutes
+const REQUEST_MS = 14 * 60_000; // a function of ctx.run has 15 minutes
 const ORIGIN = "postrider/origin"; // in a Failure's data, the library's error that it replaces
 
 /**
@@ -231,15 +231,21 @@ function checkOnly(original) {
  * @returns {Promise<any>}
  */
 async function request(send) {
-  const signal = AbortSignal.timeout(REQUEST_MS);
+  const [timeout, interruption] = [AbortSignal.timeout(REQUEST_MS), currentScope()?.signal];
+  const controller = new AbortController();
+  const abort = () => controller.abort(interruption?.reason ?? timeout.reason);
+  for (const signal of [timeout, interruption]) signal?.addEventListener("abort", abort);
+
   try {
-    const reply = await send(signal);
+    const reply = await send(controller.signal);
     const { id = generateId(), timestamp = new Date(), modelId } = reply.response ?? {};
     return json.encode({ ...reply, request: undefined, response: { id, timestamp, modelId } });
   } catch (error) {
+    if (interruption?.aborted) throw error;
+
     const { statusCode: status, isRetryable, message, name } = Object(error);
     if (status === undefined && /invalid header value/.test(message)) throw invalidHeader();
-    if (status === undefined && !signal.aborted && !isRetryable && !isTransient(error)) throw error;
+    if (status === undefined && !timeout.aborted && !isRetryable && !isTransient(error)) throw error;
 
     // The server's own words may quote the API key, so they are never stored.
     const retry = !(status >= 400 && status < 500) || [408, 409, 429].includes(status);
@@ -252,6 +258,8 @@ async function request(send) {
     const markers = Object.getOwnPropertySymbols(error).flatMap((symbol) => Symbol.keyFor(symbol) ?? []);
     const origin = { markers, fields: { name, statusCode: status, isRetryable } };
     throw new Failure(text, { code, data: { status, [ORIGIN]: origin }, retry: retry && hasRoom });
+  } finally {
+    timeout.removeEventListener("abort", abort);
   }
 }
 

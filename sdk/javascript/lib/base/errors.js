@@ -122,6 +122,9 @@ export class Misled extends Stuck {}
 /** An error that can name its line only if the step has traced its promises. */
 export class Untraced extends Stuck {}
 
+/** A function in ctx.run has thrown too often. The cause is its last error. */
+export class Exhausted extends Stuck {}
+
 /** This code cannot take any step of the run, whatever the input. */
 export class Broken extends Stuck {}
 

@@ -19,9 +19,11 @@ import { AsyncLocalStorage } from "node:async_hooks";
  * @property {(error: unknown) => void} halt
  */
 
+/** @typedef {{ ended: boolean, write(bytes: Uint8Array): void, end(): void }} Output Takes what the code prints. */
+
 /**
  * @typedef {{ workflow?: RunningWorkflow, runOf?: object, journalShare?: number, step?: boolean, misuse?: Error,
- *   call?: Call }} Scope
+ *   call?: Call, signal?: AbortSignal, output?: Output }} Scope
  */
 
 /** @type {AsyncLocalStorage<Scope>} */

@@ -2,7 +2,19 @@
 
 import { ValueRules } from "../agents/rules.js";
 import { Tools, checkName } from "../agents/tool.js";
-import { Broken, Refused, RunFailed, StepError, Stuck, detail, isTransient, lastLine, log, summary } from "../base/errors.js";
+import {
+  Broken,
+  Exhausted,
+  Refused,
+  RunFailed,
+  StepError,
+  Stuck,
+  detail,
+  isTransient,
+  lastLine,
+  log,
+  summary,
+} from "../base/errors.js";
 import * as json from "../base/json.js";
 import { isJournal } from "../base/limits.js";
 import { within } from "../base/scope.js";
@@ -82,9 +94,10 @@ export class Program {
    * @param {json.Fields} request
    * @param {() => void} [heartbeat]
    * @param {Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+   * @param {import("../workflow/jobs.js").Jobs} [jobs] Needed for a resident request.
    * @returns {string | Promise<string | Buffer[]>}
    */
-  step(request, heartbeat = () => {}, cache) {
+  step(request, heartbeat = () => {}, cache, jobs) {
     const declared = this.agents.get(request.agent);
     const slot = declared instanceof WorkflowAgent && !request.replay ? cache?.take(request, declared) : undefined;
     const agent = declared ?? this.#formerWorkflow(request);
@@ -102,7 +115,7 @@ export class Program {
       if (agent === undefined) throw this.#missing(request.agent);
       /** @type {import("../base/scope.js").Scope} */
       const scope = { step: true };
-      const fields = within(scope, () => agent.step(request, heartbeat, slot));
+      const fields = within(scope, () => agent.step(request, heartbeat, slot, jobs));
       if (scope.misuse) throw scope.misuse;
       if (!(fields instanceof Promise)) return answer(fields);
       if (!cache || !slot) return fields.then(answer).catch(fail);
@@ -175,6 +188,7 @@ function unattendedError(error) {
  */
 function attendedError(error, agent) {
   if (error instanceof Refused) return { code: "terminal", message: error.message };
+  if (error instanceof Exhausted) return { code: "pause", message: error.message, detail: detail(error.cause) };
   if (error instanceof Stuck) return { code: "pause", message: error.message };
 
   // A workflow is deterministic, so a retry could not help it.

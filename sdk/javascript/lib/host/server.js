@@ -9,7 +9,9 @@ import * as json from "../base/json.js";
 import { inApplication } from "../base/stack.js";
 import * as failure from "../values/failure.js";
 import { Cache } from "../workflow/cache/cache.js";
+import { Jobs } from "../workflow/jobs.js";
 import { VERSION } from "../workflow/journal.js";
+import { Lines, divertOutput } from "./output.js";
 import { readLines, takeOutput } from "./stdio.js";
 
 /** @import { Program } from "./program.js" */
@@ -44,6 +46,8 @@ class Server {
   #running = new Set();
   /** @type {Promise<unknown>} The latest call of a tool whose concurrency is 1. */
   #turn = Promise.resolve();
+  /** @type {Jobs | undefined} Only the resident process has them. */
+  #jobs;
 
   /** @param {Program} program */
   constructor(program) {
@@ -55,9 +59,12 @@ class Server {
     const message = this.#cache ? this.#cache.parse(line) : json.parse(line.toString());
     const { id, method, params } = message;
     this.#program.ignored.closed = true;
-    if (!("jsonrpc" in message)) {
+    if ("interrupt" in message) {
+      this.#jobs?.interrupt(message.interrupt, message.branch);
+    } else if (!("jsonrpc" in message)) {
       const heartbeat = () => this.#send(json.stringify({ id, heartbeat: true }));
-      this.#send(this.#program.step(message, heartbeat, this.#cache));
+      const jobs = message.resident ? (this.#jobs ??= this.#becomeResident()) : undefined;
+      this.#send(this.#program.step(message, heartbeat, this.#cache, jobs), jobs && (() => jobs.replied()));
     } else if (id === undefined || method === undefined) {
       // Also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended.
     } else if (method === "tools/call") {
@@ -67,20 +74,32 @@ class Server {
     }
   }
 
-  /** Exits when all functions have returned, even if the application has open connections. */
+  #becomeResident() {
+    divertOutput();
+    return new Jobs({
+      keyOf: ({ tenant, run }) => `${tenant}/${run}`,
+      wake: (run) => this.#send(JSON.stringify({ wake: run })),
+      output: (run, agent) => new Lines((output) => this.#send(JSON.stringify({ output, run, agent }))),
+    });
+  }
+
+  /** Exits when all steps and tools have returned, even if the application has open connections or jobs in flight. */
   async close() {
     await Promise.all(this.#running);
     this.#output("", () => process.stderr.write("", () => process.exit()));
   }
 
-  /** @param {string | Buffer[] | Promise<string | Buffer[]>} line */
-  #send(line) {
-    if (typeof line === "string") return this.#output(`${line}\n`);
-    if (Array.isArray(line)) return this.#output([...line, NEWLINE]);
+  /**
+   * @param {string | Buffer[] | Promise<string | Buffer[]>} line
+   * @param {() => void} [written]
+   */
+  #send(line, written) {
+    if (typeof line === "string") return this.#output(`${line}\n`, written);
+    if (Array.isArray(line)) return this.#output([...line, NEWLINE], written);
 
     const sent = line.then((text) => {
       this.#running.delete(sent);
-      this.#send(text);
+      this.#send(text, written);
     });
     this.#running.add(sent);
   }

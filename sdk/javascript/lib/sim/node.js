@@ -16,6 +16,7 @@ import { nextTick, tickTime } from "./cron.js";
 import { readPayload } from "./ingress.js";
 import { Questions } from "./questions.js";
 import { MAX_CONTINUE, checkReply, checkRule, payloadOf, refuse, typesFit } from "./refusals.js";
+import { Resident } from "./resident.js";
 import { MAX_ATTEMPTS, NODE, Run, keyOf } from "./run.js";
 import { Triggers } from "./triggers.js";
 
@@ -47,11 +48,13 @@ export class SimNode {
   #delayed = new Set();
   /** @type {Set<Run>} The runs that may have something to do. */
   #active = new Set();
-  /** @type {{ at: number, action: () => void }[]} The latest first. */
+  /** @type {{ at: number, action: () => void, waited: number, input?: Input }[]} The latest first. */
   #timers = [];
   /** @type {Set<string>} */
   #schedules = new Set();
   #layout = "";
+  /** The steps since the node began to settle. */
+  #steps = 0;
   #broker = new Broker();
   #cache = Cache.forConcurrent({ ownsProcess: false });
   /** @type {Set<string>} */
@@ -63,15 +66,17 @@ export class SimNode {
    * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
    * @param {Program} program
    * @param {Map<string, import("../agents/tool.js").AnyFunction>} fakes
-   * @param {{ now: number, maxRecord: number, maxResult: number }} options
+   * @param {{ now: number, maxRecord: number, maxResult: number, waitMs: number }} options
    */
-  constructor(sim, program, fakes, { now, maxRecord, maxResult }) {
+  constructor(sim, program, fakes, { now, maxRecord, maxResult, waitMs }) {
     this.sim = sim;
     this.fakes = fakes;
     this.now = now;
     this.maxRecord = maxRecord;
     this.maxResult = maxResult;
     this.program = program;
+    /** @type {Resident} */
+    this.resident = new Resident(this, waitMs);
     this.deploy(program);
   }
 
@@ -81,6 +86,7 @@ export class SimNode {
     program.subscriptions().forEach(checkRule);
     this.program = program;
     this.#cache.clear();
+    this.resident.restart();
 
     const old = this.#schedules;
     const rules = program.rules("schedule");
@@ -125,6 +131,7 @@ export class SimNode {
   /** @param {Run} run */
   resume(run) {
     [run.broken, run.status, run.error] = [false, "idle", ""];
+    run.woken = true;
     this.wake(run);
   }
 
@@ -148,6 +155,8 @@ export class SimNode {
       if (input.sender === run && ["timer", "call"].includes(input.fields.source)) input.gone = true;
     }
 
+    run.deferred = false;
+    this.resident.jobs.interrupt(`${run.name}@${run.node}`);
     this.calls.cancel(run.calls);
     this.#questions.abort(run);
     this.wake(run);
@@ -195,6 +204,11 @@ export class SimNode {
       const known = [...this.program.agents.keys()].join(", ") || "none";
       throw new Error(`the app has no agent ${agent}; it has ${known}; give Sim any other app too, or a fake`);
     }
+  }
+
+  /** The earliest timer that has not been cancelled. */
+  get nextTimer() {
+    return this.#timers.findLast(({ input }) => !input?.gone);
   }
 
   /**
@@ -298,34 +312,46 @@ export class SimNode {
     this.#active.add(run);
   }
 
-  /** Takes steps and performs calls until nothing more is due. */
+  /** Works until nothing more is due, and no function is worth waiting for. */
   async settle() {
     if (this.stopped !== undefined) return;
 
-    let steps = 0;
+    let [now, since] = [this.now, this.resident.waited];
+    this.#steps = 0;
+    do {
+      await this.#work();
+      if (this.now !== now) [now, since] = [this.now, this.resident.waited];
+    } while (await this.resident.wait(since));
+  }
+
+  /** Takes steps and performs calls until nothing more is due. */
+  async #work() {
     for (const run of this.#active) {
-      if (++steps > MAX_STEPS_AT_ONCE) {
+      if (++this.#steps > MAX_STEPS_AT_ONCE) {
         throw new Error(`the app has taken ${MAX_STEPS_AT_ONCE} steps without waiting; is there a loop?`);
       }
       this.#active.delete(run);
-      if ((await this.#takeStep(run)) || (await this.calls.performNext(run))) this.wake(run);
+      const stepped = await this.#takeStep(run).finally(() => this.resident.jobs.replied());
+      if (stepped || (await this.calls.performNext(run))) this.wake(run);
     }
 
     if (this.starting) {
       this.starting = false;
       for (const run of this.runs.values()) this.wake(run);
-      await this.settle();
+      await this.#work();
       this.#triggers.releaseTicks(); // the interrupted runs have had their turn
-      await this.settle();
+      await this.#work();
     }
   }
 
   /**
    * @param {number} at
    * @param {() => void} action
+   * @param {Input} [input] The input that the action delivers.
    */
-  at(at, action) {
-    this.#timers.splice(this.#timers.findLastIndex((timer) => timer.at > at) + 1, 0, { at, action });
+  at(at, action, input) {
+    const { waited } = this.resident;
+    this.#timers.splice(this.#timers.findLastIndex((timer) => timer.at > at) + 1, 0, { at, action, waited, input });
   }
 
   /** @param {string} duration */
@@ -375,7 +401,7 @@ export class SimNode {
       if (await this.#step(run, run.cancellation, true)) run.cancellation = undefined;
       return true;
     }
-    if (run.continues) {
+    if (run.deferred ? run.woken && run.inbox.length === 0 : run.continues) {
       await this.#step(run, null, false);
       return true;
     }
@@ -447,12 +473,13 @@ export class SimNode {
   async #step(run, input, cancelled, arrived = this.now) {
     /** @type {json.Fields} */
     const request = { ...this.#request(run, input, arrived), cancelled, unattended: this.isUnattended(run) };
+    if (Object(this.program.agents.get(run.agent)).concurrent) request.resident = true;
     const persists = this.isWorkflow(run) && this.isUnattended(run);
     const attempts = persists ? MAX_UNATTENDED_ATTEMPTS : MAX_ATTEMPTS;
 
     let error;
     for (let attempt = 1; attempt <= attempts; attempt++) {
-      const reply = await exchange(this.program, { ...request, attempt }, this.#cache);
+      const reply = await exchange(this.program, { ...request, attempt }, this.#cache, this.resident.jobs);
       const early = awaitsResults(run, reply, input);
       const mayWait = input && input.source !== "call" && !cancelled;
       if (early && mayWait && (run.calls.length === 0 || (await this.calls.performNext(run)))) {
@@ -519,7 +546,8 @@ export class SimNode {
     const { state = run.state, events = [], cancel = [], commands = [], messages = [] } = reply;
     run.state = state;
     run.step++;
-    run.continues = reply.next === "continue" ? run.continues + 1 : 0;
+    run.continues = reply.next === "continue" && !reply.defer ? run.continues + 1 : 0;
+    [run.deferred, run.woken] = [Boolean(reply.defer), false];
     run.cancellable ||= Boolean(reply.cancellable);
     for (const { type, data } of events) this.sim.events.push({ run: run.label, type, data });
 
@@ -547,7 +575,7 @@ export class SimNode {
    */
   #sendMessage(run, { topic, retain, ...content }) {
     if (run.original && topic.includes(run.name.slice(-HASH_LENGTH))) {
-      this.#warn(`${run.agent} publishes to a topic that contains a derived run name; use ctx.originalName`);
+      this.warn(`${run.agent} publishes to a topic that contains a derived run name; use ctx.originalName`);
     }
 
     const bytes = payloadOf(content);
@@ -556,7 +584,7 @@ export class SimNode {
   }
 
   /** @param {string} text */
-  #warn(text) {
+  warn(text) {
     if (!this.#warned.has(text)) log(`warning: ${text}`);
     this.#warned.add(text);
   }
@@ -583,7 +611,7 @@ export class SimNode {
     };
     if (type === CANCEL_ASK) return this.#questions.cancel(input);
     if (command.types && !typesFit(command, !input.agent.endsWith(`@${sender.node}`), this.maxRecord)) {
-      this.#warn(`the command ${type} is too large with its types; send the data in smaller parts`);
+      this.warn(`the command ${type} is too large with its types; send the data in smaller parts`);
       delete input.fields.types;
     }
 
@@ -598,7 +626,7 @@ export class SimNode {
 
     input.followsForwarded = this.#broker.feeds(cause.from?.agent) || this.#broker.feeds(input.agent);
     this.#delayed.add(input);
-    this.at(due, () => this.arrive(input));
+    this.at(due, () => this.arrive(input), input);
   }
 }
 
@@ -606,10 +634,11 @@ export class SimNode {
  * @param {Program} program
  * @param {json.Fields} request
  * @param {Cache} [cache]
+ * @param {import("../workflow/jobs.js").Jobs} [jobs]
  */
-async function exchange(program, request, cache) {
+async function exchange(program, request, cache, jobs) {
   const line = json.stringify(request);
-  const reply = await program.step(cache ? cache.parse(Buffer.from(line)) : json.parse(line), undefined, cache);
+  const reply = await program.step(cache ? cache.parse(Buffer.from(line)) : json.parse(line), undefined, cache, jobs);
   return json.parse(typeof reply === "string" ? reply : Buffer.concat(reply).toString());
 }
 

@@ -45,6 +45,9 @@ export class Run {
   broken = false;
   /** The consecutive steps that have asked for another. */
   continues = 0;
+  /** It takes inputs, and its step without input waits until it is woken. */
+  deferred = false;
+  woken = false;
   cancellable = false;
   /** @type {Fields | undefined} */
   cancellation;

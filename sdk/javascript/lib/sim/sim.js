@@ -43,9 +43,10 @@ export class Sim {
    * tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
    * @param {App | App[]} apps
    * @param {Record<string, import("../agents/tool.js").AnyFunction>} [fakes]
-   * @param {{ now?: Date, maxRecord?: number, toolMaxResult?: number }} [options] The sizes are the node's flags.
+   * @param {{ now?: Date, maxRecord?: number, toolMaxResult?: number, functionWait?: string }} [options] The sizes are
+   *   the node's flags. functionWait is how long, in real time, an action waits for a function of a concurrent workflow.
    */
-  constructor(apps, fakes = {}, { now, maxRecord = MAX_RECORD, toolMaxResult = MAX_RESULT } = {}) {
+  constructor(apps, fakes = {}, { now, maxRecord = MAX_RECORD, toolMaxResult = MAX_RESULT, functionWait = "10s" } = {}) {
     if (fakes instanceof App) throw new TypeError("give several apps as a list, as in new Sim([shop, bank])");
     const program = merge([apps].flat());
     const unfaked = [...program.tools.byName.keys()].filter((name) => !Object.hasOwn(fakes, name));
@@ -63,7 +64,7 @@ export class Sim {
     // From local midnight, a schedule in the local zone ticks after the same durations on every machine.
     const local = program.rules("schedule").some(({ rule }) => isLocal(rule));
     const start = now ?? new Date(local ? "2030-01-01T00:00:00" : "2030-01-01T00:00:00Z");
-    const options = { now: start.getTime(), maxRecord, maxResult: toolMaxResult };
+    const options = { now: start.getTime(), maxRecord, maxResult: toolMaxResult, waitMs: milliseconds(functionWait) };
     this.#node = new SimNode(this, program, new Map(Object.entries(fakes)), options);
   }
 
@@ -127,7 +128,7 @@ export class Sim {
     return this.#act(async () => {
       const end = this.#node.now + milliseconds(duration);
       while (this.#node.fireTimer(end)) await this.#settle();
-      this.#node.now = end;
+      this.#node.now = Math.max(end, this.#node.now);
     });
   }
 
@@ -166,6 +167,7 @@ export class Sim {
     return this.#act(() => {
       this.#checkRunning();
       this.#node.stopped = this.#node.now;
+      this.#node.resident.restart();
     });
   }
 

@@ -78,8 +78,9 @@ export class WorkflowAgent {
    * @param {json.Fields} request
    * @param {() => void} heartbeat
    * @param {import("./cache/cache.js").Slot} [slot]
+   * @param {import("./jobs.js").Jobs} [jobs]
    */
-  async step(request, heartbeat, slot) {
+  async step(request, heartbeat, slot, jobs) {
     if (request.replay === "step") {
       throw new Stuck(`${this.name} is now a workflow, but the run was recorded by another kind of agent`);
     }
@@ -101,6 +102,7 @@ export class WorkflowAgent {
 
     const step = new Step(this, request);
     step.repeated = repeated;
+    if (step.execution.overlaps) step.jobs = jobs;
     slot?.begin(step);
     return await take(step, heartbeat);
   }
@@ -179,6 +181,7 @@ function abort(failed, error, leftover, { effects = {}, singly = false, inputApp
 
   const step = new Step(failed.agent, inputApplied || failed.starts ? { ...request, input: null } : request);
   if (size(request.state) + size(entry) > MAX_STATE / 2) step.journal.clear(); // the earlier steps still have them
+  step.jobs = failed.jobs;
   step.journal.progress = failed.journal.progress;
   if (error instanceof Misled) reportUnsent(step, effects);
   else step.reply.fields = effects;

@@ -13,6 +13,9 @@ export class Branches {
   #cutOff = [];
   /** @type {Map<string, [Operation, checksum: string]>} By tool. */
   #latestCalls = new Map();
+  /** How many items of the work the end has reached. */
+  #drained = 0;
+  #hasLeftLoser = false;
   #execution;
 
   /** @param {import("./execution.js").Execution} execution */
@@ -51,7 +54,10 @@ export class Branches {
     await this.#execution.scheduler.idle();
     while (this.#work.length > 0) {
       const work = this.#work.splice(0);
-      for (const { operation } of work) if (!operation.done) await operation.settled();
+      for (const { name, operation } of work) {
+        this.#drained++;
+        if (!operation.done && !this.#leaves(name, operation)) await operation.settled();
+      }
       await this.#execution.scheduler.idle();
 
       for (const { name, operation } of work) {
@@ -60,9 +66,29 @@ export class Branches {
     }
   }
 
+  /**
+   * Reports whether the end does not wait for a function that has lost a race, or for a gather around it. Before the end,
+   * the code could still await the loser.
+   * @param {string} name
+   * @param {Operation} operation
+   */
+  #leaves(name, operation) {
+    const { journal, open, races, stopped } = this.#execution;
+    const hasFunction = () =>
+      name.startsWith("run") ||
+      [...open.values()].some((part) => part.kind === "run" && operation.trace.extent?.has(part.operation.trace));
+
+    const wanted = stopped === undefined && races.hasLost(operation) && hasFunction();
+    const leaves = journal.adopt(`leave ${this.#drained}`, wanted);
+    this.#hasLeftLoser ||= leaves;
+    return leaves;
+  }
+
   /** Ends the branches that still wait after the function has returned or restarted. */
   cutOff() {
-    this.#cutOff = [...this.#execution.open.values()].filter(({ operation }) => operation.waiters > 0);
+    const { open, races } = this.#execution;
+    const awaited = [...open.values()].filter(({ operation }) => operation.waiters > 0);
+    this.#cutOff = awaited.filter(({ operation }) => !(this.#hasLeftLoser && races.hasLost(operation)));
     this.#execution.stop("the workflow has ended", { children: false });
   }
 

@@ -9,6 +9,7 @@ import * as time from "../base/time.js";
 import { checkOptions, checkText, isValidator, optionalValidator } from "../values/validators.js";
 import { Checksums } from "./checksums.js";
 import { uncovered } from "./messages.js";
+import { Extent } from "./runtime/extent.js";
 import { watchMissingMembers } from "./runtime/patches.js";
 import { Operation } from "./scheduler.js";
 
@@ -21,7 +22,9 @@ const MAX_PROGRESS = 16 << 10;
 /**
  * @typedef {object} CallOptions
  * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
- * @property {number} [retry] How often to repeat the operation after a Failure.
+ *   In a concurrent workflow, a run throws Timeout if an attempt has not ended by then, and its function is interrupted.
+ * @property {number} [retry] How often to repeat the operation after a Failure. In a concurrent workflow, any error of
+ *   a run's function then counts as a Failure.
  * @property {time.Duration} [backoff] The first delay, 1s by default. It doubles up to 5 minutes.
  */
 
@@ -143,7 +146,18 @@ export class Workflow extends Effects {
   }
 
   /**
-   * Returns call, undo and run with options, as in ctx.with({ retry: 3 }).call(ship, order). Only call has a timeout.
+   * In a function of run, the signal that interrupts it, as in ctx.run(() => fetch(url, { signal: ctx.signal })).
+   * It is aborted only in a concurrent workflow.
+   * @returns {AbortSignal}
+   */
+  get signal() {
+    const scope = currentScope();
+    if (scope?.runOf) return (scope.signal ??= new AbortController().signal);
+    throw misuse(new Error("ctx.signal exists only inside a function of ctx.run: write ctx.run(() => f(ctx.signal))"));
+  }
+
+  /**
+   * Returns call, undo and run with options, as in ctx.with({ retry: 3 }).call(ship, order). An undo has no timeout.
    * @param {CallOptions} options
    * @returns {Pick<Workflow, "call" | "undo" | "run">}
    */
@@ -474,7 +488,11 @@ export class Workflow extends Effects {
    */
   #run(options, fn, args) {
     return this.#operation(() => {
-      checkOptions("ctx.run", options, ["retry", "backoff"]);
+      // An earlier step may have been taken while the workflow was concurrent.
+      const execution = this.#execution;
+      const mayTimeOut = execution.concurrent || !execution.journal.live;
+      checkOptions("ctx.run", options, [...(mayTimeOut ? ["timeout"] : []), "retry", "backoff"]);
+      const due = options.timeout == null ? undefined : time.due(options.timeout);
       if (typeof fn !== "function") {
         throw new TypeError("ctx.run needs a function, not its result: write ctx.run(f, x) or ctx.run(() => f(x))");
       }
@@ -484,10 +502,12 @@ export class Workflow extends Effects {
       const detail = args.length > 0 ? this.#checksums.of(`run ${name}`, [args, {}]) : ""; // {} for Python's keywords
 
       // The function gets copies, because a replay would not repeat what it does to them.
-      const copies = json.copy(args);
+      const fields = { fn, args: json.copy(args), brief: true, retried: Boolean(options.retry) };
       const attempt = () => {
-        const recorded = this.#execution.stopped === undefined ? this.#execution.fingerprints.identify(fn, name) : name;
-        return this.#execution.start({ kind: "run", name: recorded, fn, args: copies, brief: true }, detail).operation;
+        const recorded = execution.stopped === undefined ? execution.fingerprints.identify(fn, name) : name;
+        const { id, operation } = execution.start({ kind: "run", name: recorded, ...fields }, detail);
+        if (id !== undefined && due) execution.setTimer(id, due);
+        return operation;
       };
       return this.#withRetries(`run ${name}`.trimEnd(), attempt, options);
     });
@@ -523,7 +543,12 @@ export class Workflow extends Effects {
    */
   #withRetries(name, attempt, options) {
     const [execution, policy] = [this.#execution, retries(options)];
-    const operation = policy.retry ? execution.scheduler.spawn(execution.repeat(attempt, policy)) : attempt();
+    if (!policy.retry) return execution.branches.track(name, attempt());
+
+    const { flow } = execution.scheduler;
+    const attempts = execution.repeat(attempt, policy);
+    const operation = execution.scheduler.spawn(attempts);
+    if (execution.overlaps && name.startsWith("run")) operation.trace.extent = new Extent(flow, [flow.trace(attempts)]);
     return execution.branches.track(name, operation);
   }
 

@@ -40,6 +40,7 @@ const LONG_SLEEP_MS = 60_000;
  * @property {boolean} [withTopic] Of a message.
  * @property {import("../agents/tool.js").AnyFunction} [fn] Of a run.
  * @property {unknown[]} [args] Of a run.
+ * @property {boolean} [retried] Of a run: it has the option retry.
  * @property {Fields} [call] Of a call: its tool and arguments.
  * @property {() => Operation} [whole] Of a call: the operation that includes its retries.
  * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
@@ -88,12 +89,15 @@ export class Execution {
    * @param {import("../agents/effects.js").Reply} reply
    * @param {import("./scheduler.js").Scheduler} scheduler
    */
-  constructor(request, { tools, Gathers }, journal, reply, scheduler) {
+  constructor(request, { tools, Gathers, concurrent }, journal, reply, scheduler) {
     this.#request = request;
     this.#tools = tools;
     this.journal = journal;
     this.reply = reply;
     this.scheduler = scheduler;
+    this.concurrent = concurrent;
+    /** The functions of ctx.run execute between steps. */
+    this.overlaps = concurrent && Boolean(request.resident);
     this.unattended = Boolean(request.unattended);
     /** @type {string[]} */
     this.features = request.features ?? [];
@@ -101,10 +105,10 @@ export class Execution {
 
     /** @type {import("./gathers.js").Gathers} */
     this.gathers = new Gathers(this);
-    scheduler.flow.keepsLineage = this.gathers.strict;
+    scheduler.flow.keepsLineage = this.gathers.strict || this.overlaps;
     this.fingerprints = new Fingerprints(journal, scheduler);
     this.signatures = new Signatures(journal, scheduler, tools, Boolean(request.replay));
-    this.races = new Races(scheduler, journal);
+    this.races = new Races(scheduler, journal, this.overlaps);
     const combinators = new Combinators(this);
     scheduler.combine = (kind, members, builtIn) => combinators.combine(kind, members, builtIn);
   }

@@ -65,7 +65,7 @@ export class Gathers {
 
     const traces = promises.map((p) => (p instanceof Promise ? scheduler.flow.trace(p) : Object(p).trace));
     for (const trace of traces) operation.trace.since = Math.min(operation.trace.since, trace?.since ?? Infinity);
-    if (this.strict) operation.trace.extent = new Extent(scheduler.flow, traces.filter(Boolean));
+    if (scheduler.flow.keepsLineage) operation.trace.extent = new Extent(scheduler.flow, traces.filter(Boolean));
 
     this.#mayFailFast ||= failFast;
     const inner = traces.flatMap((trace) => (trace?.extent ? this.all.filter((g) => g.operation.trace === trace) : []));

@@ -3,19 +3,17 @@
 // A step that the cache has kept can be resumed for the next request. It then replays only the entries that it lacks.
 
 import { CANCEL_ANSWER, Reply, askerOf } from "../agents/effects.js";
-import { Diverged, Failure, Refused, RunFailed, Stuck, Untraced, failureText, log } from "../base/errors.js";
+import { Diverged, Refused, Stuck, Untraced, log } from "../base/errors.js";
 import { REMEDY } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { within } from "../base/scope.js";
-import * as failure from "../values/failure.js";
-import { typeNotes } from "../values/notes.js";
-import { Reading } from "../values/values.js";
 import { isPlain } from "../values/verbatim.js";
 import { changesCaller, seeds } from "./cache/isolation.js";
 import { CHILDREN } from "./children.js";
 import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
 import { Execution } from "./execution.js";
 import { WITHDRAW, isWithdrawal } from "./gathers.js";
+import { execute } from "./job.js";
 import { Journal } from "./journal.js";
 import { Lifecycle } from "./lifecycle.js";
 import { MESSAGE, offer, triggerOf } from "./messages.js";
@@ -38,6 +36,10 @@ export class Step {
   #resumed = false;
   /** The step has been taken before, and has printed its output then. */
   repeated = false;
+  /** @type {import("./jobs.js").Jobs | undefined} Set if the functions of ctx.run overlap. */
+  jobs;
+  /** @type {ReadonlyMap<string, unknown> | undefined} The run's functions that are in flight or have an outcome. */
+  functions;
 
   /**
    * @param {import("./agent.js").WorkflowAgent} agent
@@ -70,6 +72,11 @@ export class Step {
     return !this.journal.next && !this.lifecycle.ending;
   }
 
+  /** A step with an input could become a dead letter if a function fails, and effects should not wait for one. */
+  get mayExecute() {
+    return this.request.input === null && Object.keys(this.reply.fields).length === 0;
+  }
+
   /**
    * Becomes the step for a request whose journal begins with this one's entries. If it reports that it cannot, it must
    * be discarded.
@@ -77,9 +84,10 @@ export class Step {
    */
   resume(request) {
     this.start = this.agent.starts;
-    const { unattended, features } = this.request;
+    const { unattended, features, resident } = this.request;
     const sameRules = request.unattended === unattended && String(request.features) === String(features);
-    if (!this.isSuspended || !sameRules || !this.journal.resume(request.state)) return false;
+    if (!sameRules || request.resident !== resident) return false;
+    if (!this.isSuspended || !this.journal.resume(request.state)) return false;
 
     this.request = this.lifecycle.request = request;
     this.before = undefined;
@@ -132,11 +140,10 @@ export class Step {
       await step.#applyInput(refused);
     });
 
-    const { execution, journal, reply } = this;
+    const { execution, journal } = this;
     if (journal.live) await execution.gathers.afterInput(this);
 
-    // A step with an input could become a dead letter if the function fails, and effects should not wait for it.
-    if (this.request.input === null && Object.keys(reply.fields).length === 0) await this.#executeRun(heartbeat);
+    if (this.mayExecute && !this.jobs) await this.#executeRun(heartbeat);
 
     execution.gathers.afterStep();
     return this.#conclude();
@@ -353,35 +360,34 @@ export class Step {
     const id = this.execution.find("run");
     if (id === undefined) return;
 
-    // A replay discards what the function does to the workflow's variables, and to instances among its arguments.
-    const { label, operation, fn, args } = this.execution.get(id);
-    const instances = isPlain(args) ? undefined : json.canonicalText(args);
-    if (fn && changesCaller(fn, this.agent.fn)) this.scheduler.flow.disturbed = true;
-    if (!this.agent.concurrent && seeds(this.agent.fn)) this.scheduler.flow.disturbed = true;
-    this.execution.noteSite(`end of ${label}`, operation.origin);
-
-    /** @type {import("../base/scope.js").Scope} */
-    const scope = { runOf: this.lifecycle.context, journalShare: this.journal.entries.length / MAX_ENTRIES };
-    let value;
+    const task = this.task(id);
+    const instances = isPlain(task.args) ? undefined : json.canonicalText(task.args);
     const timer = setInterval(heartbeat, HEARTBEAT_MS);
     try {
-      value = await within(scope, async () => fn?.(...json.copy(args)));
-      if (scope.misuse) throw scope.misuse;
-    } catch (thrown) {
-      const error = scope.misuse ?? thrown;
-      if (error instanceof Stuck) throw error;
-      if (!(error instanceof Failure)) throw new RunFailed("", { cause: error });
-      this.journal.next = resultEntry(id, "error", null, failureText(error), failure.describe(error));
-      return;
+      this.journal.next = await execute(task, task.scope);
     } finally {
       clearInterval(timer);
-      if (instances && instances !== json.canonicalText(args)) this.scheduler.flow.disturbed = true;
+      if (instances && instances !== json.canonicalText(task.args)) this.scheduler.flow.disturbed = true;
     }
+  }
 
-    const data = json.encode(value);
-    const owner = `ctx.${label} in ${this.agent.name}`;
-    new Reading(undefined, { data, notes: typeNotes(value) }, "result").audit(owner);
-    this.journal.next = resultEntry(id, "ok", data, "");
+  /**
+   * Prepares an open ctx.run for execution.
+   * @param {string} id
+   * @returns {import("./job.js").Task}
+   */
+  task(id) {
+    const { label, operation, fn, args, retried } = this.execution.get(id);
+    const { flow } = this.scheduler;
+
+    // A replay discards what the function does to the workflow's variables, and to instances among its arguments.
+    if (fn && changesCaller(fn, this.agent.fn)) flow.disturbed = true;
+    if (this.jobs && !isPlain(args)) flow.disturbed = true;
+    if (!this.agent.concurrent && seeds(this.agent.fn)) flow.disturbed = true;
+    this.execution.noteSite(`end of ${label}`, operation.origin);
+
+    const scope = { runOf: this.lifecycle.context, journalShare: this.journal.entries.length / MAX_ENTRIES };
+    return { id, agent: this.agent.name, label, fn, args, retried, scope };
   }
 
   #waiting() {
@@ -401,6 +407,9 @@ export class Step {
     const { journal, execution } = this;
     const { ending } = this.lifecycle;
     const unread = execution.inputs.countUnread();
+    const { starts, pause, defer, jobs } = this.jobs?.conclude(this) ?? {};
+    this.functions = jobs;
+
     if (ending) {
       return { state: journal.state({ outcome: ending, unread }), next: "result" in ending ? "done" : "fail" };
     }
@@ -415,7 +424,7 @@ export class Step {
     }
 
     const leftover = journal.aborted ? {} : execution.leftover(); // an abort entry needs no code to replay
-    const state = journal.state({ waiting: this.#waiting(), unread, ...leftover });
+    const state = journal.state({ waiting: this.#waiting(), unread, starts, ...leftover });
     const failed = execution.open.get(execution.find("resume") ?? "");
     if (failed)
       return {
@@ -423,6 +432,8 @@ export class Step {
         next: "continue",
         pause: `the compensation ${failed.name} has failed; resume the run to retry it`,
       };
+    if (pause) return { state, next: "continue", pause };
+    if (defer) return { state, next: "continue", defer };
     return { state, next: journal.next || execution.find("run") || execution.find("turn") ? "continue" : "wait" };
   }
 }

@@ -113,6 +113,8 @@ export class Cache {
   #slots = new Map();
   /** @type {Set<string>} The keys of those with a short journal, in the same order. */
   #short = new Set();
+  /** @type {Map<string, Slot>} Those with functions in flight. No limit applies, because the functions hold their memory. */
+  #pinned = new Map();
   /** @type {WeakMap<object, Slot>} The slot whose entries begin each request's journal. */
   #matches = new WeakMap();
 
@@ -159,6 +161,7 @@ export class Cache {
   clear() {
     this.#slots.clear();
     this.#short.clear();
+    this.#pinned.clear();
     this.size = 0;
   }
 
@@ -170,8 +173,10 @@ export class Cache {
    */
   parse(line) {
     this.#evict();
-    const state = this.#slots.size > 0 ? findMember(line, 0, ',"state":') : undefined;
-    const slot = state && this.#slots.get(keyOf(state.earlier));
+    for (const [key, { step }] of this.#pinned) if (!step?.functions?.size) this.#pinned.delete(key);
+
+    const state = this.#slots.size + this.#pinned.size > 0 ? findMember(line, 0, ',"state":') : undefined;
+    const slot = state && this.#get(keyOf(state.earlier));
     const request = state && slot?.step?.journal.text.parseRequest(line, state.offset);
     const matches = slot && request && !request.replay;
     if (!matches || slot !== this.#slots.get(this.#exclusive)) this.#dropExclusive();
@@ -209,6 +214,12 @@ export class Cache {
     if (entries.length < SHORT_JOURNAL && step.waitsLong) return json.stringify(reply);
 
     const parts = printAround(reply, text.print(reply.state));
+    if (step.functions?.size) {
+      this.#pinned.set(keyOf(request), slot);
+      return parts;
+    }
+    if (reply.defer) return parts; // any number of runs may be queued for a place
+
     slot.size = estimate(step);
     slot.usedAt = this.#now();
     if (slot.size <= this.#limit) this.#add(keyOf(request), slot, entries.length < SHORT_JOURNAL);
@@ -221,7 +232,7 @@ export class Cache {
    * @param {number} used The bytes in use after a full garbage collection.
    */
   calibrate(used) {
-    const [count, other] = [this.#slots.size, used - this.size];
+    const [count, other] = [this.#slots.size + this.#pinned.size, used - this.size];
     if (count <= 1 || other < this.#baseline) this.#baseline = other;
     this.#overhead = Math.min(other - this.#baseline, this.#limit / 4);
     this.#surcharge = (other - this.#baseline - this.#overhead) / Math.max(1, count);
@@ -260,11 +271,16 @@ export class Cache {
   }
 
   /** @param {string} key */
+  #get(key) {
+    return this.#slots.get(key) ?? this.#pinned.get(key);
+  }
+
+  /** @param {string} key */
   #remove(key) {
-    const slot = this.#slots.get(key);
-    this.#slots.delete(key);
+    const slot = this.#get(key);
+    if (this.#slots.delete(key)) this.size -= slot?.size ?? 0;
     this.#short.delete(key);
-    this.size -= slot?.size ?? 0;
+    this.#pinned.delete(key);
     return slot;
   }
 

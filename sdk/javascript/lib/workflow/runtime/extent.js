@@ -1,4 +1,4 @@
-// Tells which operations belong to the branches of a gather.
+// Tells which operations belong to the branches of a gather, or to a member of a race.
 //
 // JavaScript does not show where an async function returns to its caller. So its branch has all that is started from its
 // call until the gather or the caller's next await, and all that follows from that.

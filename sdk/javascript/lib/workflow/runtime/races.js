@@ -7,6 +7,7 @@ import { Misled } from "../../base/errors.js";
 import { isInExecutor } from "../../base/stack.js";
 import { Operation } from "../scheduler.js";
 import { Member } from "./combinators.js";
+import { Extent } from "./extent.js";
 
 /** @import { Fields } from "../../base/json.js" */
 /** @import { Trace } from "./causes.js" */
@@ -56,15 +57,19 @@ export class Races {
   #started = [];
   /** @type {Map<Fields, string>} The unread inputs that a branch has passed, with the type of its own input. */
   #overtaken = new Map();
+  /** @type {Map<Member, Extent> | undefined} The members of Promise.race and any, if functions overlap. */
+  #extents;
 
   /**
    * @param {import("../scheduler.js").Scheduler} scheduler
    * @param {import("../journal.js").Journal} journal
+   * @param {boolean} overlaps
    */
-  constructor(scheduler, journal) {
+  constructor(scheduler, journal, overlaps) {
     this.#scheduler = scheduler;
     this.#journal = journal;
     this.#flow = scheduler.flow;
+    if (overlaps) this.#extents = new Map();
   }
 
   /**
@@ -193,6 +198,7 @@ export class Races {
       const member = this.#members.get(trace) ?? new Member(trace, value instanceof Operation ? value : undefined);
       if (!this.#members.has(trace)) added.push(member);
       this.#members.set(trace, member);
+      if (kind !== "all" && !this.#extents?.has(member)) this.#extents?.set(member, new Extent(this.#flow, [trace]));
       return member;
     });
 
@@ -221,6 +227,15 @@ export class Races {
     const entry = receive.operation.trace.take?.entry;
     const newer = entry && this.#overtaken.get(entry);
     if (newer && receive.rivals.some(({ types }) => types.includes(newer))) this.#outOfOrder(receive, newer, entry);
+  }
+
+  /**
+   * Reports whether an operation belongs to an unfinished loser of a race, for which nothing has waited since.
+   * @param {Operation} operation
+   */
+  hasLost({ trace, observed }) {
+    const members = observed ? [...(this.#extents ?? [])] : [];
+    return members.some(([member, extent]) => !member.outcome && member.ignored && extent.has(trace));
   }
 
   /** @param {Member} member */

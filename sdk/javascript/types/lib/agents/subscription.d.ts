@@ -30,6 +30,7 @@ export function readTriggers({ schedule, topic, listen, overlap, maxAge }: Workf
  *   After a bug or a mismatch, the run performs its undo list and fails.
  * @property {boolean} [concurrent] The runs may share a process as the tasks of any async program do, so the function
  *   keeps a run's data in local variables. Many such runs stay in memory between their steps, which saves replays.
+ *   The functions of ctx.run overlap, and a timeout or a cancellation aborts their ctx.signal.
  * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
  * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
  * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
@@ -71,6 +72,7 @@ export type WorkflowOptions = {
     /**
      * The runs may share a process as the tasks of any async program do, so the function
      * keeps a run's data in local variables. Many such runs stay in memory between their steps, which saves replays.
+     * The functions of ctx.run overlap, and a timeout or a cancellation aborts their ctx.signal.
      */
     concurrent?: boolean | undefined;
     /**

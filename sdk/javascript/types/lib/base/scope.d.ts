@@ -34,6 +34,14 @@ export type RunningWorkflow = {
     sideEffect: (action: string, line?: string) => void;
     halt: (error: unknown) => void;
 };
+/**
+ * Takes what the code prints.
+ */
+export type Output = {
+    ended: boolean;
+    write(bytes: Uint8Array): void;
+    end(): void;
+};
 export type Scope = {
     workflow?: RunningWorkflow;
     runOf?: object;
@@ -41,4 +49,6 @@ export type Scope = {
     step?: boolean;
     misuse?: Error;
     call?: Call;
+    signal?: AbortSignal;
+    output?: Output;
 };

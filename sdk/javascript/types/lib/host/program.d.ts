@@ -34,9 +34,10 @@ export class Program {
      * @param {json.Fields} request
      * @param {() => void} [heartbeat]
      * @param {Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+     * @param {import("../workflow/jobs.js").Jobs} [jobs] Needed for a resident request.
      * @returns {string | Promise<string | Buffer[]>}
      */
-    step(request: json.Fields, heartbeat?: () => void, cache?: Cache): string | Promise<string | Buffer[]>;
+    step(request: json.Fields, heartbeat?: () => void, cache?: Cache, jobs?: import("../workflow/jobs.js").Jobs): string | Promise<string | Buffer[]>;
     #private;
 }
 export type AnyAgent = import("../agents/handler.js").HandlerAgent | WorkflowAgent;

@@ -3,12 +3,13 @@ export class SimNode {
      * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
      * @param {Program} program
      * @param {Map<string, import("../agents/tool.js").AnyFunction>} fakes
-     * @param {{ now: number, maxRecord: number, maxResult: number }} options
+     * @param {{ now: number, maxRecord: number, maxResult: number, waitMs: number }} options
      */
-    constructor(sim: import("./sim.js").Sim, program: Program, fakes: Map<string, import("../agents/tool.js").AnyFunction>, { now, maxRecord, maxResult }: {
+    constructor(sim: import("./sim.js").Sim, program: Program, fakes: Map<string, import("../agents/tool.js").AnyFunction>, { now, maxRecord, maxResult, waitMs }: {
         now: number;
         maxRecord: number;
         maxResult: number;
+        waitMs: number;
     });
     /** @type {Map<string, Run>} By RUN@NODE. */
     runs: Map<string, Run>;
@@ -27,6 +28,8 @@ export class SimNode {
     maxRecord: number;
     maxResult: number;
     program: Program;
+    /** @type {Resident} */
+    resident: Resident;
     /** @param {Program} program */
     deploy(program: Program): void;
     /**
@@ -54,6 +57,13 @@ export class SimNode {
     catchUp(downtime?: number): void;
     /** @param {string} agent */
     checkAgent(agent: string): void;
+    /** The earliest timer that has not been cancelled. */
+    get nextTimer(): {
+        at: number;
+        action: () => void;
+        waited: number;
+        input?: Input;
+    } | undefined;
     /**
      * Fires the next timer that is due by a time, and reports whether there was one.
      * @param {number} end
@@ -73,19 +83,22 @@ export class SimNode {
     arrive(input: Input, beforeTimers?: boolean): void;
     /** @param {Run} run */
     wake(run: Run): void;
-    /** Takes steps and performs calls until nothing more is due. */
+    /** Works until nothing more is due, and no function is worth waiting for. */
     settle(): Promise<void>;
     /**
      * @param {number} at
      * @param {() => void} action
+     * @param {Input} [input] The input that the action delivers.
      */
-    at(at: number, action: () => void): void;
+    at(at: number, action: () => void, input?: Input): void;
     /** @param {string} duration */
     after(duration: string): number;
     /** @param {Run} run */
     isWorkflow(run: Run): boolean;
     /** @param {Run} run */
     isUnattended(run: Run): boolean;
+    /** @param {string} text */
+    warn(text: string): void;
     /**
      * @param {Run} sender
      * @param {json.Fields} command
@@ -97,5 +110,6 @@ export class SimNode {
 import { Run } from "./run.js";
 import { Calls } from "./calls.js";
 import type { Program } from "../host/program.js";
-import * as json from "../base/json.js";
+import { Resident } from "./resident.js";
 import type { Input } from "./run.js";
+import * as json from "../base/json.js";

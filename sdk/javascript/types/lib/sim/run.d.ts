@@ -40,6 +40,9 @@ export class Run {
     broken: boolean;
     /** The consecutive steps that have asked for another. */
     continues: number;
+    /** It takes inputs, and its step without input waits until it is woken. */
+    deferred: boolean;
+    woken: boolean;
     cancellable: boolean;
     /** @type {Fields | undefined} */
     cancellation: Fields | undefined;

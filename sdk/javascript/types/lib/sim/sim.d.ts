@@ -8,12 +8,14 @@ export class Sim {
      * tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
      * @param {App | App[]} apps
      * @param {Record<string, import("../agents/tool.js").AnyFunction>} [fakes]
-     * @param {{ now?: Date, maxRecord?: number, toolMaxResult?: number }} [options] The sizes are the node's flags.
+     * @param {{ now?: Date, maxRecord?: number, toolMaxResult?: number, functionWait?: string }} [options] The sizes are
+     *   the node's flags. functionWait is how long, in real time, an action waits for a function of a concurrent workflow.
      */
-    constructor(apps: App | App[], fakes?: Record<string, import("../agents/tool.js").AnyFunction>, { now, maxRecord, toolMaxResult }?: {
+    constructor(apps: App | App[], fakes?: Record<string, import("../agents/tool.js").AnyFunction>, { now, maxRecord, toolMaxResult, functionWait }?: {
         now?: Date;
         maxRecord?: number;
         toolMaxResult?: number;
+        functionWait?: string;
     });
     /** @type {string[]} The names of the tools that were performed, once for each attempt. */
     calls: string[];

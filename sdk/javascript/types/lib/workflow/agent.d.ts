@@ -47,8 +47,9 @@ export class WorkflowAgent {
      * @param {json.Fields} request
      * @param {() => void} heartbeat
      * @param {import("./cache/cache.js").Slot} [slot]
+     * @param {import("./jobs.js").Jobs} [jobs]
      */
-    step(request: json.Fields, heartbeat: () => void, slot?: import("./cache/cache.js").Slot): Promise<{}>;
+    step(request: json.Fields, heartbeat: () => void, slot?: import("./cache/cache.js").Slot, jobs?: import("./jobs.js").Jobs): Promise<{}>;
 }
 import { Gathers } from "./gathers.js";
 import type { Workflow } from "./context.js";

@@ -1,7 +1,9 @@
 /**
  * @typedef {object} CallOptions
  * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
- * @property {number} [retry] How often to repeat the operation after a Failure.
+ *   In a concurrent workflow, a run throws Timeout if an attempt has not ended by then, and its function is interrupted.
+ * @property {number} [retry] How often to repeat the operation after a Failure. In a concurrent workflow, any error of
+ *   a run's function then counts as a Failure.
  * @property {time.Duration} [backoff] The first delay, 1s by default. It doubles up to 5 minutes.
  */
 /**
@@ -77,7 +79,13 @@ export class Workflow extends Effects {
      */
     run<A extends unknown[], R>(fn: (...args: A) => R, ...args: A): Promise<json.Stored<Awaited<R>>>;
     /**
-     * Returns call, undo and run with options, as in ctx.with({ retry: 3 }).call(ship, order). Only call has a timeout.
+     * In a function of run, the signal that interrupts it, as in ctx.run(() => fetch(url, { signal: ctx.signal })).
+     * It is aborted only in a concurrent workflow.
+     * @returns {AbortSignal}
+     */
+    get signal(): AbortSignal;
+    /**
+     * Returns call, undo and run with options, as in ctx.with({ retry: 3 }).call(ship, order). An undo has no timeout.
      * @param {CallOptions} options
      * @returns {Pick<Workflow, "call" | "undo" | "run">}
      */
@@ -196,10 +204,12 @@ export class Workflow extends Effects {
 export type CallOptions = {
     /**
      * A call throws Timeout if it has not started by then. A started call is waited for.
+     * In a concurrent workflow, a run throws Timeout if an attempt has not ended by then, and its function is interrupted.
      */
     timeout?: string | undefined;
     /**
-     * How often to repeat the operation after a Failure.
+     * How often to repeat the operation after a Failure. In a concurrent workflow, any error of
+     * a run's function then counts as a Failure.
      */
     retry?: number | undefined;
     /**

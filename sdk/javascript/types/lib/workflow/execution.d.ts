@@ -8,6 +8,7 @@
  * @property {boolean} [withTopic] Of a message.
  * @property {import("../agents/tool.js").AnyFunction} [fn] Of a run.
  * @property {unknown[]} [args] Of a run.
+ * @property {boolean} [retried] Of a run: it has the option retry.
  * @property {Fields} [call] Of a call: its tool and arguments.
  * @property {() => Operation} [whole] Of a call: the operation that includes its retries.
  * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
@@ -28,7 +29,7 @@ export class Execution {
      * @param {import("../agents/effects.js").Reply} reply
      * @param {import("./scheduler.js").Scheduler} scheduler
      */
-    constructor(request: Fields, { tools, Gathers }: import("./agent.js").WorkflowAgent, journal: import("./journal.js").Journal, reply: import("../agents/effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
+    constructor(request: Fields, { tools, Gathers, concurrent }: import("./agent.js").WorkflowAgent, journal: import("./journal.js").Journal, reply: import("../agents/effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
     /** @type {Map<string, Open>} */
     open: Map<string, Open>;
     inputs: Inputs;
@@ -52,6 +53,9 @@ export class Execution {
     journal: import("./journal.js").Journal;
     reply: import("../agents/effects.js").Reply;
     scheduler: import("./scheduler.js").Scheduler;
+    concurrent: boolean;
+    /** The functions of ctx.run execute between steps. */
+    overlaps: boolean;
     unattended: boolean;
     /** @type {string[]} */
     features: string[];
@@ -208,6 +212,10 @@ export type Wait = {
      * Of a run.
      */
     args?: unknown[] | undefined;
+    /**
+     * Of a run: it has the option retry.
+     */
+    retried?: boolean | undefined;
     /**
      * Of a call: its tool and arguments.
      */

@@ -10,6 +10,10 @@ export class Step {
     isTurn: boolean;
     /** The step has been taken before, and has printed its output then. */
     repeated: boolean;
+    /** @type {import("./jobs.js").Jobs | undefined} Set if the functions of ctx.run overlap. */
+    jobs: import("./jobs.js").Jobs | undefined;
+    /** @type {ReadonlyMap<string, unknown> | undefined} The run's functions that are in flight or have an outcome. */
+    functions: ReadonlyMap<string, unknown> | undefined;
     agent: import("./agent.js").WorkflowAgent;
     request: json.Fields;
     journal: Journal;
@@ -22,6 +26,8 @@ export class Step {
     get isSuspended(): boolean;
     /** Whether the next step may be a long time away. */
     get waitsLong(): boolean;
+    /** A step with an input could become a dead letter if a function fails, and effects should not wait for one. */
+    get mayExecute(): boolean;
     /**
      * Becomes the step for a request whose journal begins with this one's entries. If it reports that it cannot, it must
      * be discarded.
@@ -49,10 +55,17 @@ export class Step {
         state: json.Fields;
         next: string;
         pause?: undefined;
+        defer?: undefined;
     } | {
         state: json.Fields;
         next: string;
         pause: string;
+        defer?: undefined;
+    } | {
+        state: json.Fields;
+        next: string;
+        defer: true;
+        pause?: undefined;
     }) & {
         cancellable: boolean;
     })>;
@@ -61,6 +74,12 @@ export class Step {
      * @param {(lifecycle: Lifecycle) => Promise<void>} body
      */
     tryOut(body: (lifecycle: Lifecycle) => Promise<void>): Promise<void>;
+    /**
+     * Prepares an open ctx.run for execution.
+     * @param {string} id
+     * @returns {import("./job.js").Task}
+     */
+    task(id: string): import("./job.js").Task;
     #private;
 }
 import * as json from "../base/json.js";

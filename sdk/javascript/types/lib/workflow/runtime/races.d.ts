@@ -23,8 +23,9 @@ export class Races {
     /**
      * @param {import("../scheduler.js").Scheduler} scheduler
      * @param {import("../journal.js").Journal} journal
+     * @param {boolean} overlaps
      */
-    constructor(scheduler: import("../scheduler.js").Scheduler, journal: import("../journal.js").Journal);
+    constructor(scheduler: import("../scheduler.js").Scheduler, journal: import("../journal.js").Journal, overlaps: boolean);
     /** @type {Map<Trace, Member[]>} The members behind each result of Promise.all. */
     parts: Map<Trace, Member[]>;
     /** @type {Set<Member>} The losers that may hold an input. */
@@ -68,6 +69,11 @@ export class Races {
      * @param {unknown[]} values
      */
     enter(kind: import("./patches.js").Combinator, promises: Promise<unknown>[], values: unknown[]): Member[];
+    /**
+     * Reports whether an operation belongs to an unfinished loser of a race, for which nothing has waited since.
+     * @param {Operation} operation
+     */
+    hasLost({ trace, observed }: Operation): boolean;
     /** @param {Member} member */
     lose(member: Member): void;
     #private;
