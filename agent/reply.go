@@ -18,6 +18,7 @@ type Reply struct {
 	Heartbeat bool
 	Error     *Error
 	Effects   Effects
+	Defer     bool // the step that Continue requests waits for the resident process of an app; others ignore it
 }
 
 // DecodeReply parses one line as strictly as DecodeEffects. On error it still sets ID if the line has one, even after the
@@ -66,6 +67,7 @@ func decodeReply(b []byte) (Reply, error) {
 	var r Reply
 	f := r.Effects.fields()
 	f["id"] = text(&r.ID)
+	f["defer"] = boolean(&r.Defer)
 	f["heartbeat"] = boolean(&r.Heartbeat)
 	f["log"] = func(path string, raw json.RawMessage) error {
 		r.Log = new(string)
@@ -106,6 +108,8 @@ func (r *Reply) check(seen map[string]bool) error {
 		return nil
 	case r.ID == "":
 		return errors.New("id: missing")
+	case r.Defer && e.Next != Continue:
+		return errors.New("defer: allowed only with next continue")
 	case seen["heartbeat"] && (!r.Heartbeat || hasEffects || seen["error"]):
 		return errors.New("heartbeat: must be true, with no other field except id")
 	case seen["error"] && hasEffects:

@@ -22,8 +22,9 @@ type attempt struct {
 	begin  time.Time     // agent.Step.Now; zero if the agent was not invoked
 	late   time.Duration // agent.Step.Late
 
-	traits traits    // as of the agent's return
-	plan   *stepPlan // nil unless the agent returned valid effects
+	traits traits          // as of the agent's return
+	plan   *stepPlan       // nil unless the agent returned valid effects
+	until  context.Context // see deferring
 	err    error
 	next   *claim // in a lookahead: what the commit is assumed to claim; nil if the lookahead ends here
 }
@@ -163,7 +164,13 @@ func (e *Executor) invoke(ctx context.Context, a *attempt) (_ agent.Effects, err
 		}
 	}
 
-	effects, err := e.agentFor(c.agent).Step(ctx, s)
+	var effects agent.Effects
+	switch hosted := e.agentFor(c.agent).(type) {
+	case deferring:
+		effects, a.until, err = hosted.StepOrDefer(ctx, s)
+	default:
+		effects, err = hosted.Step(ctx, s)
+	}
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx) // the agent returned too late
 	}

@@ -43,6 +43,7 @@ type claim struct {
 
 	input       *claimedInput // nil: a step after next: continue
 	cause       cause         // from the step's input, or else from the run's last input
+	deferral    *deferral     // of the step without input, which an input may take the place of
 	continues   int64
 	hasCalls    bool   // the run may have unfinished calls
 	runMark     int64  // the run's stored restore mark; see restored.AfterStep
@@ -252,7 +253,7 @@ func (e *Executor) findStep(ctx context.Context, tx *sqlite.Tx, run int64) (*cla
 		if c.cause, err = lastCause(ctx, tx, c.headID); err != nil {
 			return nil, err
 		}
-		c.cause.restoreMark = c.runMark
+		c.cause.restoreMark, c.deferral = c.runMark, e.deferrals.of(&c)
 	}
 
 	status, wakeUS, err := e.nextWork(ctx, tx, &c, agent.Next(next))
@@ -284,7 +285,7 @@ func (e *Executor) nextWork(
 	c.startedUS = tx.NowUS
 	c.grouped = c.attempt == 1 && !c.isolated && !c.cancelled && e.isPure(c.agent) && !e.suspects.has(c.run)
 	c.alone = !c.grouped && e.hasOneWorker()
-	if c.cancelled || next == agent.Continue {
+	if c.cancelled || next == agent.Continue && c.deferral == nil {
 		return runstate.Running, 0, nil // c.input and c.cause stay the same
 	}
 
@@ -293,15 +294,20 @@ func (e *Executor) nextWork(
 	if err == nil && in != nil {
 		delay, err = e.inputDelay(ctx, tx, c, in)
 	}
+	if delay > 0 {
+		in, due = nil, tx.SteadyUS+delay.Microseconds()
+	}
 
-	switch {
+	switch d := c.deferral; {
 	case err != nil:
 		return "", 0, err
-	case delay > 0:
-		return runstate.Waiting, tx.SteadyUS + delay.Microseconds(), nil
-	case in != nil:
+	case in != nil && (d == nil || d.admits(in)):
 		e.setInput(c, in)
 		return runstate.Running, 0, nil
+	case d != nil && (d.endedUS.Load() != 0 || d.deadlineUS <= tx.SteadyUS):
+		return runstate.Running, 0, nil
+	case d != nil:
+		return runstate.Waiting, cmp.Or(due, d.deadlineUS), nil
 	case due != 0:
 		return runstate.Waiting, due, nil
 	}

@@ -40,7 +40,7 @@ func (e *Executor) commitStep(ctx context.Context, tx *sqlite.Tx, a *attempt, yi
 	if err != nil {
 		return nil, err
 	}
-	runMark, err := restored.AfterStep(ctx, tx, c.run, c.runMark, c.cause.restoreMark, plan.next)
+	runMark, err := restored.AfterStep(ctx, tx, c.run, c.runMark, a.markForNext(), plan.next)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,19 @@ func (e *Executor) commitStep(ctx context.Context, tx *sqlite.Tx, a *attempt, yi
 	}
 
 	after := c.successor(plan, head, checkpoint, runMark, tx.SteadyUS)
+	if after.deferral = e.deferNext(tx, a); after.deferral != nil {
+		after.continues = 0
+	}
 	return e.claimNext(ctx, tx, a, after, yield)
+}
+
+// markForNext returns the restore mark for a step without input that follows a's.
+func (a *attempt) markForNext() int64 {
+	c := a.claim
+	if c.deferral == nil {
+		return c.cause.restoreMark
+	}
+	return restored.DuringFunctions(c.runMark, c.cause.restoreMark, a.traits.unattended)
 }
 
 // consumeInput marks the step's input, if it has one, as consumed.
@@ -254,6 +266,9 @@ func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint, runMark,
 
 	if plan.next == agent.Continue {
 		after.continues = c.continues + 1
+	}
+	if c.deferral != nil { // see markForNext
+		after.cause.restoreMark = runMark
 	}
 	if plan.state != nil {
 		after.state = plan.state

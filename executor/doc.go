@@ -32,6 +32,7 @@
 //	group.go     commits several steps of a pure run at once, which lookahead.go computes
 //	calls.go     validates and stores its tool calls, which package runner then performs
 //	cancel.go    the step that an operator requests to cancel a run, even if its workflow is gone
+//	deferral.go  lets a run take inputs while its step without input waits for the agent
 //	loops.go     warns of a run that keeps commanding itself
 //	damage.go    stops the run if the database is damaged
 //

@@ -131,6 +131,7 @@ type Executor struct {
 	failures  retry.Tally // of unattended agents
 	suspects  suspectRuns
 	states    stateCache
+	deferrals deferrals
 	m         *metrics
 
 	recoveredAt time.Time                     // from a crash, or zero; set before the first step
@@ -204,6 +205,7 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 		pools:           map[string]*pool{},
 		unhosted:        newPool(nil, 1, 1),
 		active:          map[int64]*worker{},
+		deferrals:       deferrals{byRun: map[int64]*deferral{}, changed: retry.NewWake()},
 	}
 
 	e.skip = &inbox.SkipRules{Skips: append(setup.Skips(o.MaxAge, o.Latest), o.AppSkips...), Topics: o.Topics}
@@ -244,6 +246,10 @@ func (e *Executor) Run(ctx context.Context) error {
 		defer t.Stop()
 		e.markCleanShutdown(context.WithoutCancel(ctx))
 		wg.Wait()
+
+		for run, d := range e.deferrals.all() {
+			e.deferrals.remove(run, d)
+		}
 	}()
 
 	box := outbox.New(e.store, e.node)
@@ -258,6 +264,7 @@ func (e *Executor) Run(ctx context.Context) error {
 	e.startCatchUp(ctx, &wg)
 	wg.Go(func() { e.runMaintenance(ctx) })
 	wg.Go(func() { e.watchLeftovers(ctx) })
+	wg.Go(func() { e.watchDeferrals(ctx) })
 
 	checkFenced := false
 	for delay := time.Duration(0); poller.Wait(ctx, e.wakeScheduler, delay); {
@@ -272,6 +279,7 @@ func (e *Executor) Run(ctx context.Context) error {
 		}
 		checkFenced = checkFenced || rewound
 		if checkFenced {
+			e.deferrals.checkFenced()
 			var ferr error
 			checkFenced, ferr = e.cancelFenced(ctx)
 			err = errors.Join(err, ferr)

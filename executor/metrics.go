@@ -90,7 +90,9 @@ var (
 	descOutage       = prometheus.NewDesc("postrider_agent_outage",
 		"1 while the agent's service is unavailable and its runs wait.", []string{"agent"}, nil)
 	descInboxDead = prometheus.NewDesc("postrider_inbox_dead", "Dead letters in the inbox.", nil, nil)
-	descWaiting   = prometheus.NewDesc("postrider_commands_waiting",
+	descDeferred  = prometheus.NewDesc("postrider_runs_deferred",
+		"Runs of concurrent workflows that wait for a function of ctx.run.", nil, nil)
+	descWaiting = prometheus.NewDesc("postrider_commands_waiting",
 		"Commands from other nodes that wait for an earlier command.", nil, nil)
 )
 
@@ -98,6 +100,7 @@ var (
 func (e *Executor) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descOutage
 	ch <- descRuns
+	ch <- descDeferred
 	ch <- descInboxPending
 	ch <- descInboxDead
 	ch <- descWaiting
@@ -106,6 +109,7 @@ func (e *Executor) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector: it reads the values from the database at each scrape.
 func (e *Executor) Collect(ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(descDeferred, prometheus.GaugeValue, float64(e.deferrals.waiting()))
 	for name, p := range e.pools {
 		value := 0.0
 		if p.outage.current() != "" {

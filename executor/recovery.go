@@ -111,6 +111,9 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		if err := e.register(ctx, tx); err != nil {
 			return err
 		}
+		if err := runstate.EndDeferrals(ctx, tx); err != nil {
+			return err
+		}
 		if e.restore, err = restored.Last(ctx, tx); err != nil {
 			return err
 		}

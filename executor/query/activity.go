@@ -15,11 +15,15 @@ import (
 type Activity struct {
 	Agent, Status string
 	LastError     string // error of the current step, or the reason of a pause
-	Quiet         bool   // no step is due, in flight or waiting for a retry
+	Quiet         bool   // no step is due, deferred, in flight or waiting for a retry
 	Calls         int64  // unfinished calls, except those of undone steps
 
 	Pending, OldestDueUS int64 // as in RunInfo; 0 unless the run is paused
 }
+
+// continuesSQL is true if the last step of run r has requested one without input.
+const continuesSQL = `EXISTS (
+	SELECT 1 FROM branch lb JOIN checkpoint hc ON hc.id = lb.head_id WHERE lb.id = r.live AND hc.next = 'continue')`
 
 // ReadActivity reads a run's activity from one snapshot. It returns ErrNotFound if there is no such run.
 func ReadActivity(ctx context.Context, store *sqlite.Store, tenant, run string) (a Activity, err error) {
@@ -30,6 +34,7 @@ func ReadActivity(ctx context.Context, store *sqlite.Store, tenant, run string) 
 			r.status = 'idle'
 				OR r.status = 'waiting'
 					AND r.last_error IS NULL
+					AND NOT `+continuesSQL+`
 					AND NOT EXISTS (
 						SELECT 1
 						FROM inbox i

@@ -101,6 +101,15 @@ func AfterStep(ctx context.Context, tx *sqlite.Tx, run, stored, mark int64, next
 	return mark, markRun(ctx, tx, run, mark)
 }
 
+// DuringFunctions returns the mark for AfterStep if a workflow has taken the step while its functions were in flight. A new
+// input does not make their results new. For an attended workflow, Decide finds that out from the journal.
+func DuringFunctions(stored, mark int64, unattended bool) int64 {
+	if unattended && mark == 0 {
+		return stored
+	}
+	return mark
+}
+
 // markRun sets the mark for a run's next step without input. 0 removes it.
 func markRun(ctx context.Context, tx *sqlite.Tx, run, mark int64) error {
 	if _, _, err := tx.Exec(ctx, "UPDATE run SET replay_us = ? WHERE id = ?", sqlite.NullIfZero(mark), run); err != nil {

@@ -78,8 +78,10 @@ func (r *row) pause(ctx context.Context, tx *sqlite.Tx, reason string) error {
 		return err
 	}
 
-	if err := r.cancelAgent(ctx, tx); err != nil {
-		return err
+	if r.status == Running {
+		if err := cancelAgent(ctx, tx); err != nil {
+			return err
+		}
 	}
 	return inputstate.EndRetryDelay(ctx, tx, r.id)
 }

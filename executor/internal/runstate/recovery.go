@@ -68,6 +68,14 @@ func WakePostponed(ctx context.Context, tx *sqlite.Tx) error {
 		tx.SteadyUS)
 }
 
+// EndDeferrals wakes the runs whose step without input an earlier process has deferred.
+func EndDeferrals(ctx context.Context, tx *sqlite.Tx) error {
+	return update(ctx, tx, "wake deferred runs", `UPDATE run INDEXED BY run_wake SET status = 'ready', wake_us = ?
+		WHERE status IN ('ready', 'waiting') AND `+awaitsTimer+` AND last_error IS NULL
+			AND (SELECT c.next FROM branch b JOIN checkpoint c ON c.id = b.head_id WHERE b.id = run.live) = 'continue'`,
+		tx.SteadyUS)
+}
+
 // Abandon ends a run as failed without a step, because it has no state left.
 func Abandon(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
 	r, err := read(ctx, tx, run)

@@ -130,16 +130,15 @@ func (r *row) reset(ctx context.Context, tx *sqlite.Tx, guard, status, lastError
 			return err
 		}
 	}
-	if err := r.cancelAgent(ctx, tx); err != nil {
-		return err
+	if r.status == Running || Ended(status) { // a run may have functions in flight with any status
+		if err := cancelAgent(ctx, tx); err != nil {
+			return err
+		}
 	}
 	return countStatusChange(ctx, tx, r.status, status)
 }
 
-// cancelAgent makes the executor look for fenced steps, if the run had one in flight.
-func (r *row) cancelAgent(ctx context.Context, tx *sqlite.Tx) error {
-	if r.status != Running {
-		return nil
-	}
+// cancelAgent makes the executor look for fenced steps and functions.
+func cancelAgent(ctx context.Context, tx *sqlite.Tx) error {
 	return update(ctx, tx, "interrupt step", "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1")
 }

@@ -15,17 +15,31 @@ type hostedAgent struct {
 	name string
 }
 
-// Step implements agent.Agent. A step waits, without using an attempt, while the app cannot take it.
+// Step implements agent.Agent.
 func (h hostedAgent) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	effects, _, err := h.step(ctx, s, false)
+	return effects, err
+}
+
+// StepOrDefer is Step, but a concurrent workflow uses kind.Shared.ResidentStep.
+func (h hostedAgent) StepOrDefer(ctx context.Context, s agent.Step) (agent.Effects, context.Context, error) {
+	return h.step(ctx, s, true)
+}
+
+// Interrupt is kind.Shared.Interrupt.
+func (h hostedAgent) Interrupt(tenant, run, branch string) { h.app.pool.Interrupt(tenant, run, branch) }
+
+// step waits, without using an attempt, while the app cannot take it.
+func (h hostedAgent) step(ctx context.Context, s agent.Step, mayDefer bool) (agent.Effects, context.Context, error) {
 	if err := h.check(ctx); err != nil {
-		return agent.Effects{}, &agent.OutageError{Err: err}
+		return agent.Effects{}, nil, &agent.OutageError{Err: err}
 	}
 
-	effects, err := h.app.pool.Step(ctx, s)
+	effects, until, err := h.app.pool.step(ctx, s, mayDefer)
 	if reported, ok := errors.AsType[*agent.Error](err); ok && s.Unattended && !h.Workflow() && brokenInOlderSDK(reported) {
 		reported.Code = agent.Broken
 	}
-	return effects, err
+	return effects, until, err
 }
 
 // The SDKs of 0.3.0 lack the code broken, but --unattended applies to their agents too. These patterns recognize how they

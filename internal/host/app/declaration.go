@@ -53,6 +53,7 @@ type Agent struct {
 	Pure bool   // may change while the node runs
 
 	Unattended *bool // may change too; nil: the app has made no choice
+	Concurrent bool  // its steps go to the resident process; may change too
 	Journal    int   // the version of the journal that a workflow writes; 0: not declared
 
 	Results []string // the tools whose results have a handler, or "*"; nil: its handlers cannot be checked

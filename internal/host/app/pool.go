@@ -55,7 +55,7 @@ func (g gate) Probe() string {
 func (g gate) SeveralAgents() bool { return len(g.Declaration().Agents) > 1 }
 
 // pool has the agents' processes. Runs keep advancing while new code is checked, so it also sees to it that each reply
-// of the old code is checked: by the trial if it comes before the switch, and otherwise by Step.
+// of the old code is checked: by the trial if it comes before the switch, and otherwise by step.
 type pool struct {
 	kind.Shared
 	app *App
@@ -75,19 +75,25 @@ type reply struct {
 
 func (r reply) ends() bool { return r.effects.Next == agent.Done || r.effects.Next == agent.Fail }
 
-// Step takes a step. If the code was replaced meanwhile and cannot continue from the reply, the new code takes the step
+// step takes a step. If the code was replaced meanwhile and cannot continue from the reply, the new code takes the step
 // again, from the state that it has accepted.
-func (p *pool) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
+func (p *pool) step(
+	ctx context.Context, s agent.Step, mayDefer bool,
+) (effects agent.Effects, until context.Context, err error) {
 	for {
 		before := p.switches.Load()
-		effects, err := p.Shared.Step(ctx, s)
+		if until = nil; mayDefer && p.app.Declaration().agent(s.Agent).Concurrent {
+			effects, until, err = p.ResidentStep(ctx, s)
+		} else {
+			effects, err = p.Step(ctx, s)
+		}
 		if r := (reply{s, effects}); err != nil || p.note(r) == before || r.ends() {
-			return effects, err
+			return effects, until, err
 		}
 
 		problems, _ := replay.After(s, effects).Check(ctx, p.app.running(s.Agent, false)) // in doubt, the reply stands
 		if len(problems) == 0 {
-			return effects, nil
+			return effects, until, nil
 		}
 		p.app.log.Warn("the new code cannot continue from a step that was in flight, so it repeats the step",
 			"tenant", s.Tenant, "run", s.Run, "step", s.Number, "err", problems[0].Message)

@@ -74,6 +74,7 @@ func (p *process) stepInFlight() *agent.Step {
 // result is the outcome of a call. err fails only the step; fault also means that the process cannot be reused.
 type result struct {
 	effects agent.Effects
+	until   context.Context // see ResidentStep
 	err     error
 	fault   error
 	unread  bool // the process failed before it read any request, so no input is to blame

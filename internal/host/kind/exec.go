@@ -54,7 +54,7 @@ type Exec struct {
 	baseProcs     int   // the size of the pool before it grows
 	memory        int64 // of the machine or cgroup, in bytes; 0: unknown
 	watcher       *watcher
-	stopping      sync.WaitGroup // counts the pending or running call of shrink, and the stops of outdated processes
+	stopping      sync.WaitGroup // counts the call of shrink, the stops of outdated processes, and the resident's turns
 	slots         chan struct{}  // holds one token per step in flight, and so per process in use
 	closing       chan struct{}
 	closed        sync.Once
@@ -70,6 +70,9 @@ type Exec struct {
 
 	gate     Gate          // nil unless the pool is shared, and edits need a reload
 	released chan struct{} // closed by the next release; nil: nobody waits; guarded by mu
+
+	resident     *process      // nil: none; guarded by mu
+	residentTurn chan struct{} // holds a token while a request for it is in flight
 
 	changingStarts changingStarts
 	crashes        crashLog
@@ -122,10 +125,14 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 // offending line if there is one.
 func (e *Exec) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	eff, err := e.step(ctx, s)
+	return eff, stepError(s, err)
+}
+
+func stepError(s agent.Step, err error) error {
 	if err == nil || isFromAgent(err) {
-		return eff, err
+		return err
 	}
-	return agent.Effects{}, fmt.Errorf("agent %s, step %s: %w", s.Agent, s.ID(), err)
+	return fmt.Errorf("agent %s, step %s: %w", s.Agent, s.ID(), err)
 }
 
 // isFromAgent reports whether err is a failure that the agent has reported in its reply.
@@ -158,11 +165,18 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		return agent.Effects{}, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
 	}
 
-	run := runKey{s.Tenant, s.Run}
+	a := e.exchange(ctx, s, frame, func() (*process, error) {
+		return e.acquire(ctx, true, need{run: runKey{s.Tenant, s.Run}, slow: slow})
+	})
+	return a.effects, a.err
+}
+
+// exchange sends a step to a process, or to another if that one has retired. It returns a fault as the result's err.
+func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire func() (*process, error)) result {
 	for ctx.Err() == nil {
-		p, err := e.acquire(ctx, true, need{run, slow})
+		p, err := acquire()
 		if err != nil {
-			return agent.Effects{}, e.failedStart(s, err)
+			return result{err: e.failedStart(s, err)}
 		}
 		a := e.confirm(ctx, p, true)
 		if a.fault == nil {
@@ -173,7 +187,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			e.replaceOlder(p)
 		}
 
-		p.kept = keptAfter(run, a.effects)
+		p.kept = keptAfter(runKey{s.Tenant, s.Run}, a.effects)
 		e.release(p, a.fault == nil)
 		if s.Unattended && a.fault != nil && !errors.Is(a.fault, errRetired) && e.crashes.add() {
 			e.log.Warn("agent keeps crashing; its stderr is logged at the debug level for up to a minute")
@@ -182,14 +196,14 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		switch {
 		case a.fault == nil:
 			e.failingSince.Store(nil)
-			return a.effects, a.err
+			return a
 		case a.unread:
-			return agent.Effects{}, e.failedStart(s, a.fault)
+			return result{err: e.failedStart(s, a.fault)}
 		case !errors.Is(a.fault, errRetired):
-			return agent.Effects{}, a.fault
+			return result{err: a.fault}
 		}
 	}
-	return agent.Effects{}, context.Cause(ctx)
+	return result{err: context.Cause(ctx)}
 }
 
 // failedStart returns the error of a step that no process has read. For an unattended agent that is an outage, so that it
@@ -220,13 +234,35 @@ func newFrame(buffer []byte, s agent.Step, payloads bool) ([]byte, error) {
 	return frame, nil
 }
 
-// acquire returns a process for one request. mayForce is that of acquireAdmitted.
+// acquire returns a process for one request. mayForce is that of takeAdmitted.
 func (e *Exec) acquire(ctx context.Context, mayForce bool, n need) (*process, error) {
+	for {
+		p, err := e.tryAcquire(ctx, mayForce, n)
+		full, ok := errors.AsType[noProcessError](err)
+		if !ok {
+			return p, err
+		}
+
+		select {
+		case <-full.released:
+		case <-time.After(admitPoll):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
+		}
+	}
+}
+
+// noProcessError means that all processes are busy, and that the pool may not start another.
+type noProcessError struct{ released <-chan struct{} }
+
+func (noProcessError) Error() string { return "no process is free" }
+
+func (e *Exec) tryAcquire(ctx context.Context, mayForce bool, n need) (*process, error) {
 	switch {
 	case e.o.Reload:
 		return e.acquireCurrent(ctx, n)
 	case e.gate != nil:
-		return e.acquireAdmitted(ctx, mayForce, n)
+		return e.takeAdmitted(mayForce, n)
 	}
 
 	e.mu.Lock()
@@ -271,6 +307,9 @@ func (e *Exec) take(version int, n need) (p *process, outdated []*process, err e
 		}
 		return p.version != version
 	})
+	if e.resident != nil && e.resident.version != version && e.takeResident() != nil {
+		outdated = append(outdated, e.resident)
+	}
 	if len(outdated) > 0 {
 		return nil, outdated, nil
 	}
@@ -281,12 +320,21 @@ func (e *Exec) take(version int, n need) (p *process, outdated []*process, err e
 
 // idleOrNew returns an idle process, or else starts one. The caller holds e.mu.
 func (e *Exec) idleOrNew(version int, n need) (p *process, err error) {
-	if e.hasIdle(n.slow) {
+	switch {
+	case e.hasIdle(n.slow):
 		p = e.takeIdle(n.run)
-	} else if p, err = e.start(version); err != nil {
-		return nil, err
+	case (e.resident != nil || n.resident) && e.atLimit(): // the resident process has no slot
+		return e.lendResident(n)
+	default:
+		if p, err = e.start(version); err != nil {
+			return nil, err
+		}
 	}
 
+	if n.resident {
+		e.resident = p
+		p.resident.Store(true)
+	}
 	p.usage.beginStep(time.Now())
 	p.usage.slow = n.slow
 	return p, nil
@@ -330,6 +378,9 @@ func (e *Exec) release(p *process, keep bool) {
 		close(e.released)
 		e.released = nil
 	}
+	if p == e.resident && (!keep || p.outdated) {
+		e.resident = nil
+	}
 	if !keep {
 		delete(e.live, p)
 		return
@@ -341,8 +392,10 @@ func (e *Exec) release(p *process, keep bool) {
 		e.stopInBackground(p)
 		return
 	}
-	e.idle = append(e.idle, p)
-	e.scheduleShrink()
+	if p != e.resident {
+		e.idle = append(e.idle, p)
+		e.scheduleShrink()
+	}
 }
 
 // stop shuts down processes that are no longer in e.idle, and waits until they have exited.

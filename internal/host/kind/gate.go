@@ -3,7 +3,6 @@ package kind
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -32,34 +31,17 @@ var ErrNoProcess = errors.New("no process has the running code")
 // admitPoll bounds the time until a waiting step notices that the gate has changed its answer.
 const admitPoll = 250 * time.Millisecond
 
-// acquireAdmitted is acquire for a pool with a gate. Without mayForce, it returns ErrNoProcess instead of using files
+// takeAdmitted returns a process of a pool with a gate. Without mayForce, it returns ErrNoProcess instead of using files
 // that are not admitted.
-func (e *Exec) acquireAdmitted(ctx context.Context, mayForce bool, n need) (*process, error) {
-	for {
-		p, released, err := e.takeAdmitted(mayForce, n)
-		if released == nil {
-			return p, err
-		}
-
-		select {
-		case <-released:
-		case <-time.After(admitPoll):
-		case <-ctx.Done():
-			return nil, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
-		}
-	}
-}
-
-// takeAdmitted returns a process, or a channel to wait for.
-func (e *Exec) takeAdmitted(mayForce bool, n need) (p *process, released <-chan struct{}, err error) {
+func (e *Exec) takeAdmitted(mayForce bool, n need) (p *process, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.isClosing() {
-		return nil, nil, errClosed
+		return nil, errClosed
 	}
 	if e.hasIdle(n.slow) || len(e.idle) > 0 && !e.admits(e.watcher.current()) {
-		p, err = e.idleOrNew(0, need{run: n.run})
-		return p, nil, err
+		n.slow = false
+		return e.idleOrNew(0, n)
 	}
 
 	version := e.watcher.current()
@@ -69,15 +51,15 @@ func (e *Exec) takeAdmitted(mayForce bool, n need) (p *process, released <-chan 
 		if mayForce {
 			e.gate.Waiting()
 		}
-		return nil, e.nextRelease(), nil
+		return e.lendResident(n)
 	case !admitted && !mayForce:
-		return nil, nil, ErrNoProcess
+		return nil, ErrNoProcess
 	}
 
 	if p, err = e.idleOrNew(version, n); err == nil {
 		p.forced = !admitted
 	}
-	return p, nil, err
+	return p, err
 }
 
 // admits asks the gate. If the command itself changes the files, their version says nothing. The caller holds e.mu.

@@ -18,7 +18,7 @@ const (
 // process is one child process and its process group. Its stdout is read continuously, so that output between steps
 // neither blocks the agent nor is mistaken for a reply.
 //
-//	readStdout ── line ── text | log | stale | heartbeat | result | fault ──► call
+//	readStdout ── line ── text | log | notice | stale | heartbeat | result | fault ──► call
 //	readStderr ── line ── log, and the error of the call
 type process struct {
 	child  *subprocess.Process // set after the readers have started, so they must not use it
@@ -43,6 +43,10 @@ type process struct {
 
 	decoding atomic.Bool // readStdout is handling a line
 
+	resident atomic.Bool
+	wakes    wakes
+	reading  context.Context // ends when readStdout handles no further line; only that accesses this field
+
 	mu    sync.Mutex
 	call  *call // the step in flight, until its reply arrives
 	fault error // a protocol error while no step was in flight
@@ -60,7 +64,7 @@ type process struct {
 func (e *Exec) startProcess() (*process, error) {
 	log, crashes := e.o.Logger.With("component", "exec"), &e.crashes
 	p := &process{log: log.With("agent", e.name), stepLog: log, crashes: crashes, hints: &e.hints, importing: e.ofApp}
-	p.cancelGrace = e.cancelGrace
+	p.cancelGrace, p.wakes.byRun = e.cancelGrace, map[string]wake{}
 	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
 
 	child, err := subprocess.Start(subprocess.ShellCommand(e.command), subprocess.Options{

@@ -76,6 +76,10 @@ func (e *Exec) outdate(selects func(*process) bool) (n int) {
 		}
 	}
 
+	if p := e.resident; p != nil && p.outdated && !p.usage.busy {
+		e.resident = nil
+		e.stopInBackground(p)
+	}
 	e.idle = slices.DeleteFunc(e.idle, func(p *process) bool {
 		if p.outdated {
 			e.stopInBackground(p)

@@ -157,7 +157,7 @@ func (e *Exec) hasIdle(slow bool) bool {
 // isSurplus reports whether the first idle process may be stopped, in addition to so many others. The caller holds e.mu.
 func (e *Exec) isSurplus(stopping int) bool {
 	keep, idle := e.baseProcs, 0
-	if e.spare.used {
+	if e.spare.used || e.resident != nil {
 		keep, idle = max(keep, 2), 1
 	}
 	return len(e.idle) > idle && len(e.live) > keep && e.serving(nil)-stopping > keep

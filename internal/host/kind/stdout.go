@@ -3,6 +3,7 @@ package kind
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,10 @@ import (
 var errProtocol = errors.New("protocol error")
 
 func (p *process) readStdout(stdout io.Reader) {
+	reading, wakeAll := context.WithCancel(context.Background())
+	defer wakeAll()
+	p.reading = reading
+
 	r := bufio.NewReaderSize(stdout, 64<<10)
 	for {
 		line, err := readLine(r, maxFrame)
@@ -26,6 +31,7 @@ func (p *process) readStdout(stdout io.Reader) {
 		if errors.Is(err, errProtocol) {
 			// Further output cannot be trusted. Discard it, so that the process does not block before it handles SIGTERM.
 			p.deliver(result{fault: err})
+			wakeAll()
 			_, _ = io.Copy(io.Discard, r)
 			return
 		}
@@ -57,6 +63,9 @@ func (p *process) handleLine(b []byte) error {
 	r, err := agent.DecodeReplyAfter(b, previous)
 	switch {
 	case err != nil && r.ID == "":
+		if p.handleNotice(b) {
+			return nil
+		}
 		return fmt.Errorf("%w: %w in the line %s; a line that starts like a JSON object must be a reply, so write other JSON to stderr",
 			errProtocol, err, quote(b))
 	case r.Log != nil:
@@ -79,6 +88,8 @@ func (p *process) handleLine(b []byte) error {
 		}
 	case r.Error != nil:
 		p.deliver(result{err: r.Error})
+	case p.resident.Load() && c.step.Replay == "":
+		p.deliver(result{effects: r.Effects, until: p.noteReply(c.step.Tenant+"/"+c.step.Run, r.Defer)})
 	default:
 		p.deliver(result{effects: r.Effects})
 	}
