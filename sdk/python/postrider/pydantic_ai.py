@@ -54,6 +54,7 @@ _HARMLESS = {
 }
 
 _named_model = functools.cache(infer_model)  # or each replay would build an HTTP client
+_client_retries: dict[int, list[int]] = {}  # by a client's ID, its max_retries before each request in flight
 _raw_arguments: contextvars.ContextVar[Object] = contextvars.ContextVar("postrider.raw_arguments")
 
 
@@ -304,14 +305,20 @@ class _Model(WrapperModel):
 
 @contextlib.contextmanager
 def _without_retries(model: Model) -> Iterator[None]:
-    """A client that waits between its own attempts would occupy the process."""
-    with contextlib.ExitStack() as stack:
-        for member in getattr(model, "models", [model]):
-            client: Any = getattr(member, "client", None)
-            if hasattr(client, "max_retries"):
-                stack.callback(setattr, client, "max_retries", client.max_retries)
-                client.max_retries = 0
+    """The workflow retries with durable timers. Requests may overlap, so the last one restores a client's setting."""
+    members = getattr(model, "models", [model])
+    clients: list[Any] = [c for member in members if hasattr(c := getattr(member, "client", None), "max_retries")]
+    for client in clients:
+        _client_retries.setdefault(id(client), []).append(client.max_retries)
+        client.max_retries = 0
+
+    try:
         yield
+    finally:
+        for client in clients:
+            client.max_retries = _client_retries[id(client)].pop()
+            if not _client_retries[id(client)]:
+                del _client_retries[id(client)]
 
 
 @dataclass

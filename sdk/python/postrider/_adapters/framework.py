@@ -20,6 +20,7 @@ from .._base.errors import Cancelled, Failure, Uncertain
 from .._base.json import Object
 from .._workflow import step as _step
 from .._workflow.context import current
+from .._workflow.job import on_thread
 from .._workflow.scheduler import Operation, settled
 from .deps import Snapshot
 from .tools import (
@@ -145,16 +146,23 @@ class AgentRun:
         usage: Any = None,
     ) -> Any:
         """Records a function of the app, together with its changes to the context and to the usage."""
-        snapshot = Snapshot(self.options.shared_objects())
+        snapshot, execution = Snapshot(self.options.shared_objects()), self.ctx._execution
+
+        async def call() -> Any:
+            return await on_thread(function) if _guard.in_job.get() else function()
 
         async def observed() -> Any:
+            if execution.callbacks:  # each would take the other's changes for the original values
+                execution.journal.faithful = False
+            execution.callbacks += 1  # a step meanwhile replays, so the callback has this copy of the context to itself
             snapshot.mark()
             try:
-                return with_changes(dump(await resolved(function())), snapshot, {})
+                return with_changes(dump(await resolved(await call())), snapshot, {})
             except Failure as failure:
                 raise failure_with_changes(failure, snapshot, {}) from None
             finally:
                 snapshot.revert()  # a cached workflow must see the changes when a replay does
+                execution.callbacks -= 1
 
         async with self._exclusive(context, self.options.shared_objects()):
             snapshot.dump(context, local=True)
@@ -223,7 +231,10 @@ class AgentRun:
             done.set()
 
     def _time_left(self) -> float:
-        """Returns how long a request may take. A timeout around the agent cannot fire until the request has ended."""
+        """Returns how long a request may take. Only a job can be interrupted by a timeout around the agent."""
+        if _guard.in_job.get():
+            return _REQUEST_SECONDS
+
         own: float = cast(Any, self._task).loop.time_left(self._task)
         return min(own, self._outer._time_left() if self._outer else _REQUEST_SECONDS)
 

@@ -364,7 +364,7 @@ def finish(value: Any) -> Any:
     with _loop_lock:
         if _loop is None:
             _loop = asyncio.new_event_loop()
-            threading.Thread(target=_loop.run_forever, daemon=True).start()
+            threading.Thread(target=_run_forever, args=[_loop], daemon=True).start()
 
     async def outcome() -> tuple[Any, BaseException | None]:
         try:
@@ -376,6 +376,21 @@ def finish(value: Any) -> Any:
     if error is not None:
         raise error
     return result
+
+
+def _run_forever(loop: asyncio.AbstractEventLoop) -> None:
+    while True:
+        with contextlib.suppress(SystemExit):  # of a task that a function has created, and which passes it on too
+            loop.run_forever()
+
+
+def on_loop(function: Callable[[], Any]) -> Any:
+    """Calls a function on the thread of that event loop, so that no coroutine runs meanwhile."""
+
+    async def call() -> Any:
+        return function()
+
+    return finish(call())
 
 
 _aliases.add(__name__, "_tool")

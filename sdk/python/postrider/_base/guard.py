@@ -36,6 +36,9 @@ active: contextvars.ContextVar[Guarded | None] = contextvars.ContextVar("postrid
 # True while an adapter runs a framework's agent. A side effect is then a misuse, and not only worth a warning.
 strict = contextvars.ContextVar("postrider.strict", default=False)
 
+# True in a function of ctx.run that runs between the steps of a concurrent workflow.
+in_job = contextvars.ContextVar("postrider.in_job", default=False)
+
 
 def misuse(error: BaseException) -> BaseException:
     """Returns the error to raise. In a workflow, the step fails even if the code catches it."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
+import functools
 import sys
 import threading
 from collections.abc import Iterator
@@ -11,6 +13,11 @@ from typing import Any, Callable
 from . import debugger as _debugger
 
 _HEARTBEAT_SECONDS = 0.25
+_MAX_LINE = 4096  # the node logs no more
+
+_jobs: set[_Lines] = set()  # those in flight
+_job: contextvars.ContextVar[_Lines | None] = contextvars.ContextVar("postrider.output", default=None)
+_thread = threading.local()
 
 
 class _MutedStream:
@@ -26,9 +33,13 @@ class _MutedStream:
         return getattr(self._stream, name)
 
 
+def muted() -> contextlib.AbstractContextManager[None]:
+    """Keeps code that is replayed from printing and logging again. Jobs on other threads must not lose their output."""
+    return _muted_thread() if _jobs else _muted_process()
+
+
 @contextlib.contextmanager
-def muted() -> Iterator[None]:
-    """Keeps code that is replayed from printing and logging again."""
+def _muted_process() -> Iterator[None]:
     streams = sys.stdout, sys.stderr
     sys.stdout, sys.stderr = replacements = _MutedStream(sys.stdout), _MutedStream(sys.stderr)
     logging = sys.modules.get("logging")
@@ -45,6 +56,70 @@ def muted() -> Iterator[None]:
             stream.muted = False
         if logging is not None:
             logging.disable(level)
+
+
+@contextlib.contextmanager
+def _muted_thread() -> Iterator[None]:
+    _divert()
+    before, _thread.muted = getattr(_thread, "muted", False), True
+    try:
+        yield
+    finally:
+        _thread.muted = before
+
+
+class _Lines:
+    """The output of one job."""
+
+    def __init__(self, log: Callable[[str], None] | None) -> None:
+        self.log, self._rest = log, ""
+
+    def write(self, text: str) -> None:
+        *lines, self._rest = (line[:_MAX_LINE] for line in (self._rest + text).split("\n"))
+        for line in lines:
+            if line and (log := self.log):
+                log(line)
+
+
+@contextlib.contextmanager
+def of_job(log: Callable[[str], None] | None) -> Iterator[None]:
+    """Passes the lines that the current task prints or logs to a function, if there is one."""
+    _divert()
+    _job.set(lines := _Lines(log))
+    _jobs.add(lines)
+    try:
+        yield
+    finally:
+        lines.write("\n")
+        lines.log = None  # a task that the job has created may go on to serve other runs
+        _jobs.remove(lines)
+
+
+def _divert() -> None:
+    """Changes the streams in place, because loggers already refer to them."""
+    streams: list[Any] = [sys.stdout, sys.stderr]
+    for stream in streams:
+        with contextlib.suppress(AttributeError):
+            if getattr(stream.write, "func", None) is not _write:
+                stream.write = functools.partial(_write, stream.write)
+    _filter_logging()
+
+
+def _write(original: Callable[[str], int], text: str) -> int:
+    if getattr(_thread, "muted", False) and not _debugger.is_calling():
+        return len(text)
+    if (lines := _job.get()) is None or lines.log is None:
+        return original(text)
+
+    lines.write(text)
+    return len(text)
+
+
+@functools.cache
+def _filter_logging() -> None:
+    logger: Any = sys.modules["logging"].Logger  # which asyncio has imported
+    handle = logger.handle
+    logger.handle = lambda self, record: None if getattr(_thread, "muted", False) else handle(self, record)
 
 
 class _Heartbeats:

@@ -20,7 +20,7 @@ from .._values.rules import Rules
 from .._workflow import journal as _journal
 from .._workflow._cache.cache import Cache
 from .._workflow.agent import WorkflowAgent
-from .._workflow.step import RunFailed
+from .._workflow.step import GaveUp, RunFailed
 from . import ignored as _ignored
 
 FEATURES = {"cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"}
@@ -46,6 +46,9 @@ class Program:
     def rules_of(self, agent: str) -> Rules:
         """Returns the rules for values in the app of an agent, which is NAME or NAME@NODE."""
         return self.agents.get(agent.partition("@")[0], self).tools.rules
+
+    def is_concurrent(self, agent: str) -> bool:
+        return getattr(self.agents.get(agent), "concurrent", False)
 
     def names(self) -> set[str]:
         return {*(f"the agent {name}" for name in self.agents), *(f"the tool {name}" for name in self.tools.by_name)}
@@ -186,6 +189,8 @@ def _describe_agent(agent: HandlerAgent | WorkflowAgent) -> Object:
 def _attended_error(error: BaseException, agent: HandlerAgent | WorkflowAgent | None) -> dict[str, str]:
     if isinstance(error, Refused):
         return {"code": "terminal", "message": str(error)}
+    if isinstance(error, GaveUp):
+        return {"code": "pause", "message": str(error), "detail": _errors.detail(error.__cause__ or error)}
     if isinstance(error, Stuck):
         return {"code": "pause", "message": str(error)}
     if isinstance(error, RunFailed):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import functools
 import io
 import os
 import queue
@@ -13,7 +14,7 @@ import threading
 from collections.abc import Iterator
 from typing import Any, BinaryIO, Callable
 
-from .._agents.tool import Call, Outcome
+from .._agents.tool import Call, Outcome, on_loop
 from .._base import json as _json
 from .._base.json import Object
 from .._values import failure as _failure
@@ -115,10 +116,33 @@ class _Server:
             for message in messages:
                 if self._is_exclusive(message):
                     self._run_exclusive(message, messages)
+                elif "interrupt" in message or (
+                    message.get("resident") and self._program.is_concurrent(message["agent"])
+                ):
+                    on_loop(functools.partial(self._handle_resident, message))
                 else:
                     self._handle(message)
         finally:
             self._calls.join()
+
+        if self._cache.jobs is not None:
+            on_loop(self._cache.jobs.close)
+
+    def _handle_resident(self, message: Object) -> None:
+        """No job can end during a step, and so no wake can overtake the reply that waits for it."""
+        if self._cache.jobs is None:
+            from .._workflow.jobs import Jobs  # which imports asyncio
+
+            self._cache.jobs = Jobs(self._notify)
+
+        if "interrupt" in message:
+            self._cache.jobs.interrupt(message["interrupt"], message["branch"])
+        else:
+            self._handle(message)
+
+    def _notify(self, notice: Object) -> None:
+        with contextlib.suppress(OSError, ValueError):  # the process is about to exit
+            self._write(_json.to_bytes(notice))
 
     def _run_exclusive(self, first: Object, rest: Iterator[Object]) -> None:
         """Gives this thread to the tools with concurrency=1. Another thread handles the rest, so pings are answered."""

@@ -6,10 +6,12 @@ import contextlib
 import functools
 import heapq
 import itertools
+import math
 import sys
+import time
 from collections import deque
 from datetime import datetime, timedelta
-from typing import Any, Callable
+from typing import TYPE_CHECKING, Any, Callable
 
 from .._agents.handler import CONNECTED, EVERY_RUN
 from .._agents.subscription import Schedule
@@ -26,6 +28,9 @@ from .questions import CANCEL_ASK, Questions
 from .run import MAX_ATTEMPTS, NODE, Command, DeadLetter, Event, Input, Message, Record, Run
 from .triggers import Triggers
 
+if TYPE_CHECKING:
+    from .functions import Functions
+
 _MAX_STEPS_AT_ONCE = 100_000
 _DEDUP_WINDOW = "7d"
 
@@ -38,7 +43,14 @@ class Paused(Exception):
 
 
 class Node:
-    def __init__(self, record: Record, fakes: dict[str, Callable[..., Any]], max_record: int, max_result: int) -> None:
+    def __init__(
+        self,
+        record: Record,
+        fakes: dict[str, Callable[..., Any]],
+        max_record: int,
+        max_result: int,
+        function_wait: float,
+    ) -> None:
         self.record, self.fakes = record, fakes
         self.max_record, self.max_result = max_record, max_result
         self.program = Program()
@@ -51,6 +63,9 @@ class Node:
         self._triggers = Triggers(self)
         self._broker = Broker()
         self._cache = Cache()  # emptied before Sim returns, or finally blocks would run at some point of another test
+        self._function_wait = function_wait
+        self._functions: Functions | None = None
+        self._waited = 0.0  # the real seconds for functions since the clock has last moved
         self._starting = False  # some overdue timers still wait
         self._active: dict[tuple[str, str], Run] = {}  # the runs that may have something to do
         self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
@@ -69,6 +84,7 @@ class Node:
             _refusals.check_rule(rule)
 
         self.program = program
+        self.lose_functions()
         old, self._schedules = self._schedules, set(self.program.schedules())
         for schedule in sorted(self._schedules - old):
             self._plan_tick(schedule)
@@ -95,11 +111,49 @@ class Node:
 
     def advance(self, end: datetime) -> None:
         with contextlib.closing(self._cache):
+            if self._functions is not None:  # one may have ended since the last call
+                self._settle()
             while self._timers and self._timers[0][0] <= end:
                 self.record.now, _, action = heapq.heappop(self._timers)
                 action()
                 self._settle()
-        self.record.now = end
+            self.record.now = max(self.now, end)
+
+    def lose_functions(self) -> None:
+        """Acts as the end of the resident process."""
+        if self._functions is not None:
+            self._functions.close()
+            self._functions = None
+            self._end_deferrals(list(self.runs.values()))
+
+    def _end_deferrals(self, runs: list[Run]) -> None:
+        for run in runs:
+            if run.deferred:
+                run.deferred = False
+                self.wake(run)
+
+    def _await_functions(self) -> bool:
+        """Waits in real time until a function ends or a timer is due. It returns false if there is nothing to wait for."""
+        if self._functions is None or self._failures:
+            return False
+
+        gap = (self._timers[0][0] - self.now).total_seconds() if self._timers else math.inf
+        began = time.monotonic()
+        woken = self._functions.wait(gap - self._waited)
+        self._waited += time.monotonic() - began
+        if woken is None:
+            for run in [run for run in self.runs.values() if run.deferred and run.status == "idle"]:
+                self._warn(
+                    f"a function of {run.agent} is still in flight; Sim(function_wait=...) sets how long to wait"
+                )
+            return False
+
+        self._end_deferrals(woken)
+        if self._waited >= gap:
+            self.record.now, _, action = heapq.heappop(self._timers)
+            self._waited -= gap
+            action()
+        return True
 
     def resume(self, run: Run) -> None:
         run.broken, run.status, run.error = False, "idle", ""
@@ -118,6 +172,8 @@ class Node:
 
         self.calls.cancel(run, [call.fields["id"] for call in run.calls])
         self._questions.abort(run)
+        if self._functions is not None:
+            self._functions.interrupt(run)
         self.wake(run)
 
     def _pending(self) -> list[Input]:
@@ -250,11 +306,14 @@ class Node:
             self._settle()
 
     def _settle(self) -> None:
+        self._waited = 0
         for _ in range(_MAX_STEPS_AT_ONCE):
             if self._starting and not self._active:
                 self._starting, self._active = False, dict(self.runs)
             if not self._active and self.stopped is None:  # the interrupted runs have had their turn
                 self._triggers.release_ticks()
+            if not self._active and self._await_functions():
+                continue
             if not self._active or self.stopped is not None:
                 break
             run = self._active.pop(next(iter(self._active)))
@@ -273,7 +332,7 @@ class Node:
         if run.cancellation is not None:
             if self._step(run, run.cancellation, cancelled=True):
                 run.cancellation = None
-        elif run.continues:
+        elif run.continues and not run.deferred:
             self._step(run, None)
         elif not run.inbox or (self._starting and run.awaits_forwarded(run.inbox[0])):
             return False
@@ -332,21 +391,32 @@ class Node:
             "features": sorted({*FEATURES, "cancel_unapproved", "topics", "types", "unattended", "withdraw"}),
         }
 
-    def _answer(self, request: Object) -> Any:
+    def _answer(self, run: Run, request: Object) -> Any:
         """Caches only concurrent workflows, as postrider dev does."""
-        if not getattr(self.program.agents.get(request["agent"]), "concurrent", False):
+        if not self.program.is_concurrent(run.agent):
             return _exchange(self.program, request)
 
-        request["state"] = request.pop("state")  # the cache identifies a run by the members before it
-        reply = self.program.answer(self._cache.parse(_json.to_bytes(request)), lambda: None, self._cache)
-        return _json.loads(b"".join(reply).decode())
+        if self._functions is None:
+            from .functions import Functions  # which imports asyncio
+
+            self._functions = Functions(self._function_wait)
+            self._cache.jobs = self._functions.jobs
+
+        # The cache identifies a run by the members before the state.
+        request.update(resident=True, branch=run.node, state=request.pop("state"))
+
+        def answer() -> Any:
+            reply = self.program.answer(self._cache.parse(_json.to_bytes(request)), lambda: None, self._cache)
+            return _json.loads(b"".join(reply).decode())
+
+        return self._functions.step(run, answer)
 
     def _step(self, run: Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
         """Takes one step through JSON, as a node does. It reports whether the input was consumed."""
         request = {**self._request(run, input, arrived), "cancelled": cancelled, "unattended": self.is_unattended(run)}
         persists = self.is_workflow(run) and self.is_unattended(run)
         for attempt in range(1, (_MAX_UNATTENDED_ATTEMPTS if persists else MAX_ATTEMPTS) + 1):
-            reply = self._answer({**request, "attempt": attempt})
+            reply = self._answer(run, {**request, "attempt": attempt})
             may_wait = input and input["source"] not in ("call", "cancel")
             if may_wait and _awaits_results(run, reply) and (not run.calls or self.calls.perform_next(run)):
                 return False
@@ -394,7 +464,8 @@ class Node:
 
     def _commit(self, run: Run, reply: Object, cause: Object) -> None:
         run.state, run.step = reply.get("state", run.state), run.step + 1
-        run.continues = run.continues + 1 if reply.get("next") == "continue" else 0
+        run.deferred = reply.get("defer", False)
+        run.continues = 1 if run.deferred else run.continues + 1 if reply.get("next") == "continue" else 0
         run.cancellable = run.cancellable or reply.get("cancellable", False)
         self.record.events += [Event(run.label, event["type"], event["data"]) for event in reply.get("events", [])]
 

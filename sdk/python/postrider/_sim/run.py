@@ -71,6 +71,7 @@ class Run:
     error: str = ""
     broken: bool = False  # the deployed code cannot take the next step
     continues: int = 0  # the consecutive steps that have asked for another
+    deferred: bool = False  # that step waits for a function
     cancellable: bool = False
     cancellation: Object | None = None
     inbox: deque[Input] = field(default_factory=deque)

@@ -30,6 +30,8 @@ class Sim(Record):
     Keywords replace tools with fakes, which take the same arguments. Other tools run for real. For a name that no app
     declares, a tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
     Name a run on another node as RUN@NODE. max_record and tool_max_result are the node's flags, in bytes.
+
+    The functions of a concurrent workflow take real time. After function_wait, a method returns with them in flight.
     """
 
     def __init__(
@@ -38,6 +40,7 @@ class Sim(Record):
         now: datetime | None = None,
         max_record: int = _refusals.MAX_RECORD,
         tool_max_result: int = _refusals.MAX_RESULT,
+        function_wait: Duration = "10s",
         **fakes: Callable[..., Any],
     ) -> None:
         program = _combine(apps)
@@ -45,7 +48,7 @@ class Sim(Record):
         local = any(_cron.is_local(rule.spec) for rule in program.schedules())
         start = now or datetime(2030, 1, 1, tzinfo=None if local else timezone.utc)
         super().__init__(start.astimezone(timezone.utc))
-        self._node = Node(self, fakes, max_record, tool_max_result)
+        self._node = Node(self, fakes, max_record, tool_max_result, _time.seconds(function_wait))
         self._node.install(program)
 
         tools = self._node.program.tools.by_name.keys()
@@ -119,6 +122,7 @@ class Sim(Record):
         """Stops the node. Until start, it takes no steps, timers become overdue, and messages wait at the broker."""
         self._check_running()
         self._node.stopped = self.now
+        self._node.lose_functions()
 
     def start(self) -> None:
         """Starts the stopped node. A run gets the broker's messages just before its first overdue timer."""

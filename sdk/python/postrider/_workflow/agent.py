@@ -193,6 +193,7 @@ class WorkflowAgent:
             if _size(request["state"]) + _size(entry) > MAX_STATE // 2:
                 step.journal.replace([])  # the earlier steps still have them
             step.reply.fields, step.journal.progress = effects or {}, failed.journal.progress
+            step.jobs = failed.jobs
             step.execution.warn("workflow.aborted", {"reason": _reason(error)})
             handled = bool(failed.execution.registered)
             return step.abort({key: value for key, value in entry.items() if value}, result_handled=handled)

@@ -49,6 +49,9 @@ def _halts_on_misuse(method: F) -> F:
 
     @functools.wraps(method)
     def checked(self: Workflow, /, *args: Any, **kwargs: Any) -> Any:
+        if _guard.in_job.get():  # before it changes a workflow that continues
+            self._execution.refuse_in_run()
+
         try:
             return method(self, *args, **kwargs)
         except Exception as error:
@@ -245,6 +248,7 @@ class Workflow(Effects):
         """Executes a function that is harmless to repeat, such as a read or a model request, and records its result.
 
         It may run again after a crash, but never in a replay. The arguments are compared in a replay, but not stored.
+        In a concurrent workflow, functions overlap, a timeout interrupts them, and retry also covers other exceptions.
         """
         if not callable(function):
             raise TypeError("ctx.run needs a function, not its result: write ctx.run(f, x) or ctx.run(lambda: f(x))")
@@ -255,10 +259,10 @@ class Workflow(Effects):
 
         # The function gets copies, because a replay would not repeat what it does to them.
         arguments = _values.freeze((args, kwargs))
-        hint = _result_hint(function)
+        fields = {"hint": _result_hint(function), "function": function, "arguments": arguments, "retried": bool(retry)}
 
         def attempt() -> Operation[Any]:
-            id, operation = execution.start("run", name, detail, hint=hint, function=function, arguments=arguments)
+            id, operation = execution.start("run", name, detail, **fields)
             if id is not None and mark is not None and (moved := execution.fingerprints.record(id, mark)):
                 execution.scheduler.halt(moved)
             return operation

@@ -17,6 +17,7 @@ from .._base import (
     aliases as _aliases,
     codes as _codes,
     errors as _errors,
+    guard as _guard,
     json as _json,
     stack as _stack,
     time as _time,
@@ -46,6 +47,7 @@ _MAX_BACKOFF = 300
 _MAX_TIMED_OUT = 100
 _LONG_SLEEP_SECONDS = 60
 _CHILD_DEADLINE = "5m"  # how long an unattended workflow waits for a child that it has cancelled
+_CTX_IN_RUN = "a function in ctx.run must not use ctx, because a replay does not execute it"
 
 
 class Selected(NamedTuple):
@@ -70,6 +72,7 @@ class Open:
     match: Callable[[Any], bool] | None = None  # of a receive or a message
     with_topic: bool = False  # of a message
     function: Callable[..., Any] | None = None  # of a run
+    retried: bool = False  # of a run: it has the option retry
     child: Object | None = None  # of an ask: the agent and the run to cancel with this one
     detach: bool = False
     cancelling: bool = False
@@ -153,6 +156,7 @@ class Execution:
         self.compensating = False
         self.start_entry: Object = {}
         self.in_run = False
+        self.callbacks = 0  # an adapter's functions in flight, whose changes to variables last only until they end
         self._kinds: dict[str, int] = {}  # the number of open operations of each
         self._entered = False
         self._refusals = self._not_called = 0
@@ -204,8 +208,10 @@ class Execution:
         return id
 
     def refuse_in_run(self) -> None:
+        if _guard.in_job.get():  # neither retry nor an except block may hide this
+            raise Stuck(f"{_stack.location(sys._getframe())}: {_CTX_IN_RUN}")
         if self.in_run:
-            raise RuntimeError("a function in ctx.run must not use ctx, because a replay does not execute it")
+            raise RuntimeError(_CTX_IN_RUN)
 
     def caller(self) -> str:
         """Returns the line of the workflow that is running or waiting. Frames outside the scheduler do not count."""

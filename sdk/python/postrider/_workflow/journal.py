@@ -3,6 +3,7 @@
 # docs/reference/sdk.md describes the fields that users read. The state also has these:
 #
 #   next            an entry for the next step: the result of run, or the start after restart
+#   starts          by open operation, how often a concurrent workflow has started its function
 #   changed         the names for which ctx.changed is true
 #   inherited       the number of entries from before version 4, whose values are read by the rules of 0.3.0
 #   original_name   the value of ctx.original_name, if that is not the run's name
@@ -91,6 +92,7 @@ class Journal:
         self.changes: list[str] = list(state.get("changed", ()))
         self.next: Object | None = state.get("next")  # an entry that is committed, but not yet applied
         self.progress = _progress(state.get("progress"))  # the latest value of ctx.status
+        self.starts: dict[str, int] = state.get("starts", {})
 
         upgraded = state[VERSION_KEY] < 4
         self.original_name: str | None = original_name if upgraded else state.get("original_name")
@@ -134,6 +136,7 @@ class Journal:
             return False
 
         self.next, self.progress = rest.get("next"), _progress(rest.get("progress"))
+        self.starts = rest.get("starts", {})
         self.entries += rest["journal"]
         self.stops += _stops(rest["journal"])
         return not any(entry and entry["kind"] in ("start", "abort") for entry in [*rest["journal"], self.next])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from typing import Any, Callable, Protocol
+from typing import TYPE_CHECKING, Any, Callable, Protocol
 
 from .._agents import effects as _effects, tool as _tool
 from .._agents.effects import Reply
@@ -25,10 +25,13 @@ from .._values import failure as _failure, hints as _hints, notes as _notes, sel
 from . import journal as _journal, messages as _messages, undo as _undo
 from ._cache import isolation as _isolation
 from .context import Workflow
-from .execution import CHILDREN, TIMER, Execution, cancellation_text
+from .execution import CHILDREN, TIMER, Execution, Open, cancellation_text
 from .gathers import WITHDRAW, Gathers, is_withdrawal
 from .journal import Journal
 from .scheduler import Restart, Withdrawn
+
+if TYPE_CHECKING:
+    from .jobs import Jobs
 
 WARN_ENTRIES = 500
 MAX_ENTRIES = 5000
@@ -41,6 +44,10 @@ _INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data", "types", "form", 
 
 class RunFailed(Exception):
     """A function in ctx.run has raised its cause. Unlike the workflow's own code, it may succeed in a retry."""
+
+
+class GaveUp(Stuck):
+    """A function of a concurrent workflow has failed too often, last with the cause."""
 
 
 class Definition(Protocol):
@@ -76,6 +83,9 @@ class Step:
         self.repeated = False  # the step has been taken before, and has printed its output then
         self.locks_file = False  # the code has called flock or lockf
         self.abandoned = False  # an abort has taken its place
+        self.jobs: Jobs | None = None  # set if its functions run between the steps
+        self.lent: set[Callable[[], bool]] = set()  # for each in flight, whether its variables have changed
+        self.on_unused: Callable[[], None] | None = None  # is called after the last of them
         self._applied = self.journal.first  # the number of entries
         self._resumed_from: tuple[bytes, Object | None, int] | None = None
         self._stderr = sys.stderr  # which a replay does not mute
@@ -101,6 +111,20 @@ class Step:
             return False
         return journal.faithful and not self._side_effects
 
+    def lend(self, id: str) -> Callable[[object], None]:
+        """Notes that a function is in flight, and returns the callback for its end."""
+        changed = _isolation.watch_captured(self.execution.open[id].function, self.agent.outer.by_id())
+        self.lent.add(changed)
+
+        def end(_: object) -> None:
+            self.lent.remove(changed)
+            if changed():
+                self.journal.faithful = False
+            if not self.lent and self.on_unused is not None:
+                self.on_unused()
+
+        return end
+
     def holds_resource(self) -> bool:
         """Reports whether another process may have to wait until the workflow is closed."""
         scheduler = self.execution.scheduler
@@ -116,6 +140,8 @@ class Step:
     def resume(self, request: Object, heartbeat: Callable[[], None], head: bytes, rest: Object | None) -> bool:
         """Prepares a later step; see Journal.resume. head belongs to the last state that this workflow has returned."""
         self.request, self.heartbeat = self.agent.tools.with_plain_result(request), heartbeat
+        if not self.journal.faithful or self.execution.callbacks or any(changed() for changed in self.lent):
+            return False
         if not self.journal.resume(rest):
             return False
         self._resumed_from = head, rest, len(self.journal.entries)
@@ -193,7 +219,7 @@ class Step:
             self.execution.gathers.after_input(self)
 
         # A step with an input could become a dead letter if the function fails, and effects should not wait for it.
-        if self.request["input"] is None and not self.reply.fields:
+        if self.request["input"] is None and not self.reply.fields and self.jobs is None:
             self._execute_run()
 
         self.execution.gathers.after_step()
@@ -279,7 +305,7 @@ class Step:
         self.execution.gathers.advance()
 
         if (loop := self.execution.scheduler.loop) is not None and loop.used:
-            if finished is not None and finished.kind == "run":
+            if finished is not None and finished.kind == "run" and not (live and self.jobs):
                 loop.expire()
             if not (self.execution.open or self.outcome or self.restart):
                 raise Stuck(f"{self.execution.caller()}: {_DEADLOCK}")
@@ -439,8 +465,7 @@ class Step:
 
         waiting = self.execution.open[id]
         args, kwargs = waiting.arguments()
-        outer = self.agent.outer.by_id() if self.execution.sites else {}
-        variables = self.execution.sites and _isolation.snapshot_captured(function, outer)
+        changed = self.execution.sites and _isolation.watch_captured(function, self.agent.outer.by_id())
 
         self.execution.in_run, self.reply.enabled = True, False
         token = _guard.active.set(None)
@@ -448,24 +473,29 @@ class Step:
             with _output.heartbeats(self.heartbeat):
                 value = _isolation.new_context().run(lambda: _tool.finish(function(*args, **kwargs)))
         except Failure as failure:
-            self.journal.next = _result(id, "error", None, **_failure.answer(failure))
+            self.journal.next = failed_result(id, failure)
         except Exception as error:
             raise RunFailed from error
         else:
-            data, note = self.agent.tools.rules.result(waiting.hint, value, f"{self.agent.name}: ctx.{waiting}")
-            self.journal.next = {**_result(id, "ok", data), **_notes.field(note)}
+            self.journal.next = self.result_of(id, waiting, value)
         finally:
             self.execution.in_run = False
             _guard.active.reset(token)
 
-        if variables and variables != _isolation.snapshot_captured(function, outer):
+        if changed and changed():
             self.journal.faithful = False  # a replay would not repeat the change
+
+    def result_of(self, id: str, waiting: Open, value: Any) -> Object:
+        """Returns the entry for the value that a function has returned."""
+        data, note = self.agent.tools.rules.result(waiting.hint, value, f"{self.agent.name}: ctx.{waiting}")
+        return {**_result(id, "ok", data), **_notes.field(note)}
 
     def _waiting(self) -> list[str]:
         return [str(waiting) for waiting in self.execution.open.values()] if self.started else ["start"]
 
     def _conclude(self) -> Object:
-        return {**self.reply.fields, **self._next(), "cancellable": True}
+        deferral = {} if self.jobs is None else self.jobs.advance(self)
+        return {**self.reply.fields, **self._next(), **deferral, "cancellable": True}
 
     def _next(self) -> Object:
         """Returns the reply's state and next."""
@@ -486,7 +516,8 @@ class Step:
 
         leftover = {} if journal.aborted else execution.leftover()  # an abort entry needs no code to replay
         waiting = execution.listing.waiting() if self.started else b'["start"]'
-        fields = {"state": journal.state(waiting=waiting, unread=unread, **leftover), "next": "wait"}
+        starts = _journal.member(self.jobs and journal.starts)
+        fields = {"state": journal.state(waiting=waiting, unread=unread, starts=starts, **leftover), "next": "wait"}
         if (failed := execution.find("resume")) is not None:
             fields["pause"] = f"the compensation {execution.open[failed].name} has failed; resume the run to retry it"
         if failed or journal.next or execution.find("run") or execution.find("turn"):
@@ -513,6 +544,10 @@ def _start(content: Object, asker: Object | None) -> Object:
 def _result(id: str, status: str, data: Any, error: str = "", failure: Any = None) -> Object:
     outcome = {"data": data} if status == "ok" else {"error": error, **({"failure": failure} if failure else {})}
     return {"kind": "result", "op": id, "status": status, **outcome}
+
+
+def failed_result(id: str, failure: Failure) -> Object:
+    return _result(id, "error", None, **_failure.answer(failure))
 
 
 def _read_result(input: Object) -> Object | None:

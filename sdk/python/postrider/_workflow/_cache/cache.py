@@ -18,7 +18,7 @@ import os
 import sys
 import time
 from collections import Counter, OrderedDict
-from typing import Any, Callable, NamedTuple
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
 from ..._base import json as _json, nesting as _nesting
 from ..._base.errors import StepError
@@ -27,6 +27,9 @@ from .. import journal as _journal
 from ..agent import WorkflowAgent
 from ..step import Step
 from . import isolation as _isolation, memory as _memory
+
+if TYPE_CHECKING:
+    from ..jobs import Jobs
 
 SETTING = "POSTRIDER_SDK_CACHE_MIB"
 
@@ -77,7 +80,8 @@ class _Kept:
 
     def is_due(self, entries: int) -> bool:
         """Reports whether the journal has doubled. The one entry that starts a wide gather counts as many."""
-        return entries - self.replayed >= max(self.replayed, len(self.step.execution.open) // 2)
+        least = _MIN_ENTRIES if self.step.jobs else 0
+        return entries - self.replayed >= max(least, self.replayed, len(self.step.execution.open) // 2)
 
     def needs_check_before_waiting(self) -> bool:
         """Reports whether a long wait is worth a full replay. In a loop, these cost a constant amount per step."""
@@ -96,7 +100,10 @@ class _Kept:
         self.size += self._variables + journal.memory()
 
     def close(self) -> None:
-        self.context.run(self.step.__exit__)
+        if self.step.lent:  # a function may hold a client that the end of a with block would close
+            self.step.on_unused = self.close
+        else:
+            self.context.run(self.step.__exit__)
 
 
 class _Match(NamedTuple):
@@ -110,6 +117,7 @@ class _Match(NamedTuple):
 class Cache:
     def __init__(self, limit: int = _DEFAULT_MIB << 20, only_concurrent: bool = False) -> None:
         self._limit, self._size, self._only_concurrent = limit, 0, only_concurrent
+        self.jobs: Jobs | None = None  # set in a resident process
         self._exclusive: _Key | None = None
         self._costly: Counter[str] = Counter()  # by workflow
         self._kept: OrderedDict[_Key, _Kept] = OrderedDict()  # least recently used first
@@ -135,12 +143,17 @@ class Cache:
     def step(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> Object:
         """Answers a request from parse, as agent.step would."""
         enabled = self._limit and (agent.concurrent or not self._only_concurrent)
-        if not enabled or request.get("replay") or _is_cheap(request["state"]):
+        jobs = self.jobs if request.get("resident") and agent.concurrent else None
+        if jobs is None and (not enabled or request.get("replay") or _is_cheap(request["state"])):
             return agent.step(request, heartbeat)
 
         key, match, repeated = _key(request), request["state"], False
         if isinstance(match, _Match):
-            if self._kept.get(key) is match.kept and self._resume(match, request, heartbeat):
+            if (
+                self._kept.get(key) is match.kept
+                and match.kept.step.jobs is jobs
+                and self._resume(match, request, heartbeat)
+            ):
                 kept = self._remove(key)
                 reply = self._take(kept)
                 repeated = _waits_long(kept, reply) and kept.needs_check_before_waiting()
@@ -151,7 +164,7 @@ class Cache:
 
         self._drop(key)
         kept = _Kept(agent, request, heartbeat)
-        kept.step.repeated = repeated
+        kept.step.repeated, kept.step.jobs = repeated, jobs
         reply = self._take(kept)
         self._checked |= kept.sites.replayed & self._seen
         return self._finish(key, kept, reply)
@@ -211,7 +224,8 @@ class Cache:
     def _finish(self, key: _Key, kept: _Kept, reply: Object) -> Object:
         """Keeps or closes a workflow after its step, and returns the reply."""
         kept.head = reply["state"].head
-        if not (self._is_useful(kept, reply) and self._is_safe(kept) and self._fits(key, kept)):
+        busy = kept.step.jobs and (kept.step.lent or kept.step.journal.next)  # the limit on functions bounds these
+        if not (self._is_useful(kept, reply) and self._is_safe(kept) and (busy or self._fits(key, kept))):
             kept.close()
             if len(self._seen) > _MAX_NOTES:
                 self._seen, self._checked = set(), set()
@@ -219,10 +233,11 @@ class Cache:
             return reply
 
         kept.step.suspend()
+        kept.size = 0 if busy else kept.size
         kept.used, self._exclusive = time.monotonic(), None if kept.agent.concurrent else key
         self._kept[key] = kept
         self._size += kept.size
-        if len(kept.step.journal.entries) < _SHORT:
+        if len(kept.step.journal.entries) < _SHORT and not busy:
             self._short[key] = None
 
         # An eviction costs an exclusive workflow a replay, so that may also use the room beyond _FILL.
@@ -259,7 +274,7 @@ class Cache:
 
     def _is_useful(self, kept: _Kept, reply: Object) -> bool:
         entries = len(kept.step.journal.entries)
-        if kept.is_due(entries) or not kept.sites.live <= self._checked:
+        if not self._limit or kept.is_due(entries) or not kept.sites.live <= self._checked:
             return False
         return entries >= _SHORT or not _waits_long(kept, reply)
 

@@ -16,7 +16,7 @@ import sys
 import time
 from collections import deque
 from types import AsyncGeneratorType, CodeType, FunctionType, GeneratorType, MethodType, ModuleType, SimpleNamespace
-from typing import Any
+from typing import Any, Callable
 
 from ..._base import stack as _stack
 from ..._base.json import SCALARS
@@ -127,8 +127,13 @@ class Outer:
         return found
 
 
-def snapshot_captured(function: Any, outer: dict[int, Any]) -> Snapshot:
-    """Covers the workflow's own variables that a function of ctx.run could change."""
+def watch_captured(function: Any, outer: dict[int, Any]) -> Callable[[], bool]:
+    """Returns a test for changes in the workflow's own variables that a function of ctx.run can reach."""
+    before = _snapshot_captured(function, outer)
+    return lambda: before != _snapshot_captured(function, outer)
+
+
+def _snapshot_captured(function: Any, outer: dict[int, Any]) -> Snapshot:
     values = captured(function)
     values += [inner for value in values if type(value) is FunctionType for inner in captured(value)]
     return Snapshot([value for value in values if type(value) in SCALARS or id(value) not in outer])

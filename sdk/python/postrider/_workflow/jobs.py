@@ -1,0 +1,166 @@
+"""The functions that a resident process has in flight. Only the thread of its event loop uses them, and takes the steps.
+
+Nothing here is durable. Each step compares a run's jobs with its open operations, and the end of a job asks for a step.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Callable, cast
+
+from .._base.errors import Stuck
+from .._base.json import Object
+from .job import Job
+from .step import Step
+
+MAX_IN_FLIGHT = 512  # half the usual limit on open files
+MAX_STARTS = 20  # high, because the end of a process counts against all its functions
+KEEP_SECONDS = 3600  # for an outcome that no step collects, because the run is paused
+TURN_SECONDS = 60  # for which a place is reserved
+
+
+class Jobs:
+    def __init__(self, notify: Callable[[Object], None], simulated: bool = False) -> None:
+        self._notify, self._simulated = notify, simulated
+        self._runs: dict[str, dict[str, Job]] = {}  # by run and operation; those that have ended are in that order
+        self._running: set[Job] = set()  # including those that have yet to react to their interruption
+
+        # A run waits for its turn without a job, because that would keep its workflow in memory.
+        self._queue: dict[str, None] = {}
+        self._turns: dict[str, asyncio.TimerHandle] = {}
+
+    def advance(self, step: Step) -> Object:
+        """Interrupts, collects and starts the functions of a step's run. It returns further fields for the reply."""
+        request, journal, execution = step.request, step.journal, step.execution
+        run = f"{request['tenant']}/{request['run']}"
+        if self._simulated:  # which has several nodes
+            run += f"@{request['branch']}"
+        wanted = {id: None for id, waiting in execution.open.items() if waiting.kind == "run"}
+        journal.starts = {id: count for id, count in journal.starts.items() if id in wanted}
+
+        # A repeated step may give the same IDs to other functions.
+        for id, job in list(self._of(run).items()):
+            if id not in wanted or job.origin == request["id"] or job.branch != request.get("branch"):
+                self._forget(run, id)
+
+        missing = [id for id in wanted if id not in self._of(run)]
+        if request["input"] is None and journal.next is None:
+            self._collect(step, run)
+
+        # An input may still be rolled back, and effects are committed before the functions that follow them.
+        if request["input"] is None and not step.reply.fields:
+            if exhausted := [id for id in missing if journal.starts.get(id, 0) >= MAX_STARTS]:
+                return _give_up(step, exhausted)
+            self._start_all(step, run, missing)
+        elif not missing:
+            self._start_all(step, run, [])
+        elif run not in self._queue:
+            return {}
+
+        is_due = journal.next or execution.find("turn") or execution.find("resume")
+        return self._defer(run) if wanted and not is_due else {}
+
+    def interrupt(self, run: str, branch: str | None) -> None:
+        for id, job in list(self._of(run).items()):
+            if job.branch == branch:
+                self._forget(run, id)
+
+    def close(self) -> None:
+        for run, jobs in list(self._runs.items()):
+            for id in list(jobs):
+                self._forget(run, id)
+
+    def latest_start(self) -> float | None:
+        """Returns when the newest function began for which a run is waiting."""
+        return max((job.began for job in self._running if not job.interrupted or self._queue), default=None)
+
+    def _of(self, run: str) -> dict[str, Job]:
+        return self._runs.get(run, {})
+
+    def _collect(self, step: Step, run: str) -> None:
+        """Records the oldest result. Its job stays until the operation closes, because the step may not be committed."""
+        ended = [(id, job) for id, job in self._of(run).items() if job.ended]
+        for _, job in ended:
+            if isinstance(job.outcome, dict):
+                # Otherwise two loops of quick functions would keep the run from its timers and inputs.
+                step.journal.next = None if job.fresh else job.outcome
+                return
+
+        if ended and not step.reply.fields:
+            for id, _ in ended:  # so that one resume repeats them all
+                self._forget(run, id)
+            raise cast(BaseException, ended[0][1].outcome)
+
+    def _defer(self, run: str) -> Object:
+        jobs = self._of(run).values()
+        ended = [job for job in jobs if job.ended]
+        if ended and not any(job.fresh for job in ended):
+            return {}
+
+        for job in jobs:
+            job.fresh = False
+        if ended:
+            asyncio.get_running_loop().call_soon(self._notify, {"wake": run})  # after the reply
+        return {"defer": True}
+
+    def _start_all(self, step: Step, run: str, ids: list[str]) -> None:
+        if run in self._turns:
+            self._turns.pop(run).cancel()
+
+        room = self._room()
+        for id in ids[:room]:
+            self._start(step, run, id)
+
+        if len(ids) > room:
+            self._queue[run] = None
+        else:
+            self._queue.pop(run, None)
+        self._give_turns()
+
+    def _room(self) -> int:
+        return MAX_IN_FLIGHT - len(self._running) - len(self._turns)
+
+    def _give_turns(self, expired: str = "") -> None:
+        self._turns.pop(expired, None)
+        while self._queue and self._room():
+            del self._queue[run := next(iter(self._queue))]
+            self._turns[run] = asyncio.get_running_loop().call_later(TURN_SECONDS, self._give_turns, run)
+            self._notify({"wake": run})
+
+    def _start(self, step: Step, run: str, id: str) -> None:
+        def log(text: str) -> None:
+            self._notify({"output": text, "run": run, "agent": step.agent.name})
+
+        job = Job(step, id, None if self._simulated else log)
+        step.journal.starts[id] = step.journal.starts.get(id, 0) + 1
+        self._runs.setdefault(run, {})[id] = job
+        self._running.add(job)
+        job.task.add_done_callback(lambda _: self._end(run, id, job))
+
+    def _end(self, run: str, id: str, job: Job) -> None:
+        job.ended = True
+        self._running.remove(job)
+        if (jobs := self._of(run)).get(id) is job:
+            jobs[id] = jobs.pop(id)
+            job.expiry = asyncio.get_running_loop().call_later(KEEP_SECONDS, self._forget, run, id)
+            if job.outcome is None:  # the app has cancelled the loop's tasks
+                self._forget(run, id)
+            self._notify({"wake": run})
+        self._give_turns()
+
+    def _forget(self, run: str, id: str) -> None:
+        job = self._runs[run].pop(id)
+        job.interrupt()
+        if not self._runs[run]:
+            del self._runs[run]
+        if not job.ended:  # the step that has interrupted it may not be committed
+            self._notify({"wake": run})
+
+
+def _give_up(step: Step, ids: list[str]) -> Object:
+    reason = f"ctx.{step.execution.open[ids[0]]} was started {MAX_STARTS} times, and its process ended each time"
+    if step.execution.unattended:
+        raise Stuck(reason)
+
+    step.journal.starts = {}
+    return {"pause": reason}
