@@ -111,6 +111,8 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 		slots:     make(chan struct{}, maxProcs),
 		closing:   make(chan struct{}),
 		live:      make(map[*process]struct{}),
+
+		residentTurn: make(chan struct{}, 1),
 	}
 
 	e.watcher = &watcher{commands: splitCommand(command), log: e.log}

@@ -14,7 +14,6 @@ type Shared struct{ *Exec }
 func NewShared(name, command, launch string, o ExecOptions, gate Gate) Shared {
 	e := NewExec(name, command, o)
 	e.command, e.ofApp, e.watcher.ofApp = launch, true, true
-	e.residentTurn = make(chan struct{}, 1)
 	if !o.Reload {
 		e.gate = gate
 	}

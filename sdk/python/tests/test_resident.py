@@ -1,0 +1,147 @@
+"""Takes steps in a real resident process, and loses or repeats them as a node may."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+from processes import frame
+
+from postrider._host.program import FEATURES
+
+PROGRAM = """
+import asyncio, logging, threading
+from postrider import App
+from postrider._workflow import job, jobs
+logging.basicConfig(format="%(message)s")
+app = App()
+
+async def hang():
+    logging.warning("began")
+    try:
+        await asyncio.Event().wait()
+    finally:
+        print("interrupted", end="")
+
+async def quick():
+    print("requested")
+
+def block():
+    threading.Event().wait()
+
+@app.workflow(concurrent=True)
+async def flow(ctx, function):
+    await ctx.run(globals()[function])
+"""
+
+
+class Resident:
+    def __init__(self, popen):
+        self.popen, self.notices = popen, []
+
+    def step(self, state, input=None, run="r", number=2, branch="b", **fields):
+        request = {"id": f"t/{run}/{branch}/{number}", "tenant": "t", "run": run, "branch": branch, "agent": "flow"}
+        request.update(step=number, now="2030-01-01T00:00:00.000000Z", features=sorted(FEATURES), resident=True)
+        self.write({**request, "state": state, "input": input, **fields})
+        while "id" not in (line := json.loads(self.popen.stdout.readline())):
+            self.notices.append(line)
+        return line
+
+    def write(self, message):
+        self.popen.stdin.write(frame(message))
+        self.popen.stdin.flush()
+
+    def begin(self, function, run="r"):
+        return self.step(None, {"type": "start", "data": function, "source": "cli"}, run, 1)["state"]
+
+    def expect(self, notice):
+        while notice not in self.notices:
+            self.notices.append(json.loads(self.popen.stdout.readline()))
+        self.notices.remove(notice)
+
+    def prints(self, text, run="r"):
+        self.expect({"output": text, "run": f"t/{run}", "agent": "flow"})
+
+
+@pytest.fixture
+def start(tmp_path):
+    with contextlib.ExitStack() as stack:
+
+        def start(settings=""):
+            (tmp_path / "app.py").write_text(f"{PROGRAM}\n{settings}\napp.main()")
+            env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])}
+            pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
+            popen = stack.enter_context(subprocess.Popen([sys.executable, "app.py"], cwd=tmp_path, env=env, **pipes))
+            deadline = threading.Timer(60, popen.kill)
+            deadline.start()
+            stack.callback(deadline.cancel)
+            stack.callback(popen.kill)
+            return Resident(popen)
+
+        yield start
+
+
+def test_a_step_with_an_input_starts_nothing(start):
+    assert "starts" not in start().begin("hang")
+
+
+def test_without_the_mark_a_function_runs_within_its_step(start):
+    process = start()
+    reply = process.step(process.begin("quick"), resident=False)
+    assert "defer" not in reply and reply["state"]["next"]["status"] == "ok"
+
+
+@pytest.mark.parametrize("again", [{}, {"branch": "rewound"}])
+def test_a_repeated_or_rewound_step_replaces_its_function(start, again):
+    process = start()
+    state = process.begin("hang")
+    process.step(state)
+    process.prints("began")
+    assert process.step(state, **again)["defer"]
+    process.prints("interrupted")
+    process.prints("began")
+
+
+def test_a_result_outlasts_a_step_that_is_not_committed(start):
+    process = start()
+    state = process.step(process.begin("quick"))["state"]
+    process.prints("requested")
+    process.expect({"wake": "t/r"})
+    for _ in range(2):
+        assert process.step(state, number=3)["state"]["next"]["status"] == "ok"
+
+
+def test_a_late_interrupt_spares_the_new_branch(start):
+    process = start()
+    state = process.step(process.begin("hang"))["state"]
+    process.write({"interrupt": "t/r", "branch": "old"})
+    assert process.step(state, number=3)["state"] == state
+
+
+def test_a_run_that_does_not_come_loses_its_turn(start):
+    process = start("jobs.MAX_IN_FLIGHT, jobs.TURN_SECONDS = 1, 0.01")
+    states = [process.step(process.begin("hang", run), run=run)["state"] for run in ("r", "paused", "last")]
+    assert ["starts" in state for state in states] == [True, False, False]
+
+    process.write({"interrupt": "t/r", "branch": "b"})
+    process.expect({"wake": "t/last"})
+    process.step(states[2], run="last", number=3)
+    process.prints("began", "last")
+
+
+def test_a_thread_that_hangs_ends_the_process(start):
+    process = start("job.MAX_SECONDS = job.GRACE_SECONDS = 0.01")
+    process.step(process.begin("block"))
+    assert process.popen.wait() == 1 and b"ctx.run block hangs" in process.popen.stderr.read()
+
+
+@pytest.mark.parametrize("function", ["hang", "block"])
+def test_the_process_exits_without_waiting_for_its_functions(start, function):
+    process = start()
+    process.step(process.begin(function))
+    process.popen.stdin.close()
+    assert (process.popen.wait(), process.popen.stderr.read()) == (0, b"")
