@@ -99,6 +99,14 @@ test("results are recorded in the order of their ends, and survive a lost step",
   assert.deepEqual([(await app.step()).next, app.gates.started, app.jobs.runs.size], ["done", ["a", "b"], 0]);
 });
 
+test("a result is recorded before an earlier error pauses the run", async () => {
+  const app = new Process((ctx, f) => ctx.gather(ctx.run(Number, "x"), ctx.run(f)));
+  await app.start("r");
+  await app.open("r");
+  assert.equal((await app.step()).state.next.data, "r");
+  assert.equal((await app.step()).error.code, "pause");
+});
+
 test("a repeated request and another branch start the function again", async () => {
   for (const fields of [{ id: "2" }, { branch: "rewound" }]) {
     const app = new Process(one);

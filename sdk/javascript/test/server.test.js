@@ -121,7 +121,7 @@ test("the resident process reports a function's output and end, and exits withou
   app.write({ interrupt: "default/r", branch: "other" });
   assert.deepEqual(await ask({ id: "check", state, resident: undefined, replay: "check" }), { id: "check" });
   app.write({ interrupt: "default/r", branch: "b" });
-  assert.deepEqual([await app.read(), await app.read()], [output("interrupted"), { wake: "default/r" }]);
+  assert.deepEqual([await app.read(), await app.read()], [{ wake: "default/r" }, output("interrupted")]);
 
   assert.equal((await ask({ id: "3", state })).defer, true);
   assert.equal(await app.end(), "loading\n");

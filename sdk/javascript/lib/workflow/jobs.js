@@ -190,10 +190,10 @@ export class Jobs {
       run.jobs.delete(id);
       run.jobs.set(id, job);
       job.cancelExpiry = later(this.#limits.outcomeMs, () => this.#forget(run, id));
+      this.#wake(run.key);
     }
 
     this.#inFlight--;
-    this.#wake(run.key);
     this.#offerPlaces();
   }
 
@@ -202,8 +202,11 @@ export class Jobs {
    * @param {string} id
    */
   #forget({ key, jobs }, id) {
-    jobs.get(id)?.cancelExpiry();
-    jobs.get(id)?.interrupt();
+    const job = /** @type {Job} */ (jobs.get(id));
+    job.cancelExpiry();
+    job.interrupt();
+    if (!job.outcome) this.#wake(key); // the step that interrupts it may not be committed
+
     jobs.delete(id);
     if (jobs.size === 0) this.runs.delete(key);
   }
@@ -241,9 +244,13 @@ export class Jobs {
   }
 }
 
-/** @param {RunJobs} run */
+/**
+ * Results come before errors, because a paused run could lose them.
+ * @param {RunJobs} run
+ */
 function firstEnded({ jobs }) {
-  return [...jobs.values()].find((job) => job.outcome);
+  const ended = [...jobs.values()].filter((job) => job.outcome);
+  return ended.find((job) => job.outcome?.entry) ?? ended.at(0);
 }
 
 /**
