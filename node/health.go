@@ -38,14 +38,15 @@ func damageCheck(db *database) func(context.Context) (degraded string, err error
 	}
 }
 
-// checkAgents is the readiness check that names the unavailable agents, and the apps that a restart would break.
+// checkAgents is the readiness check that names the unavailable agents, and the apps that are overloaded or that a
+// restart would break.
 func (n *Node) checkAgents(context.Context) (degraded string, err error) {
 	var all []string
 	if outages := n.executor.Outages(); outages != "" {
 		all = append(all, outages)
 	}
 	if apps := n.o.apps.Checker; apps != nil {
-		all = append(all, apps.FailedReloads()...)
+		all = append(append(all, apps.FailedReloads()...), apps.Overloaded()...)
 	}
 	return strings.Join(all, "; "), nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"postrider/agent"
 	"postrider/internal/host/kind"
@@ -131,4 +132,14 @@ func (p *pool) switchCode(f func(last map[runKey]reply) error) error {
 		p.switches.Add(1)
 	}
 	return err
+}
+
+// Overloaded describes each app whose functions have been waiting for their turns for a minute.
+func (s *Set) Overloaded() (all []string) {
+	for _, a := range s.Apps {
+		if a.pool.FullFor() > time.Minute {
+			all = append(all, "app "+a.Name+" has reached its limit on functions of ctx.run, and further ones are waiting")
+		}
+	}
+	return all
 }

@@ -173,7 +173,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	return a.effects, a.err
 }
 
-// exchange sends a step to a process, or to another if that one has retired. It returns a fault as the result's err.
+// exchange sends a step to a process, or to another if that one has retired. A fault is also the result's err.
 func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire func() (*process, error)) result {
 	for ctx.Err() == nil {
 		p, err := acquire()
@@ -202,7 +202,7 @@ func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire
 		case a.unread:
 			return result{err: e.failedStart(s, a.fault)}
 		case !errors.Is(a.fault, errRetired):
-			return result{err: a.fault}
+			return result{err: a.fault, fault: a.fault}
 		}
 	}
 	return result{err: context.Cause(ctx)}

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"strings"
 	"sync"
+	"time"
 )
 
-// notice is a line that a resident process writes about a run's functions. It names the run as TENANT/RUN.
+// notice is a line that a resident process writes about its functions. It names a run as TENANT/RUN.
 type notice struct {
 	Wake string
+	Full *bool // functions have begun or ceased to wait for a place
 
 	Output     *string
 	Run, Agent string
@@ -32,14 +34,21 @@ func (p *process) handleNotice(line []byte) bool {
 	if !p.resident.Load() || json.Unmarshal(line, &n) != nil {
 		return false
 	}
-	if n.Output == nil {
-		p.wake(n.Wake)
-		return n.Wake != ""
-	}
 
-	if text := (*n.Output)[:min(len(*n.Output), maxLogLine)]; p.logLimit.Allow(text, p.reportDropped) {
-		tenant, run, _ := strings.Cut(n.Run, "/")
-		p.stepLog.Info("agent stderr", "agent", n.Agent, "tenant", tenant, "run", run, "text", text)
+	switch {
+	case n.Wake != "":
+		p.wake(n.Wake)
+	case n.Full != nil && *n.Full:
+		p.fullSince.Store(new(time.Now()))
+	case n.Full != nil:
+		p.fullSince.Store(nil)
+	case n.Output != nil:
+		if text := (*n.Output)[:min(len(*n.Output), maxLogLine)]; p.logLimit.Allow(text, p.reportDropped) {
+			tenant, run, _ := strings.Cut(n.Run, "/")
+			p.stepLog.Info("agent stderr", "agent", n.Agent, "tenant", tenant, "run", run, "text", text)
+		}
+	default:
+		return false
 	}
 	return true
 }

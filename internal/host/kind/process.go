@@ -43,9 +43,10 @@ type process struct {
 
 	decoding atomic.Bool // readStdout is handling a line
 
-	resident atomic.Bool
-	wakes    wakes
-	reading  context.Context // ends when readStdout handles no further line; only that accesses this field
+	resident  atomic.Bool
+	fullSince atomic.Pointer[time.Time] // see Shared.FullFor
+	wakes     wakes
+	reading   context.Context // ends when readStdout handles no further line; only that accesses this field
 
 	mu    sync.Mutex
 	call  *call // the step in flight, until its reply arrives

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -31,9 +32,7 @@ func (s Shared) ResidentStep(ctx context.Context, step agent.Step) (_ agent.Effe
 			done <- result{err: err}
 			return
 		}
-		done <- s.exchange(context.WithoutCancel(ctx), step, frame, func() (*process, error) {
-			return s.acquireResident(ctx)
-		})
+		done <- s.exchangeWithResident(ctx, step, frame)
 	})
 
 	select {
@@ -42,6 +41,42 @@ func (s Shared) ResidentStep(ctx context.Context, step agent.Step) (_ agent.Effe
 	case <-ctx.Done():
 		return agent.Effects{}, nil, stepError(step, context.Cause(ctx))
 	}
+}
+
+// exchangeWithResident takes a step. Any run's function may block or crash the process, so a fault counts against the step
+// only if a process without functions has it too. The caller has the turn.
+func (e *Exec) exchangeWithResident(ctx context.Context, step agent.Step, frame []byte) result {
+	for {
+		isNew := false
+		a := e.exchange(context.WithoutCancel(ctx), step, frame, func() (*process, error) {
+			if p := e.currentResident(ctx); p != nil {
+				return p, nil
+			}
+			isNew = true
+			return e.newResident(ctx)
+		})
+		if a.fault == nil || isNew || e.isClosing() {
+			return a
+		}
+
+		if errors.Is(a.fault, ErrNoReply) {
+			a.fault = fmt.Errorf("no reply for %v; an async function of ctx.run must not block", e.o.StepTimeout)
+		}
+		e.log.Warn("the resident process has failed; its functions start again", "err", a.fault)
+	}
+}
+
+// FullFor returns how long functions have been waiting for a place in the resident process without a break.
+func (s Shared) FullFor() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.resident != nil {
+		if since := s.resident.fullSince.Load(); since != nil {
+			return time.Since(*since)
+		}
+	}
+	return 0
 }
 
 // Interrupt tells the resident process, if there is one, that a branch will take no further step. It does not block.
@@ -83,15 +118,18 @@ func (e *Exec) inResidentTurn(ctx context.Context, f func(error)) {
 	})
 }
 
-// acquireResident returns the resident process, or makes one of the pool's the resident. The caller has the turn.
-func (e *Exec) acquireResident(ctx context.Context) (*process, error) {
+// currentResident is awaitResident, but with ExecOptions.Reload it stops a process whose files have been edited.
+func (e *Exec) currentResident(ctx context.Context) *process {
 	p := e.awaitResident(ctx)
-	if p != nil && (!e.o.Reload || p.version == e.watcher.current()) {
-		return p, nil
-	}
-	if p != nil {
+	if p != nil && e.o.Reload && p.version != e.watcher.current() {
 		e.stop(ctx, []*process{p})
+		return nil
 	}
+	return p
+}
+
+// newResident makes one of the pool's processes the resident. It leaves the spare one to the other agents.
+func (e *Exec) newResident(ctx context.Context) (*process, error) {
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("wait for the resident process: %w", context.Cause(ctx))
 	}

@@ -13,8 +13,13 @@ import (
 const residentScript = `while IFS= read -r line; do
 	case $line in
 	*'"interrupt":"t/r"'*) echo '{"output":"interrupted","run":"t/r","agent":"a"}'; continue ;;
+	*'"id":"victim"'*) [ -z "$used" ] || exit 3 ;;
+	*'"id":"poison"'*) exit 3 ;;
+	*'"id":"full"'*) echo '{"full":true}' ;;
+	*'"id":"room"'*) echo '{"full":false}' ;;
 	*'"id":"slow"'*) echo '{"log":"in flight"}'; until [ -e "$gate" ]; do sleep 0.01; done ;;
 	esac
+	used=1
 	echo "${line%%,\"tenant\"*},\"state\":$$,\"next\":\"continue\",\"defer\":true}"
 	case $line in
 	*'"id":"wake"'*) echo '{"wake":"t/r"}' ;;
@@ -89,6 +94,29 @@ func TestResidentProcessTakesOtherStepsOnlyAtTheLimit(t *testing.T) {
 		testkit.Must(t, err)
 		if (string(effects.State) == resident) != (procs == 1) {
 			t.Errorf("limit %d: the resident process is %s, and the lamp's is %s", procs, resident, effects.State)
+		}
+	}
+}
+
+func TestCrashCountsAgainstAStepOnlyWithoutOtherFunctions(t *testing.T) {
+	t.Parallel()
+	h, _ := newResidentHost(t, 2)
+	first, _ := h.residentStep("first")
+	if next, _ := h.residentStep("victim"); next == first {
+		t.Error("the process has not crashed")
+	}
+
+	_, _, err := Shared{h.Exec}.ResidentStep(t.Context(), step("poison"))
+	checkError(t, err, "exit status 3")
+}
+
+func TestResidentProcessReportsThatItIsFull(t *testing.T) {
+	t.Parallel()
+	h, _ := newResidentHost(t, 2)
+	for _, input := range []string{"first", "full", "room"} {
+		h.residentStep(input)
+		if d := (Shared{h.Exec}).FullFor(); (d > 0) != (input == "full") {
+			t.Errorf("after %s, it has been full for %v", input, d)
 		}
 	}
 }

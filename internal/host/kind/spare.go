@@ -102,7 +102,7 @@ func (e *Exec) awaitRelease(ctx context.Context, limit time.Duration, while func
 func (e *Exec) releasesSoon(except string) bool {
 	return e.hasProcess(func(p *process) bool {
 		u, c := &p.usage, p.inFlight()
-		return u.busy && u.started && time.Since(u.since) < maxSpareWait &&
+		return p != e.resident && u.busy && u.started && time.Since(u.since) < maxSpareWait &&
 			(c == nil || c.step.Input != nil && c.step.Agent != except)
 	})
 }
