@@ -13,6 +13,7 @@ import { Gates, request } from "./support.js";
 class Process {
   gates = new Gates();
   wakes = [];
+  full = [];
   states = {};
   executions = 0;
   ids = 0;
@@ -25,7 +26,7 @@ class Process {
     });
     this.program = programs.get(app);
     this.cache = new Cache(cacheBytes);
-    const host = { keyOf: ({ run }) => run, wake: (run) => this.wakes.push(run) };
+    const host = { keyOf: ({ run }) => run, wake: (run) => this.wakes.push(run), full: (is) => this.full.push(is) };
     this.jobs = new Jobs(host, { backsOff: false, ...limits });
   }
 
@@ -141,6 +142,10 @@ test("runs wait their turn without staying in memory", async () => {
   for (const run of ["c", "b"]) await app.step(run);
   await app.open("b");
   assert.deepEqual([app.gates.started, app.wakes.at(-1)], [["a", "b"], "c"]);
+
+  assert.deepEqual(app.full, [true]);
+  for (const run of ["c", "d"]) app.jobs.interrupt(run, "b");
+  assert.deepEqual(app.full, [true, false]);
 });
 
 test("neither an interrupted function nor an absent run holds a place forever", async () => {

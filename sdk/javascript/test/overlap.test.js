@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn, setTimeout as delay } from "node:timers/promises";
-import { App, Paused, Sim, Timeout } from "../index.js";
+import { App, Failure, Paused, Sim, Timeout } from "../index.js";
 import { Gates, assertPaused, warningsOf } from "./support.js";
 
 function build(flow, { strict, ...options } = {}) {
@@ -236,4 +236,32 @@ test("a function that runs during a step escapes the step's patches", async () =
   const { sim } = await start(flow, { functionWait: "1m" });
   assert.ok(patched > 0);
   assert.deepEqual(eventsOf(sim), ["workflow.done"]);
+});
+
+test("Sim returns although timers keep starting functions", async () => {
+  const app = new App();
+  app.workflow("w", { concurrent: true }, async (ctx) => {
+    const timed = ctx.with({ timeout: "20ms" });
+    for (;;) await timed.run(() => new Promise(() => {})).catch(() => {});
+  });
+  const sim = new Sim(app, {}, { functionWait: "200ms" });
+  await sim.send("w", "r", "start");
+  assert.ok(sim.state("r").journal.length < 15);
+});
+
+test("functions start after a gather has failed in an app that is not strict", async () => {
+  const app = new App();
+  app.workflow("w", { concurrent: true }, async (ctx) => {
+    const water = async () => {
+      ctx.publish("valve", "open");
+      await ctx.sleep("1h");
+      ctx.publish("valve", await ctx.run(() => "closed"));
+    };
+    const refuse = () => Promise.reject(new Failure("no"));
+    await ctx.gather(ctx.run(refuse), water());
+  });
+  const sim = new Sim(app);
+  await sim.send("w", "r", "start");
+  await sim.advance("1h");
+  assert.deepEqual([sim.messages.at(-1).payload, sim.status("r")], ["closed", "failed"]);
 });

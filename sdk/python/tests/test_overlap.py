@@ -10,6 +10,7 @@ import pytest
 
 from postrider import App, Failure, Paused, Sim
 from postrider._agents.tool import on_loop
+from postrider._sim import functions as _functions
 from postrider._workflow import job as _job, jobs as _jobs
 
 
@@ -304,3 +305,43 @@ def test_a_journal_replays_after_the_declaration_has_changed(concurrent):
     sim.deploy(app_of(flow, concurrent=not concurrent), force=False)
     sim.send("flow", "r", "go")
     assert sim.status("r") == "done" and sorted(requests) == [0, 1, 2]
+
+
+def test_sim_returns_although_timers_keep_starting_functions():
+    async def flow(ctx):
+        while True:
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(ctx.run(Hang().run), 0.02)
+
+    assert len(start(flow, wait=0.2).state("r")["journal"]) < 15
+
+
+def test_functions_start_after_a_gather_has_failed_in_an_app_that_is_not_strict():
+    def refuse():
+        raise Failure("no")
+
+    async def branch(ctx):
+        ctx.publish("valve", "open")
+        await ctx.sleep("1h")
+        ctx.publish("valve", await ctx.run(str, "closed"))
+
+    async def flow(ctx):
+        await ctx.gather(ctx.run(refuse), branch(ctx))
+
+    app = App()
+    app.workflow(concurrent=True)(flow)
+    sim = Sim(app)
+    sim.send("flow", "r", "start")
+    sim.advance("1h")
+    assert sim.messages == [("valve", "open"), ("valve", "closed")] and sim.status("r") == "failed"
+
+
+def test_a_slow_function_does_not_use_up_the_next_timeout(monkeypatch):
+    wait, delays = _functions.Functions.wait, [7200]
+    monkeypatch.setattr(_functions.Functions, "wait", lambda *args: (wait(*args)[0], delays.pop() if delays else 0))
+
+    async def flow(ctx):
+        await ctx.run(str)
+        return await asyncio.wait_for(ctx.run(asyncio.sleep, 0.05, "in time"), 3600)
+
+    assert start(flow).result("r") == "in time"

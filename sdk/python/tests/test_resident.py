@@ -145,3 +145,12 @@ def test_the_process_exits_without_waiting_for_its_functions(start, function):
     process.step(process.begin(function))
     process.popen.stdin.close()
     assert (process.popen.wait(), process.popen.stderr.read()) == (0, b"")
+
+
+def test_a_run_that_is_ended_by_force_leaves_the_queue(start):
+    process = start("jobs.MAX_IN_FLIGHT = 1")
+    for run in ("r", "ended"):
+        process.step(process.begin("hang", run), run=run)
+    process.expect({"full": True})
+    process.write({"interrupt": "t/ended", "branch": "b"})
+    process.expect({"full": False})

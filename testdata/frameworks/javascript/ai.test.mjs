@@ -333,3 +333,21 @@ test("a tool cannot change a context that all runs share", async () => {
   assert.match((await run({ tools: { pay: { ...pay, execute } }, toolsContext }, [PAY])).error("r"), /all runs/);
   assert.equal(toolsContext.pay.count, 0);
 });
+
+test("the end of a concurrent workflow aborts the request of an agent that has lost a race", async () => {
+  const app = new App();
+  const agent = agentOf(app, { tools: { pay } });
+  let hang, closed;
+  const hanging = new Promise((resolve) => (hang = resolve));
+  const watch = (_, response) => (closed = once(response, "close"));
+  app.workflow("support", { concurrent: true }, (ctx, prompt) =>
+    Promise.race([agent.generate({ prompt }), ctx.run(() => hanging.then(() => "late"))]),
+  );
+
+  server.on("request", watch);
+  const sim = await start(app, [PAY, hang]);
+  server.off("request", watch);
+  assert.equal(sim.result("r"), "late");
+  assert.deepEqual([sim.calls, sim.events.length], [["pay"], 1]);
+  await closed;
+});

@@ -79,6 +79,7 @@ class Server {
     return new Jobs({
       keyOf: ({ tenant, run }) => `${tenant}/${run}`,
       wake: (run) => this.#send(JSON.stringify({ wake: run })),
+      full: (full) => this.#send(JSON.stringify({ full })),
       output: (run, agent) => new Lines((output) => this.#send(JSON.stringify({ output, run, agent }))),
     });
   }

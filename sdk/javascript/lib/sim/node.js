@@ -316,12 +316,13 @@ export class SimNode {
   async settle() {
     if (this.stopped !== undefined) return;
 
+    const begin = this.now;
     let [now, since] = [this.now, this.resident.waited];
     this.#steps = 0;
     do {
       await this.#work();
       if (this.now !== now) [now, since] = [this.now, this.resident.waited];
-    } while (await this.resident.wait(since));
+    } while (await this.resident.wait(since, begin));
   }
 
   /** Takes steps and performs calls until nothing more is due. */

@@ -4,8 +4,7 @@ import { Jobs } from "../workflow/jobs.js";
 
 const { setImmediate, setTimeout, clearTimeout } = globalThis; // a test may replace them with fakes
 
-const STILL_RUNNING =
-  "a function of ctx.run is still in flight, and the Sim continues without its result; to wait longer, set functionWait";
+const STILL_RUNNING = "a function of ctx.run is still in flight; to wait longer for its result, set functionWait";
 
 export class Resident {
   jobs;
@@ -40,8 +39,9 @@ export class Resident {
   /**
    * Waits until a function ends or a timer's delay has passed in real time. It reports whether the Sim should continue.
    * @param {number} since The value of waited when the clock last moved, or the Sim began to settle.
+   * @param {number} begin The clock when the Sim began to settle. Timers could keep starting functions forever.
    */
-  async wait(since) {
+  async wait(since, begin) {
     const node = this.#node;
     if (this.jobs.isIdle) return node.hasWork;
 
@@ -50,7 +50,7 @@ export class Resident {
 
     const [start, began] = [performance.now(), this.#latestBegin()];
     const left = began + this.#limit - start;
-    if (left <= 0) {
+    if (left <= 0 || node.now - begin > this.#limit) {
       if (began > -Infinity) node.warn(STILL_RUNNING);
       return false;
     }

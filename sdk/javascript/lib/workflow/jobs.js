@@ -12,6 +12,7 @@ import { Job, later } from "./job.js";
 /**
  * @typedef {object} Host
  * @property {(run: string) => void} wake
+ * @property {(full: boolean) => void} [full] Runs have begun or ceased to wait for a place.
  * @property {(request: Fields) => string} keyOf Names a request's run.
  * @property {(run: string, agent: string) => import("../base/scope.js").Output} [output] Is called for each function.
  */
@@ -44,6 +45,7 @@ export class Jobs {
   #host;
   #limits;
   #inFlight = 0;
+  #full = false;
   /** @type {Set<string>} The runs that wait for a place, oldest first. */
   #queue = new Set();
   /** @type {Map<string, () => void>} The runs that have a place reserved, each with a function that cancels its timer. */
@@ -105,6 +107,7 @@ export class Jobs {
     const held = this.#held ?? [];
     this.#held = undefined;
     for (const action of held) action();
+    this.#reportFull();
   }
 
   /**
@@ -235,6 +238,13 @@ export class Jobs {
     this.#queue.delete(key);
     this.#reserved.get(key)?.();
     if (this.#reserved.delete(key)) this.#offerPlaces();
+    if (!this.#held) this.#reportFull(); // a step may join the queue again
+  }
+
+  #reportFull() {
+    const full = this.#queue.size + this.#reserved.size > 0;
+    if (full !== this.#full) this.#host.full?.(full);
+    this.#full = full;
   }
 
   /** @param {string} key */

@@ -40,6 +40,8 @@ export class Step {
   jobs;
   /** @type {ReadonlyMap<string, unknown> | undefined} The run's functions that are in flight or have an outcome. */
   functions;
+  /** The step may start functions. */
+  mayExecute = false;
 
   /**
    * @param {import("./agent.js").WorkflowAgent} agent
@@ -70,11 +72,6 @@ export class Step {
   get waitsLong() {
     for (const { brief, kind } of this.execution.open.values()) if (brief || kind === "turn") return false;
     return !this.journal.next && !this.lifecycle.ending;
-  }
-
-  /** A step with an input could become a dead letter if a function fails, and effects should not wait for one. */
-  get mayExecute() {
-    return this.request.input === null && Object.keys(this.reply.fields).length === 0;
   }
 
   /**
@@ -143,6 +140,8 @@ export class Step {
     const { execution, journal } = this;
     if (journal.live) await execution.gathers.afterInput(this);
 
+    // A step with an input could become a dead letter if a function fails, and effects should not wait for one.
+    this.mayExecute = this.request.input === null && Object.keys(this.reply.fields).length === 0;
     if (this.mayExecute && !this.jobs) await this.#executeRun(heartbeat);
 
     execution.gathers.afterStep();

@@ -26,7 +26,7 @@ class Functions:
         def take() -> Any:
             reply = answer()
             self._runs[_key(run)] = run
-            if reply.get("defer"):
+            if "error" not in reply:
                 self._woken.pop(_key(run), None)
             return reply
 
@@ -38,10 +38,10 @@ class Functions:
     def close(self) -> None:
         on_loop(self.jobs.close)
 
-    def wait(self, seconds: float) -> list[Run] | None:
-        """Returns the runs that are woken within a time, or None if no function is worth waiting for."""
-        woken: list[Run] | None = finish(self._wait(seconds))
-        return woken
+    def wait(self, seconds: float) -> tuple[list[Run] | None, float]:
+        """Returns the runs that are woken within a time, or None if no function is worth a wait, and the time taken."""
+        began = time.monotonic()
+        return finish(self._wait(seconds)), time.monotonic() - began
 
     async def _wait(self, seconds: float) -> list[Run] | None:
         await asyncio.sleep(0)  # an interrupted function gets to its finally block

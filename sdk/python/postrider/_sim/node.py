@@ -8,10 +8,9 @@ import heapq
 import itertools
 import math
 import sys
-import time
 from collections import deque
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Callable
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
 from .._agents.handler import CONNECTED, EVERY_RUN
 from .._agents.subscription import Schedule
@@ -33,6 +32,7 @@ if TYPE_CHECKING:
 
 _MAX_STEPS_AT_ONCE = 100_000
 _DEDUP_WINDOW = "7d"
+_IN_FLIGHT = "a function of ctx.run is still in flight; to wait longer for its result, set function_wait"
 
 # A node retries an unattended workflow's step without limit. The SDK gives the code up in fewer attempts than these.
 _MAX_UNATTENDED_ATTEMPTS = 10
@@ -40,6 +40,14 @@ _MAX_UNATTENDED_ATTEMPTS = 10
 
 class Paused(Exception):
     """A step has failed, so that a node would pause its run, or wait for other code. The message has the traceback."""
+
+
+class _Timer(NamedTuple):
+    time: datetime
+    number: int
+    action: Callable[[], None]
+    input: Input | None  # that the action delivers
+    waited: float  # Node._waited when it was set
 
 
 class Node:
@@ -65,10 +73,11 @@ class Node:
         self._cache = Cache()  # emptied before Sim returns, or finally blocks would run at some point of another test
         self._function_wait = function_wait
         self._functions: Functions | None = None
-        self._waited = 0.0  # the real seconds for functions since the clock has last moved
+        self._waited = 0.0  # for functions, in real seconds
+        self._waited_before = 0.0  # the part of that from before the clock's last move
         self._starting = False  # some overdue timers still wait
         self._active: dict[tuple[str, str], Run] = {}  # the runs that may have something to do
-        self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
+        self._timers: list[_Timer] = []
         self._delayed: dict[Input, None] = {}  # the commands that are not due yet, as an ordered set
         self._schedules: set[Schedule] = set()
         self._failures: list[str] = []
@@ -113,11 +122,15 @@ class Node:
         with contextlib.closing(self._cache):
             if self._functions is not None:  # one may have ended since the last call
                 self._settle()
-            while self._timers and self._timers[0][0] <= end:
-                self.record.now, _, action = heapq.heappop(self._timers)
-                action()
+            while self._timers and self._timers[0].time <= end:
+                self._fire_timer()
                 self._settle()
             self.record.now = max(self.now, end)
+
+    def _fire_timer(self) -> None:
+        timer = heapq.heappop(self._timers)
+        self.record.now, self._waited_before = timer.time, self._waited
+        timer.action()
 
     def lose_functions(self) -> None:
         """Acts as the end of the resident process."""
@@ -132,28 +145,34 @@ class Node:
                 run.deferred = False
                 self.wake(run)
 
-    def _await_functions(self) -> bool:
+    def _await_functions(self, start: datetime) -> bool:
         """Waits in real time until a function ends or a timer is due. It returns false if there is nothing to wait for."""
         if self._functions is None or self._failures:
             return False
 
-        gap = (self._timers[0][0] - self.now).total_seconds() if self._timers else math.inf
-        began = time.monotonic()
-        woken = self._functions.wait(gap - self._waited)
-        self._waited += time.monotonic() - began
+        left = self._real_seconds_to_timer()
+        is_endless = (self.now - start).total_seconds() > self._function_wait  # timers keep starting functions
+        woken, seconds = (None, 0.0) if is_endless else self._functions.wait(left)
         if woken is None:
-            for run in [run for run in self.runs.values() if run.deferred and run.status == "idle"]:
-                self._warn(
-                    f"a function of {run.agent} is still in flight; Sim(function_wait=...) sets how long to wait"
-                )
+            if any(run.deferred and run.status == "idle" for run in self.runs.values()):
+                self._warn(_IN_FLIGHT)
             return False
 
+        self._waited += seconds
         self._end_deferrals(woken)
-        if self._waited >= gap:
-            self.record.now, _, action = heapq.heappop(self._timers)
-            self._waited -= gap
-            action()
+        if seconds >= left:
+            self._fire_timer()
         return True
+
+    def _real_seconds_to_timer(self) -> float:
+        """The time before a timer was set does not count, or one slow function would make the next time out."""
+        while self._timers and (input := self._timers[0].input) and not input.pending:
+            heapq.heappop(self._timers).action()
+        if not self._timers:
+            return math.inf
+
+        timer = self._timers[0]
+        return (timer.time - self.now).total_seconds() - (self._waited - max(self._waited_before, timer.waited))
 
     def resume(self, run: Run) -> None:
         run.broken, run.status, run.error = False, "idle", ""
@@ -206,8 +225,8 @@ class Node:
             known = ", ".join(self.program.agents) or "none"
             raise ValueError(f"the app has no agent {agent}; it has {known}; give Sim any other app too, or a fake")
 
-    def at(self, time: datetime, action: Callable[[], None]) -> None:
-        heapq.heappush(self._timers, (time, next(self.ids), action))
+    def at(self, time: datetime, action: Callable[[], None], input: Input | None = None) -> None:
+        heapq.heappush(self._timers, _Timer(time, next(self.ids), action, input, self._waited))
 
     def after(self, duration: str) -> datetime:
         return self.now + timedelta(seconds=_time.seconds(duration))
@@ -306,13 +325,13 @@ class Node:
             self._settle()
 
     def _settle(self) -> None:
-        self._waited = 0
+        self._waited_before, start = self._waited, self.now
         for _ in range(_MAX_STEPS_AT_ONCE):
             if self._starting and not self._active:
                 self._starting, self._active = False, dict(self.runs)
             if not self._active and self.stopped is None:  # the interrupted runs have had their turn
                 self._triggers.release_ticks()
-            if not self._active and self._await_functions():
+            if not self._active and self._await_functions(start):
                 continue
             if not self._active or self.stopped is not None:
                 break
@@ -545,7 +564,7 @@ class Node:
             forwarded = "from" in cause and self._broker.feeds(cause["from"]["agent"])
             input.follows_forwarded = forwarded or self._broker.feeds(input.agent)
             self._delayed[input] = None
-            self.at(due, functools.partial(self.arrive, input))
+            self.at(due, functools.partial(self.arrive, input), input)
 
 
 def _awaits_results(run: Run, reply: Object) -> bool:

@@ -133,9 +133,12 @@ async def on_thread(function: Callable[[], Any]) -> Any:
         except asyncio.CancelledError as error:
             cancellation = error
 
+    if (failure := outcome.exception()) is not None:
+        raise cancellation or failure
     if cancellation is None:
         return outcome.result()
-    if outcome.exception() is None and isinstance(outcome.result(), Coroutine):
+
+    if isinstance(outcome.result(), Coroutine):
         outcome.result().close()
     raise cancellation
 

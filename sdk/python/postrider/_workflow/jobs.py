@@ -28,8 +28,9 @@ class Jobs:
         # A run waits for its turn without a job, because that would keep its workflow in memory.
         self._queue: dict[str, None] = {}
         self._turns: dict[str, asyncio.TimerHandle] = {}
+        self._full = False  # as the node knows it
 
-    def advance(self, step: Step) -> Object:
+    def advance(self, step: Step, may_execute: bool) -> Object:
         """Interrupts, collects and starts the functions of a step's run. It returns further fields for the reply."""
         request, journal, execution = step.request, step.journal, step.execution
         run = f"{request['tenant']}/{request['run']}"
@@ -45,15 +46,14 @@ class Jobs:
 
         missing = [id for id in wanted if id not in self._of(run)]
         if request["input"] is None and journal.next is None:
-            self._collect(step, run)
+            self._collect(step, run, may_execute)
 
-        # An input may still be rolled back, and effects are committed before the functions that follow them.
-        if request["input"] is None and not step.reply.fields:
+        if may_execute:
             if exhausted := [id for id in missing if journal.starts.get(id, 0) >= MAX_STARTS]:
                 return _give_up(step, exhausted)
             self._start_all(step, run, missing)
         elif not missing:
-            self._start_all(step, run, [])
+            self._leave_queue(run)
         elif run not in self._queue:
             return {}
 
@@ -64,6 +64,7 @@ class Jobs:
         for id, job in list(self._of(run).items()):
             if job.branch == branch:
                 self._forget(run, id)
+        self._leave_queue(run)  # the node wakes the run, so a new branch joins again
 
     def close(self) -> None:
         for run, jobs in list(self._runs.items()):
@@ -77,7 +78,7 @@ class Jobs:
     def _of(self, run: str) -> dict[str, Job]:
         return self._runs.get(run, {})
 
-    def _collect(self, step: Step, run: str) -> None:
+    def _collect(self, step: Step, run: str, may_fail: bool) -> None:
         """Records the oldest result. Its job stays until the operation closes, because the step may not be committed."""
         ended = [(id, job) for id, job in self._of(run).items() if job.ended]
         for _, job in ended:
@@ -86,7 +87,7 @@ class Jobs:
                 step.journal.next = None if job.fresh else job.outcome
                 return
 
-        if ended and not step.reply.fields:
+        if ended and may_fail:
             for id, _ in ended:  # so that one resume repeats them all
                 self._forget(run, id)
             raise cast(BaseException, ended[0][1].outcome)
@@ -113,19 +114,28 @@ class Jobs:
 
         if len(ids) > room:
             self._queue[run] = None
+            self._give_turns()
         else:
-            self._queue.pop(run, None)
+            self._leave_queue(run)
+
+    def _leave_queue(self, run: str) -> None:
+        self._queue.pop(run, None)
+        if run in self._turns:
+            self._turns.pop(run).cancel()
         self._give_turns()
 
     def _room(self) -> int:
         return MAX_IN_FLIGHT - len(self._running) - len(self._turns)
 
-    def _give_turns(self, expired: str = "") -> None:
-        self._turns.pop(expired, None)
+    def _give_turns(self) -> None:
         while self._queue and self._room():
             del self._queue[run := next(iter(self._queue))]
-            self._turns[run] = asyncio.get_running_loop().call_later(TURN_SECONDS, self._give_turns, run)
+            self._turns[run] = asyncio.get_running_loop().call_later(TURN_SECONDS, self._leave_queue, run)
             self._notify({"wake": run})
+
+        if self._full != bool(self._queue or self._turns) and not self._simulated:
+            self._full = not self._full
+            self._notify({"full": self._full})
 
     def _start(self, step: Step, run: str, id: str) -> None:
         def log(text: str) -> None:

@@ -219,11 +219,12 @@ class Step:
             self.execution.gathers.after_input(self)
 
         # A step with an input could become a dead letter if the function fails, and effects should not wait for it.
-        if self.request["input"] is None and not self.reply.fields and self.jobs is None:
+        may_execute = self.request["input"] is None and not self.reply.fields
+        if may_execute and self.jobs is None:
             self._execute_run()
 
         self.execution.gathers.after_step()
-        return self._conclude()
+        return self._conclude(may_execute)
 
     def abort(self, entry: Object, result_handled: bool) -> Object:
         """Takes the step without the code. result_handled says that the code has registered an undo for the input."""
@@ -493,8 +494,8 @@ class Step:
     def _waiting(self) -> list[str]:
         return [str(waiting) for waiting in self.execution.open.values()] if self.started else ["start"]
 
-    def _conclude(self) -> Object:
-        deferral = {} if self.jobs is None else self.jobs.advance(self)
+    def _conclude(self, may_execute: bool = False) -> Object:
+        deferral = {} if self.jobs is None else self.jobs.advance(self, may_execute)
         return {**self.reply.fields, **self._next(), **deferral, "cancellable": True}
 
     def _next(self) -> Object:

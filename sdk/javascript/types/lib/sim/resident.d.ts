@@ -12,8 +12,9 @@ export class Resident {
     /**
      * Waits until a function ends or a timer's delay has passed in real time. It reports whether the Sim should continue.
      * @param {number} since The value of waited when the clock last moved, or the Sim began to settle.
+     * @param {number} begin The clock when the Sim began to settle. Timers could keep starting functions forever.
      */
-    wait(since: number): Promise<boolean>;
+    wait(since: number, begin: number): Promise<boolean>;
     #private;
 }
 import { Jobs } from "../workflow/jobs.js";

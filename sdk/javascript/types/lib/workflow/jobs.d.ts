@@ -31,6 +31,10 @@ export class Jobs {
 export type Host = {
     wake: (run: string) => void;
     /**
+     * Runs have begun or ceased to wait for a place.
+     */
+    full?: ((full: boolean) => void) | undefined;
+    /**
      * Names a request's run.
      */
     keyOf: (request: Fields) => string;

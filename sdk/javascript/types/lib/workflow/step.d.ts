@@ -14,6 +14,8 @@ export class Step {
     jobs: import("./jobs.js").Jobs | undefined;
     /** @type {ReadonlyMap<string, unknown> | undefined} The run's functions that are in flight or have an outcome. */
     functions: ReadonlyMap<string, unknown> | undefined;
+    /** The step may start functions. */
+    mayExecute: boolean;
     agent: import("./agent.js").WorkflowAgent;
     request: json.Fields;
     journal: Journal;
@@ -26,8 +28,6 @@ export class Step {
     get isSuspended(): boolean;
     /** Whether the next step may be a long time away. */
     get waitsLong(): boolean;
-    /** A step with an input could become a dead letter if a function fails, and effects should not wait for one. */
-    get mayExecute(): boolean;
     /**
      * Becomes the step for a request whose journal begins with this one's entries. If it reports that it cannot, it must
      * be discarded.
