@@ -18,8 +18,8 @@ class Scene:
         self.app, self.replies, self.requests = App(), [], []
         self.clients = set()
 
-    def run(self, body, *replies, unattended=False, **fakes):
-        @self.app.workflow(unattended=unattended)
+    def run(self, body, *replies, unattended=False, concurrent=False, **fakes):
+        @self.app.workflow(unattended=unattended, concurrent=concurrent)
         async def support(ctx, prompt: str):
             return await body(ctx)
 

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import re
+import threading
 import urllib.request
 import uuid
 from dataclasses import dataclass, field
@@ -353,3 +354,48 @@ def test_an_http_error_keeps_its_class_after_the_last_retry(scene, kind, status,
     sim.advance("1m")
     assert (sim.error("r"), len(scene.requests)) == (f"the model request failed: HTTP {status}", requests)
     assert outages == [503] * (requests > 1) and sim.messages
+
+
+def test_other_branches_do_not_see_the_changes_of_a_callback_in_flight(scene, kind):
+    async def instructions(ctx, agent=None):
+        (ctx.deps if kind is Pydantic else ctx.context).seats.append("held")
+        changed.set()
+        await asyncio.to_thread(looked.wait, 60)
+        return "hello"
+
+    async def look(ctx, customer):
+        await ctx.run(changed.wait, 60)
+        ctx.emit("seats", len(customer.seats))
+        await ctx.run(looked.set)
+
+    async def body(ctx):
+        customer = Customer("c1")
+        await ctx.gather(agent.ask(ctx, customer), look(ctx, customer))
+        return customer.seats
+
+    changed, looked = threading.Event(), threading.Event()
+    agent = kind(scene.app, settings={"instructions": instructions})
+    sim = scene.run(body, concurrent=True, function_wait="1m")
+    assert sim.result("r") == ["held"] and sim.events[0].data == 0
+
+
+def test_overlapping_requests_restore_the_retries_of_their_client(scene):
+    async def body(ctx):
+        await ctx.gather(*(agent.run("hello") for _ in range(5)))
+
+    model = pydantic_ai.models.infer_model("openai:test")
+    model.client.max_retries = 7
+    agent = durable(scene.app, pydantic_ai.Agent(model))
+    assert scene.run(body, concurrent=True, function_wait="1m").status("r") == "done"
+    assert model.client.max_retries == 7
+
+
+def test_no_tool_acts_before_a_slow_guardrail_has_decided(scene):
+    @agents.input_guardrail
+    async def slow(*_):
+        await asyncio.sleep(1)
+        return agents.GuardrailFunctionOutput(None, tripwire_triggered=True)
+
+    agent = OpenAI(scene.app, pay, settings={"input_guardrails": [slow]})
+    sim = scene.run(agent.ask, PAY, concurrent=True, function_wait="1m")
+    assert sim.status("r") == "failed" and sim.calls == []
