@@ -26,7 +26,8 @@ type framework struct {
 
 var (
 	vercel     = framework{javascript, "vercel_app", "node"}
-	frameworks = []framework{vercel, {python, "pydantic_app", "python"}, {python, "openai_app", "python"}}
+	pydantic   = framework{python, "pydantic_app", "python"}
+	frameworks = []framework{vercel, pydantic, {python, "openai_app", "python"}}
 )
 
 // agentNode hosts a framework's agent, whose model follows the script in its prompt.
@@ -40,12 +41,16 @@ type agentNode struct {
 
 func (f framework) start(t testing.TB, env ...string) *agentNode {
 	t.Helper()
-	s := currentStack()
-	s.apps = filepath.Join(repository, "testdata", "frameworks")
-
-	n := f.newNode(t, s, s.binary, env...)
+	n := f.prepare(t, env...)
 	n.start()
 	return n
+}
+
+func (f framework) prepare(t testing.TB, env ...string) *agentNode {
+	t.Helper()
+	s := currentStack()
+	s.apps = filepath.Join(repository, "testdata", "frameworks")
+	return f.newNode(t, s, s.binary, env...)
 }
 
 // installed returns a path in the frameworks' environment.
@@ -182,13 +187,17 @@ func TestFrameworkAgentsAreDurable(t *testing.T) {
 			n.checkCancellations()
 			n.checkServerErrors()
 			n.checkKills()
-
-			for _, text := range []string{"secret-key", "side_effect", "Exception ignored", "warning:", "Warning"} {
-				if lines := n.logLines(text); len(lines) > 0 {
-					t.Errorf("the log has %q", lines)
-				}
-			}
+			n.wantCleanLog()
 		})
+	}
+}
+
+func (n *agentNode) wantCleanLog() {
+	n.t.Helper()
+	for _, text := range []string{"secret-key", "side_effect", "Exception ignored", "warning:", "Warning"} {
+		if lines := n.logLines(text); len(lines) > 0 {
+			n.t.Errorf("the log has %q", lines)
+		}
 	}
 }
 
@@ -274,6 +283,49 @@ func (n *agentNode) checkKills() {
 
 	n.wantResult("killed", `"paid"`)
 	n.wantSeen("killed", []int{1, 1, 2, 2, 3, 3}, "look a", "pay a", "pay slow", "refund a")
+}
+
+func TestFrameworkRequestsOverlap(t *testing.T) {
+	for _, f := range frameworks {
+		t.Run(f.app, func(t *testing.T) {
+			t.Parallel()
+			n := f.prepare(t)
+			n.args = append(n.args, "--agent-procs", "1") // more processes would also let the requests overlap
+			n.start()
+
+			names, release := []string{"a", "b", "c", "d"}, make(chan struct{})
+			for i, name := range names {
+				arrived := n.hold(name, 1+i%2, release)
+				n.prompt("concurrent", name, "look "+name+" pay "+name)
+				testkit.Receive(t, "the request of run "+name, arrived)
+			}
+			n.checkCancellationClosesTheRequest()
+
+			close(release)
+			for _, name := range names {
+				n.awaitResult(name, `"pay `+name+` ok"`)
+				n.wantSeen(name, []int{1, 2}, "look "+name, "pay "+name)
+			}
+			n.wantSeen("cancelled", []int{1})
+			n.wantCleanLog()
+		})
+	}
+}
+
+func (n *agentNode) checkCancellationClosesTheRequest() {
+	arrived := make(chan llmtest.Request, 1)
+	n.intercept("cancelled", 1, func(r llmtest.Request) llmtest.Reply {
+		arrived <- r
+		<-r.Context.Done()
+		return llmtest.Reply{}
+	})
+	n.prompt("concurrent", "cancelled", "pay a")
+	request := testkit.Receive(n.t, "the request to cancel", arrived)
+
+	n.post(runPath("concurrent", "cancelled")+"/cancel", nil)
+	testkit.Receive(n.t, "the end of that request", request.Context.Done())
+	n.wantStatus("cancelled", "failed")
+	wantText(n.t, "the outcome", fmt.Sprint(n.state("cancelled")["outcome"]), "cancelled")
 }
 
 func TestFrameworkRequestsDoNotDelayALamp(t *testing.T) {

@@ -50,12 +50,14 @@ func compareCacheModes(p *project, seed int, concurrent bool) {
 		slices.SortStableFunc(byRun, func(a, b string) int {
 			return strings.Compare(runMember.FindString(a), runMember.FindString(b))
 		})
-		compare("on", byRun)
-		compare("concurrent", requests, "PROBE_CONCURRENT=1")
 
-		// These processes also miss some steps, as if another had taken them.
+		// The processes that evict also miss some steps, as if another had taken them.
 		missed := func(string) bool { return random.IntN(8) == 0 }
-		compare("evicted", slices.DeleteFunc(byRun, missed), "PROBE=evict")
+		if !concurrent {
+			compare("on", byRun)
+			compare("evicted", slices.DeleteFunc(byRun, missed), "PROBE=evict")
+		}
+		compare("concurrent", requests, "PROBE_CONCURRENT=1")
 		compare("concurrent and evicted", slices.DeleteFunc(requests, missed), "PROBE=evict", "PROBE_CONCURRENT=1")
 	}
 
@@ -69,12 +71,15 @@ func compareCacheModes(p *project, seed int, concurrent bool) {
 
 var runMember = regexp.MustCompile(`"run":"[^"]*"`)
 
+const residentMember = `,"resident":true`
+
 // recordedSteps returns the requests that the workflows of one version of the code have got. A kill may truncate one.
+// They are made ordinary requests, because the reply to a resident one depends on which functions have ended.
 func (p *project) recordedSteps(version string) (requests []string) {
 	for line := range strings.Lines(p.read("requests-" + version)) {
 		var request struct{ Agent string }
 		if json.Unmarshal([]byte(line), &request) == nil && strings.HasSuffix(request.Agent, "attended") {
-			requests = append(requests, line)
+			requests = append(requests, strings.Replace(line, residentMember, "", 1))
 		}
 	}
 	return requests
@@ -103,6 +108,9 @@ func (p *project) answer(requests []string, env ...string) map[string]string {
 	for _, request := range requests {
 		_, _ = io.WriteString(stdin, request) // if this fails, so does the read
 		reply, err := lines.ReadString('\n')
+		for strings.HasSuffix(reply, `"heartbeat":true}`+"\n") {
+			reply, err = lines.ReadString('\n')
+		}
 		if err != nil {
 			p.t.Fatalf("read the reply to %s: %v\n%s", request, err, &stderr)
 		}

@@ -16,10 +16,13 @@ type verdict struct {
 	events   map[string][]string // by run, as their type and data
 	outcomes map[string][]string // of the calls, by statement
 	counts   map[string]int
+
+	recorded, backedUp map[string]bool // results of functions
 }
 
 func (tr *trial) judge(seed int) {
 	v := verdict{runs: map[string]run{}, events: map[string][]string{}, outcomes: map[string][]string{}, counts: tr.counts}
+	v.recorded, v.backedUp = tr.recordedResults(), tr.backedUp
 	for _, c := range list[generatedCall](tr.node, "/calls?limit=1000") {
 		v.outcomes[c.Args.Action.ID] = append(v.outcomes[c.Args.Action.ID], c.Outcome)
 	}
@@ -61,6 +64,9 @@ func (v *verdict) check(mismatching bool) {
 	for _, s := range v.all {
 		if r, ok := v.runs[s.ID]; ok {
 			v.checkRun(s, r, mismatching)
+		}
+		if s.Kind == "run" {
+			v.checkFunction(s)
 		}
 		if !s.isAction() {
 			continue

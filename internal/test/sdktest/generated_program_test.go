@@ -17,6 +17,7 @@ import (
 //	sequence              Body in order
 //	gather, all, race     Body concurrently, with ctx.gather, Promise.all or Promise.race
 //	select, receives      Body in the order of the inputs, which come from ctx.select or a race of two receives
+//	run                   a function of ctx.run, whose timeout the workflow ignores
 //	sleep, wait           a timer, and a select that gets no input
 //	fail, bug             a Failure, and another exception
 type statement struct {
@@ -24,6 +25,7 @@ type statement struct {
 	ID     string       `json:"id"`
 	Body   []*statement `json:"body,omitempty"`
 	Time   string       `json:"time,omitempty"`   // the duration or timeout
+	Takes  int          `json:"takes,omitempty"`  // the milliseconds for which a function waits
 	Caught bool         `json:"caught,omitempty"` // the workflow ignores its Failure or Uncertain
 
 	// Asyncio makes Python use its counterpart: TaskGroup, gather, wait, sleep, or wait_for around a wait or a plain call.
@@ -125,7 +127,8 @@ func (p *program) has(w *statement, kind string) bool {
 type generator struct {
 	*rand.Rand
 	program
-	current *statement // the workflow that gets new statements
+	current    *statement // the workflow that gets new statements
+	concurrent bool       // the program may have functions
 }
 
 func newGenerator(random *rand.Rand, name string) *generator {
@@ -133,8 +136,9 @@ func newGenerator(random *rand.Rand, name string) *generator {
 	return &generator{Rand: random, program: program{statement: root, all: []*statement{root}}, current: root}
 }
 
-func generate(random *rand.Rand, name string) *program {
+func generate(random *rand.Rand, name string, concurrent bool) *program {
 	g := newGenerator(random, name)
+	g.concurrent = concurrent
 	g.fillWorkflow(g.statement, 0)
 	g.planCancellation()
 	if g.oneIn(2) {
@@ -188,6 +192,9 @@ func (g *generator) fillWorkflow(w *statement, depth int) {
 
 func (g *generator) block(depth int) (body []*statement) {
 	for range 1 + g.IntN(max(2, 4-2*depth)) {
+		if g.concurrent && g.oneIn(2+depth) {
+			body = append(body, g.functions())
+		}
 		if depth < 2 && g.oneIn(2+2*depth) {
 			body = append(body, g.compound(depth+1))
 		} else {
@@ -268,8 +275,13 @@ func (g *generator) ending() *statement {
 	}
 }
 
-// endless returns an approval that nobody gives, a wait for an input that nobody sends, or a child with such a wait.
+// endless returns an approval that nobody gives, a wait for an input that nobody sends, a child with such a wait, or a
+// function that does not return.
 func (g *generator) endless() *statement {
+	if g.concurrent && g.oneIn(4) {
+		return g.function(true)
+	}
+
 	s := g.add(g.oneOf("call", "wait", "workflow"))
 	switch s.Kind {
 	case "call":

@@ -41,26 +41,28 @@ var generatedFaults = []struct {
 	{"refused", (*trial).reloadRefusedCode},
 	{"forced", (*trial).forceRefusedCode},
 	{"restore", (*trial).restoreBackup},
+	{"crash", (*trial).killResidentTwice},
 }
 
-// The workflows of the strict app are also concurrent.
+// The workflows of the strict app are also concurrent, and only they have functions.
 func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
 	p.write("strict", fmt.Sprint(strict))
 	n := p.newNode("serve", "--no-relay", "--app", p.program("generated"), "--agent-procs", "2", "--tool-timeout", "10m")
 	n.env = []string{"PROBE=record"}
-	if strict {
-		n.env = append(n.env, "PROBE_CONCURRENT=1")
-	}
 	n.start()
 	counts := map[string]int{}
 
 	for i, fault := range generatedFaults {
+		if fault.name == "crash" && !strict {
+			continue
+		}
+
 		tr := &trial{node: n, name: fault.name, random: rand.New(rand.NewPCG(uint64(seed), uint64(i))), counts: counts}
 		for number := range programsPerRound {
 			if number == programsPerRound/2 { // so that the fault finds runs of different ages
 				tr.proceed()
 			}
-			tr.begin(generate(tr.random, fmt.Sprint(fault.name, number)))
+			tr.begin(generate(tr.random, fmt.Sprint(fault.name, number), strict))
 		}
 
 		fault.inject(tr)
@@ -70,6 +72,9 @@ func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
 		}
 	}
 	t.Log(counts)
+	if strict && counts["functions recorded"] == 0 {
+		t.Error("the resident process has recorded no result")
+	}
 
 	n.stop(syscall.SIGTERM)
 	compareCacheModes(p, seed, strict)
@@ -82,6 +87,7 @@ type trial struct {
 	random   *rand.Rand
 	programs []*execution
 	counts   map[string]int
+	backedUp map[string]bool // results of functions that the backup is known to have
 
 	mismatching bool // the running code may not match the journals
 	doomed      bool // a restore will lose what happens now
@@ -219,7 +225,7 @@ func (tr *trial) forceRefusedCode() {
 // restoreBackup follows the manual: before the node starts, it repeats the cancellations of the lost history.
 func (tr *trial) restoreBackup() {
 	tr.proceed()
-	tr.doomed = true
+	tr.doomed, tr.backedUp = true, tr.recordedResults()
 	tr.noteInAll("backup")
 	tr.cli(0, "backup", "backup.db", "--db", tr.db())
 

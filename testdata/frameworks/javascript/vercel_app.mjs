@@ -35,5 +35,6 @@ const agent = durable(app, new ToolLoopAgent({ model: provider("test"), tools })
 
 app.workflow("support", async (ctx, prompt) => (await agent.generate({ prompt })).text);
 app.workflow("unattended", { unattended: true }, async (ctx, prompt) => (await agent.generate({ prompt })).text);
+app.workflow("concurrent", { concurrent: true }, async (ctx, prompt) => (await agent.generate({ prompt })).text);
 app.agent("lamp", { state: { lit: false } }).on("press", (state) => void (state.lit = true));
 app.main(import.meta);

@@ -46,4 +46,5 @@ def serve(ask: Callable[[str], Awaitable[object]]) -> None:
 
     app.workflow(support)
     app.workflow(name="unattended", unattended=True)(support)
+    app.workflow(name="concurrent", concurrent=True)(support)
     app.main()

@@ -2,6 +2,7 @@
 //
 // The tools keep their whole state in their logs, which a restore does not change.
 
+import { randomUUID } from "node:crypto";
 import { appendFileSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { App, Failure, Timeout, Uncertain, currentCall } from "../../../sdk/javascript/index.js";
@@ -52,6 +53,22 @@ app.agent("device").on("command", (state, ctx, /** @type {string} */ id) => {
   if (!count("act", id, `${ctx.input.id}\n`)) log("act", id, ctx.input.id); // a kill can repeat the step
 });
 
+/** @type {(ctx: Workflow) => (id: string, milliseconds: number) => Promise<string>} */
+const request = (ctx) => async (id, milliseconds) => {
+  if (process.env.PROBE !== "record") return id; // the cache modes must give the same replies
+
+  const result = `result:${id}:${process.pid}:${randomUUID()}`;
+  log("request", id, result);
+  await sleep(milliseconds, null, { signal: ctx.signal });
+  log("return", id, result);
+  return result;
+};
+
+/** @param {unknown} error */
+function ignoreTimeout(error) {
+  if (!(error instanceof Timeout)) throw error;
+}
+
 /** @param {Statement} s */
 const args = (s) => ({ action: { ...s, version: s.edited ? version : 0 } });
 
@@ -75,6 +92,8 @@ function perform(ctx, s) {
       return ctx.publish("device", s.id);
     case "workflow":
       return ctx.ask(s.agent, s.id, "start", body, { timeout: s.time, detach: s.detach });
+    case "run":
+      return ctx.with({ timeout: s.time }).run(request(ctx), s.id, s.takes).catch(ignoreTimeout);
     case "sequence":
       return sequence(ctx, body);
     case "gather":
@@ -92,9 +111,7 @@ function perform(ctx, s) {
     case "sleep":
       return ctx.sleep(s.time);
     case "wait":
-      return ctx.select("never", "nothing", { timeout: s.time }).catch((error) => {
-        if (!(error instanceof Timeout)) throw error;
-      });
+      return ctx.select("never", "nothing", { timeout: s.time }).catch(ignoreTimeout);
     case "fail":
       throw new Failure("planned failure");
     case "bug":
@@ -123,8 +140,8 @@ async function sequence(ctx, body) {
   for (const s of body) await execute(ctx, s);
 }
 
-app.workflow("attended", sequence);
-app.workflow("unattended", { unattended: true }, sequence);
+app.workflow("attended", { concurrent: strict }, sequence);
+app.workflow("unattended", { unattended: true, concurrent: strict }, sequence);
 
 probeCache(version);
 app.main(import.meta);

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import sys
 import time
+import uuid
 from pathlib import Path
 from typing import Any
 
@@ -73,6 +75,27 @@ class Device:
             log("act", id, ctx.input["id"])
 
 
+async def request(id: str, milliseconds: int) -> str:
+    if os.environ.get("PROBE") != "record":  # the cache modes must give the same replies
+        return id
+
+    result = f"result:{id}:{os.getpid()}:{uuid.uuid4()}"
+    log("request", id, result)
+    await asyncio.sleep(milliseconds / 1000)
+    log("return", id, result)
+    return result
+
+
+def seconds_of(s: Statement) -> float | None:
+    return float(s["time"].removesuffix("ms")) / 1000 if "time" in s else None
+
+
+async def run_function(ctx: Workflow, s: Statement) -> None:
+    operation = ctx.run(request, s["id"], s["takes"])
+    with contextlib.suppress(asyncio.TimeoutError):
+        await (asyncio.wait_for(operation, seconds_of(s)) if "time" in s else operation)
+
+
 def arguments(s: Statement) -> dict[str, Any]:
     return {"action": {**s, "version": version if s.get("edited") else 0}}
 
@@ -96,11 +119,15 @@ async def perform(ctx: Workflow, s: Statement) -> None:
         ctx.publish("device", s["id"])
     elif kind == "workflow":
         await ctx.ask(s["agent"], s["id"], "start", body, timeout=s.get("time"), detach=s.get("detach", False))
+    elif kind == "run":
+        await run_function(ctx, s)
     elif kind == "sequence":
         await sequence(ctx, body)
     elif kind in ("gather", "all"):
         fail_fast = s.get("fail_fast") == "always" or (strict and "fail_fast" in s)
         await ctx.gather(*(execute(ctx, branch) for branch in body), fail_fast=fail_fast)
+    elif kind == "race" and body[0]["kind"] == "run":  # a return would wait for a ctx.gather of an endless function
+        await perform_with_asyncio(ctx, s)
     elif kind == "race":  # Python has none, so the first branch wins
         branches = [ctx.gather(execute(ctx, branch)) for branch in body]
         await branches[0]
@@ -119,7 +146,7 @@ async def perform(ctx: Workflow, s: Statement) -> None:
 
 
 async def perform_with_asyncio(ctx: Workflow, s: Statement) -> None:
-    kind, seconds = s["kind"], float(s["time"].removesuffix("ms")) / 1000 if "time" in s else None
+    kind, seconds = s["kind"], seconds_of(s)
     branches = (execute(ctx, branch) for branch in s.get("body", []))
     if kind == "call" and s["tool"] == "plain":  # the tool takes longer than the first timeouts, and must act once
         for timeout in (0, 0.005, None):
@@ -163,8 +190,8 @@ async def sequence(ctx: Workflow, body: list[Statement]) -> None:
         await execute(ctx, s)
 
 
-app.workflow(name="attended")(sequence)
-app.workflow(name="unattended", unattended=True)(sequence)
+app.workflow(name="attended", concurrent=strict)(sequence)
+app.workflow(name="unattended", unattended=True, concurrent=strict)(sequence)
 
 if __name__ == "__main__":
     probe_cache(version)
