@@ -38,7 +38,7 @@ func damageCheck(db *database) func(context.Context) (degraded string, err error
 	}
 }
 
-// checkAgents is the readiness check that names the unavailable agents, and the apps that are overloaded or that a
+// checkAgents is the readiness check that names the unavailable agents, and the apps that are delayed or that a
 // restart would break.
 func (n *Node) checkAgents(context.Context) (degraded string, err error) {
 	var all []string
@@ -46,7 +46,7 @@ func (n *Node) checkAgents(context.Context) (degraded string, err error) {
 		all = append(all, outages)
 	}
 	if apps := n.o.apps.Checker; apps != nil {
-		all = append(append(all, apps.FailedReloads()...), apps.Overloaded()...)
+		all = append(append(all, apps.FailedReloads()...), apps.ResidentProblems()...)
 	}
 	return strings.Join(all, "; "), nil
 }

@@ -20,8 +20,9 @@ func (a *app) reloadCommand() *cobra.Command {
 		Short: "Make a running node use its agents' edited files",
 		Long: `Make the running node replace the processes of its exec agents and read the files of its llm agents again, and wait for
 the outcome. Steps in flight finish with the old code. Agents of other kinds are skipped. An app's agents and tools are
-reloaded together, and its running functions finish with the old code. Flags, other tools, and the list of an app's
-agents, subscriptions and schedules change only with a restart; the command warns if an app needs one.
+reloaded together, and its running functions finish with the old code, except that a concurrent workflow's functions
+of ctx.run start again. Flags, other tools, and the list of an app's agents, subscriptions and schedules change only
+with a restart; the command warns if an app needs one.
 
 An agent keeps its old version if its file is invalid, or if its new process exits before it has been idle for a
 second. The process gets no test input, so a later failure is not noticed. The other agents are still reloaded, and the

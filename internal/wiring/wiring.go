@@ -32,7 +32,7 @@ type Checker interface {
 	WatchRuns(ctx context.Context) error
 	Stranded() (runs int, description string)
 	FailedReloads() []string
-	Overloaded() []string
+	ResidentProblems() []string
 }
 
 // Skip is a declared --max-age or --latest, for the inputs of one agent.

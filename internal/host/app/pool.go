@@ -134,11 +134,11 @@ func (p *pool) switchCode(f func(last map[runKey]reply) error) error {
 	return err
 }
 
-// Overloaded describes each app whose functions have been waiting for their turns for a minute.
-func (s *Set) Overloaded() (all []string) {
+// ResidentProblems describes each app whose concurrent workflows are delayed.
+func (s *Set) ResidentProblems() (all []string) {
 	for _, a := range s.Apps {
-		if a.pool.FullFor() > time.Minute {
-			all = append(all, "app "+a.Name+" has reached its limit on functions of ctx.run, and further ones are waiting")
+		if problem := a.pool.ResidentProblem(time.Now()); problem != "" {
+			all = append(all, "app "+a.Name+": "+problem)
 		}
 	}
 	return all

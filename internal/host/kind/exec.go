@@ -71,8 +71,9 @@ type Exec struct {
 	gate     Gate          // nil unless the pool is shared, and edits need a reload
 	released chan struct{} // closed by the next release; nil: nobody waits; guarded by mu
 
-	resident     *process      // nil: none; guarded by mu
-	residentTurn chan struct{} // holds a token while a request for it is in flight
+	resident       *process                  // nil: none; guarded by mu
+	residentTurn   chan struct{}             // holds a token while a request for it is in flight
+	residentFailed atomic.Pointer[time.Time] // when one has last crashed or hung
 
 	changingStarts changingStarts
 	crashes        crashLog
@@ -189,6 +190,9 @@ func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire
 			e.replaceOlder(p)
 		}
 
+		if a.fault != nil && p.served && p.resident.Load() {
+			e.residentFailed.Store(new(time.Now()))
+		}
 		p.kept = keptAfter(runKey{s.Tenant, s.Run}, a.effects)
 		e.release(p, a.fault == nil)
 		if s.Unattended && a.fault != nil && !errors.Is(a.fault, errRetired) && e.crashes.add() {

@@ -44,7 +44,7 @@ type process struct {
 	decoding atomic.Bool // readStdout is handling a line
 
 	resident  atomic.Bool
-	fullSince atomic.Pointer[time.Time] // see Shared.FullFor
+	fullSince atomic.Pointer[time.Time] // since when functions have been waiting for a place
 	wakes     wakes
 	reading   context.Context // ends when readStdout handles no further line; only that accesses this field
 

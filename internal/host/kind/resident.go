@@ -15,6 +15,9 @@ import (
 // One process of an app, the resident one, takes all steps of its concurrent workflows, and executes their functions
 // between those steps. It is never in Exec.idle, and takes other requests only if the pool cannot start a process.
 
+// maxRestartDelay is the longest that an SDK waits before it starts a lost function again.
+const maxRestartDelay = 5 * time.Minute
+
 // ResidentStep is Step in the resident process. If the reply defers the next step, until ends when that is due.
 //
 // Killing the process would interrupt the functions of all runs. So after ctx has ended, the step finishes in the
@@ -66,17 +69,20 @@ func (e *Exec) exchangeWithResident(ctx context.Context, step agent.Step, frame 
 	}
 }
 
-// FullFor returns how long functions have been waiting for a place in the resident process without a break.
-func (s Shared) FullFor() time.Duration {
+// ResidentProblem says what delays the concurrent workflows, or returns "".
+func (s Shared) ResidentProblem(now time.Time) string {
+	if at := s.residentFailed.Load(); at != nil && now.Sub(*at) < maxRestartDelay {
+		return "its resident process has crashed or was blocked, so the functions of ctx.run have started again"
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-
 	if s.resident != nil {
-		if since := s.resident.fullSince.Load(); since != nil {
-			return time.Since(*since)
+		if since := s.resident.fullSince.Load(); since != nil && now.Sub(*since) > time.Minute {
+			return "it has reached its limit on functions of ctx.run, and further ones are waiting"
 		}
 	}
-	return 0
+	return ""
 }
 
 // Interrupt tells the resident process, if there is one, that a branch will take no further step. It does not block.

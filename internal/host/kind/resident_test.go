@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"postrider/internal/test/testkit"
 )
@@ -105,6 +106,9 @@ func TestCrashCountsAgainstAStepOnlyWithoutOtherFunctions(t *testing.T) {
 	if next, _ := h.residentStep("victim"); next == first {
 		t.Error("the process has not crashed")
 	}
+	if s := (Shared{h.Exec}); s.ResidentProblem(time.Now()) == "" || s.ResidentProblem(time.Now().Add(time.Hour)) != "" {
+		t.Error("the crash is not reported, or is reported for too long")
+	}
 
 	_, _, err := Shared{h.Exec}.ResidentStep(t.Context(), step("poison"))
 	checkError(t, err, "exit status 3")
@@ -115,8 +119,8 @@ func TestResidentProcessReportsThatItIsFull(t *testing.T) {
 	h, _ := newResidentHost(t, 2)
 	for _, input := range []string{"first", "full", "room"} {
 		h.residentStep(input)
-		if d := (Shared{h.Exec}).FullFor(); (d > 0) != (input == "full") {
-			t.Errorf("after %s, it has been full for %v", input, d)
+		if problem := (Shared{h.Exec}).ResidentProblem(time.Now().Add(time.Hour)); (problem != "") != (input == "full") {
+			t.Errorf("after %s, the problem is %q", input, problem)
 		}
 	}
 }

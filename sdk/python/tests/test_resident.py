@@ -16,6 +16,7 @@ from postrider._host.program import FEATURES
 PROGRAM = """
 import asyncio, logging, threading
 from postrider import App
+from postrider._agents import tool
 from postrider._workflow import job, jobs
 logging.basicConfig(format="%(message)s")
 app = App()
@@ -32,6 +33,11 @@ async def quick():
 
 def block():
     threading.Event().wait()
+
+async def block_loop():
+    tool._DELAY_SECONDS = 0.01
+    print("began")
+    block()
 
 @app.workflow(concurrent=True)
 async def flow(ctx, function):
@@ -154,3 +160,11 @@ def test_a_run_that_is_ended_by_force_leaves_the_queue(start):
     process.expect({"full": True})
     process.write({"interrupt": "t/ended", "branch": "b"})
     process.expect({"full": False})
+
+
+def test_the_log_names_the_line_that_blocks_the_loop(start):
+    process = start()
+    process.step(process.begin("block_loop"))
+    process.prints("began")
+    process.write({"interrupt": "t/r", "branch": "b"})
+    assert process.popen.stderr.readline().startswith(b"workflow.blocked: app.py:")

@@ -99,7 +99,8 @@ export class Job {
       const { cause } = outcome.error;
       within(task.scope, () => log(`ctx.${task.label} has failed: ${detail(cause)}`.trimEnd()));
       if (task.retried) {
-        const code = cause instanceof Error ? cause.constructor.name || cause.name : "Error";
+        const kind = cause instanceof Error ? cause.constructor.name || cause.name : "Error";
+        const code = cause instanceof DOMException ? cause.name : kind;
         return { entry: resultEntry(task.id, "error", null, summary(cause), { code }) };
       }
       if (attempt === MAX_EXCEPTIONS) {

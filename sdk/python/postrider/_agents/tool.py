@@ -10,10 +10,12 @@ import enum
 import functools
 import inspect
 import re
+import sys
 import threading
 from collections.abc import Container, Coroutine, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
+from types import FrameType
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, TypeVar
 
 from .._base import aliases as _aliases, debugger as _debugger, errors as _errors, guard as _guard, json as _json
@@ -344,27 +346,33 @@ def _exclusive_loop() -> asyncio.AbstractEventLoop:
 
 
 _loop: asyncio.AbstractEventLoop | None = None
+_loop_thread: threading.Thread
 _loop_lock = threading.Lock()
 
+_DELAY_SECONDS = 5
 
-def finish(value: Any) -> Any:
+
+def finish(value: Any, on_delay: Callable[[FrameType], None] | None = None) -> Any:
     """Returns a function's result, and waits for it if the function is async.
 
-    All coroutines share one event loop, because async clients bind their connections to a loop.
+    All coroutines share one event loop, because async clients bind their connections to a loop. If the result
+    takes long, on_delay gets the frame that the loop is executing.
     """
     if not isinstance(value, Coroutine):
         return value
 
     import asyncio  # slow to import, and most apps do not need it
+    import concurrent.futures
 
     if _debugger.has_breakpoints() and asyncio._get_running_loop() is None:
         return _finish_here(value)
 
-    global _loop
+    global _loop, _loop_thread
     with _loop_lock:
         if _loop is None:
             _loop = asyncio.new_event_loop()
-            threading.Thread(target=_run_forever, args=[_loop], daemon=True).start()
+            _loop_thread = threading.Thread(target=_run_forever, args=[_loop], daemon=True)
+            _loop_thread.start()
 
     async def outcome() -> tuple[Any, BaseException | None]:
         try:
@@ -372,7 +380,11 @@ def finish(value: Any) -> Any:
         except BaseException as error:  # a SystemExit would stop the loop
             return None, error
 
-    result, error = asyncio.run_coroutine_threadsafe(outcome(), _loop).result()
+    future = asyncio.run_coroutine_threadsafe(outcome(), _loop)
+    if on_delay and not concurrent.futures.wait([future], _DELAY_SECONDS).done:
+        on_delay(sys._current_frames()[_loop_thread.ident or 0])
+
+    result, error = future.result()
     if error is not None:
         raise error
     return result
@@ -384,13 +396,13 @@ def _run_forever(loop: asyncio.AbstractEventLoop) -> None:
             loop.run_forever()
 
 
-def on_loop(function: Callable[[], Any]) -> Any:
+def on_loop(function: Callable[[], Any], on_delay: Callable[[FrameType], None] | None = None) -> Any:
     """Calls a function on the thread of that event loop, so that no coroutine runs meanwhile."""
 
     async def call() -> Any:
         return function()
 
-    return finish(call())
+    return finish(call(), on_delay)
 
 
 _aliases.add(__name__, "_tool")

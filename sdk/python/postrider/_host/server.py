@@ -11,11 +11,13 @@ import queue
 import shlex
 import sys
 import threading
+import traceback
 from collections.abc import Iterator
+from types import FrameType
 from typing import Any, BinaryIO, Callable
 
 from .._agents.tool import Call, Outcome, on_loop
-from .._base import json as _json
+from .._base import json as _json, stack as _stack
 from .._base.json import Object
 from .._values import failure as _failure
 from .._workflow._cache import cache as _cache
@@ -70,6 +72,13 @@ def _take_pipes() -> tuple[io.RawIOBase, BinaryIO]:
     return requests, replies
 
 
+def _report_blocked(frame: FrameType) -> None:
+    own = [caller for caller, _ in traceback.walk_stack(frame) if _stack.in_application(caller.f_code.co_filename)]
+    if where := _stack.location(own[0] if own else frame):
+        advice = "if a function of ctx.run must block, define it without async"
+        print(f"workflow.blocked: {where} is holding up all concurrent workflows; {advice}", file=sys.stderr)
+
+
 class _Threads:
     """Performs each call at once, on an idle thread or else a new one. A call starts without context variables."""
 
@@ -119,7 +128,7 @@ class _Server:
                 elif "interrupt" in message or (
                     message.get("resident") and self._program.is_concurrent(message["agent"])
                 ):
-                    on_loop(functools.partial(self._handle_resident, message))
+                    on_loop(functools.partial(self._handle_resident, message), _report_blocked)
                 else:
                     self._handle(message)
         finally:
