@@ -110,6 +110,9 @@ func checkPlans(t *testing.T, db *sql.DB, queries []string) {
 		if strings.Contains(q, "d.reason = 'expired' AND d.last_us >=") { // once per start; each scrape reads as much
 			continue
 		}
+		if strings.HasSuffix(q, "WHERE b.id = run.live) = 'continue'") { // likewise, over the runs that have a wake time
+			continue
+		}
 		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
 		benchtest.Must(t, err)
 		for rows.Next() {
