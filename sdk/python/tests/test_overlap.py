@@ -12,6 +12,7 @@ from postrider import App, Failure, Paused, Sim
 from postrider._agents.tool import on_loop
 from postrider._sim import functions as _functions
 from postrider._workflow import job as _job, jobs as _jobs
+from postrider._workflow._cache import memory as _memory
 
 
 def app_of(flow, **options):
@@ -345,3 +346,12 @@ def test_a_slow_function_does_not_use_up_the_next_timeout(monkeypatch):
         return await asyncio.wait_for(ctx.run(asyncio.sleep, 0.05, "in time"), 3600)
 
     assert start(flow).result("r") == "in time"
+
+
+def test_the_size_of_a_workflow_leaves_out_the_functions_of_other_runs():
+    async def measure():
+        other = asyncio.create_task(asyncio.sleep(60, bytes(1 << 20)))
+        await asyncio.sleep(0)
+        return _memory.reachable([other, asyncio.get_running_loop()], [], {}, 1 << 30)
+
+    assert asyncio.run(measure()) == (0, 0)

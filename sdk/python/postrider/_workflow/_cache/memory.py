@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import re
 import sys
 import types
 from typing import Any
@@ -15,6 +16,9 @@ OPERATION = 1400  # and for each open operation
 _ROUNDING = 8  # what the allocator adds to an object, on average
 _ATOMS = frozenset({str, int, float, bytes, bool, type(None)})
 _PROGRAM = (type, types.ModuleType, types.CodeType)
+
+# A shared client leads through these to all other runs, and to the functions that they have in flight.
+_IN_FLIGHT = re.compile(r"_asyncio\.Task|asyncio\.events\.AbstractEventLoop|httpcore.*\.AsyncConnectionPool")
 
 
 def of_json(text: bytes) -> int:
@@ -30,10 +34,15 @@ def reachable(roots: list[Any], others: list[Any], outer: dict[int, Any], limit:
     It stops at others, at the IDs in outer, and beyond limit.
     """
     seen, size, pending = set(map(id, others)), 0, list(roots)
+    shared: dict[int, bool] = {}  # by the ID of a class
     while pending and size <= limit:
         value = pending.pop()
         kind = type(value)
-        if id(value) in seen or id(value) in outer or (kind not in _ATOMS and issubclass(kind, _PROGRAM)):
+        if id(value) in seen or id(value) in outer:
+            continue
+        if id(kind) not in shared:
+            shared[id(kind)] = _is_shared(kind)
+        if shared[id(kind)]:
             continue
 
         seen.add(id(value))
@@ -58,3 +67,8 @@ def reachable(roots: list[Any], others: list[Any], outer: dict[int, Any], limit:
                 seen.add(id(value.f_back))
             pending += gc.get_referents(value)
     return size, len(seen) - len(others)
+
+
+def _is_shared(kind: type) -> bool:
+    names = (f"{getattr(base, '__module__', '')}.{base.__name__}" for base in kind.__mro__)
+    return issubclass(kind, _PROGRAM) or any(map(_IN_FLIGHT.fullmatch, names))
