@@ -165,3 +165,19 @@ func TestForcedCancellationInterruptsOnlyItsRun(t *testing.T) {
 		}
 	})
 }
+
+func TestNewInputLeavesTheRestoreMarkOnAnUnattendedRunsFunctions(t *testing.T) {
+	withDeferredRun(t, func(t *testing.T, r deferredRun) {
+		r.shutDown()
+		r.exec("UPDATE run SET replay_us = 7 WHERE name = 'r'")
+		r.restart(t, r.agents, Options{Unattended: []string{"a"}})
+		r.start(t)
+		r.takes(time.Second, "-")
+
+		r.send("a", "r", "", "{}")
+		r.takes(time.Second, "cli")
+		r.agent.wake()
+		r.takes(time.Second, "-")
+		r.wantValue("SELECT replay_us FROM run WHERE name = 'r'", "7")
+	})
+}
