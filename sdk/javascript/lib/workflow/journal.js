@@ -155,6 +155,11 @@ export class Journal {
     return this.entry.ops?.[this.position];
   }
 
+  /** The ID that the next operation gets. */
+  get nextId() {
+    return `${this.entry.tag}.${this.position}`;
+  }
+
   /**
    * Records an operation and returns its ID. In a replay, it returns undefined if another operation was recorded.
    * @param {string} operation
@@ -162,7 +167,10 @@ export class Journal {
   record(operation) {
     if (this.live) (this.entry.ops ??= []).push(operation);
     else if (operation !== this.expected) return undefined;
-    return `${this.entry.tag}.${this.position++}`;
+
+    const id = this.nextId;
+    this.position++;
+    return id;
   }
 
   /**

@@ -44,6 +44,7 @@ export class Lifecycle {
     this.scheduler = execution.scheduler;
     this.context = new Workflow(request, execution, agent.tools, agent.triggers.listen);
     this.scheduler.context = this.context;
+    this.scheduler.nextId = () => this.journal.nextId;
     this.asker = this.journal.asker;
   }
 

@@ -150,6 +150,11 @@ export class Scheduler {
   flow = new Flow();
   /** @type {object | undefined} The ctx, for adapters, which do not get it from their framework. */
   context;
+  /** Tells adapters the ID that the next operation gets. */
+  nextId = () => "";
+  /** @type {string | undefined} Set by an adapter once the code reads web streams, for the error of a foreign promise. */
+  streamAdvice;
+  ticked = false;
   /** @type {import("./runtime/patches.js").Observer["combine"]} */
   combine = (_, members, builtIn) => builtIn(members);
   /** @type {import("./runtime/patches.js").Observer["sideEffect"]} */
@@ -203,8 +208,9 @@ export class Scheduler {
   async run() {
     this.flow.untraced = true;
     await microtasks();
-    while (this.#idle.length > 0 && !this.halted) {
-      this.#idle.shift()?.resolve();
+    while ((this.ticked || this.#idle.length > 0) && !this.halted) {
+      if (this.ticked) this.ticked = false;
+      else this.#idle.shift()?.resolve();
       await microtasks();
     }
 
@@ -314,6 +320,7 @@ export class Scheduler {
 
   /** @param {Error} stack */
   foreign(stack) {
-    if (!this.halted) this.halt(new Stuck(`${location(stack) ?? this.waitingAt()}: ${FOREIGN_AWAIT}`));
+    const problem = this.streamAdvice ? `${FOREIGN_AWAIT}; ${this.streamAdvice}` : FOREIGN_AWAIT;
+    if (!this.halted) this.halt(new Stuck(`${location(stack) ?? this.waitingAt()}: ${problem}`));
   }
 }

@@ -18,6 +18,8 @@ const { setImmediate } = globalThis; // a test may replace both with fakes
  * @property {import("./causes.js").Flow} flow
  * @property {number} slipped The flow's clock when the code last read a member that ctx or an operation lacks.
  * @property {boolean} live The code has reached the step's own entry, where foreign promises are reported.
+ * @property {string} [streamAdvice] Set if the code reads web streams.
+ * @property {boolean} ticked Such code has scheduled a tick, so it does not wait yet.
  * @property {(error: unknown) => void} uncaught
  * @property {boolean} tracing It wants promised to be called.
  * @property {(stack: Error) => void} promised The code has made or awaited a promise.
@@ -141,6 +143,9 @@ const hook = createHook({
     const workflow = watching && type !== "Microtask" ? currentObserver() : undefined;
     if (workflow === undefined) return;
     if (type === "PROMISE" && !workflow.tracing) return;
+
+    // The branches of a web stream's tee close in a tick. Ticks have a fixed order, and run before any timer or I/O.
+    if (type === "TickObject" && workflow.streamAdvice) workflow.ticked = true;
 
     // The callback of a timer or of I/O could change the workflow's variables after the step.
     if (type !== "TickObject") workflow.flow.disturbed = true;

@@ -69,6 +69,8 @@ export class Journal {
     clear(unread?: Fields[]): void;
     /** @returns {string | undefined} The entry's next recorded operation. */
     get expected(): string | undefined;
+    /** The ID that the next operation gets. */
+    get nextId(): string;
     /**
      * Records an operation and returns its ID. In a replay, it returns undefined if another operation was recorded.
      * @param {string} operation

@@ -56,6 +56,11 @@ export class Scheduler {
     flow: Flow;
     /** @type {object | undefined} The ctx, for adapters, which do not get it from their framework. */
     context: object | undefined;
+    /** Tells adapters the ID that the next operation gets. */
+    nextId: () => string;
+    /** @type {string | undefined} Set by an adapter once the code reads web streams, for the error of a foreign promise. */
+    streamAdvice: string | undefined;
+    ticked: boolean;
     /** @type {import("./runtime/patches.js").Observer["combine"]} */
     combine: import("./runtime/patches.js").Observer["combine"];
     /** @type {import("./runtime/patches.js").Observer["sideEffect"]} */

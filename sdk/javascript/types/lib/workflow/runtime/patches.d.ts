@@ -29,6 +29,14 @@ export type Hooks = {
      * The code has reached the step's own entry, where foreign promises are reported.
      */
     live: boolean;
+    /**
+     * Set if the code reads web streams.
+     */
+    streamAdvice?: string | undefined;
+    /**
+     * Such code has scheduled a tick, so it does not wait yet.
+     */
+    ticked: boolean;
     uncaught: (error: unknown) => void;
     /**
      * It wants promised to be called.
