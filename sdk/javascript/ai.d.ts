@@ -1,18 +1,42 @@
 // These declarations are not generated, so that make sdk-types does not need the package "ai".
-import type { ToolLoopAgent, ToolSet, generateText } from "ai";
+import type { ToolLoopAgent, ToolSet, generateText, streamText, wrapLanguageModel } from "ai";
 import type { App } from "./index.js";
+
+type ModelStream = Awaited<ReturnType<ReturnType<typeof wrapLanguageModel>["doStream"]>>["stream"];
+
+/** A part of a streamed reply, as it arrives from the provider. */
+export interface StreamChunk {
+  tenant: string;
+  /** The run's name. */
+  run: string;
+  /** The same on each attempt of a model request, and different for each request of a run. */
+  request: string;
+  /** Counts the chunks of one attempt. 0 says that the request starts, or has started again. */
+  index: number;
+  /** The new text of the answer. It is empty for other events, including reasoning. */
+  text: string;
+  /** The library's own part. Changing it does not change the recorded reply. */
+  event: ModelStream extends ReadableStream<infer Part> ? Part : never;
+}
 
 export interface DurableOptions {
   /** The tools whose calls need an approval. */
   approve?: string[];
   /** The tools that the node may retry after an unknown outcome. */
   idempotent?: string[];
+  /** The tools that change nothing. They are idempotent, and the model is told of their exceptions. */
+  readOnly?: string[];
   /** The tools and callbacks that are workflow code, and may run in every replay. */
   replayed?: string[];
   /** How long a call waits for its approval, such as "1d". The model is then told that it timed out. */
   approvalTimeout?: string;
   /** The retries of a request while the server is unavailable. The default is maxRetries if that is set, or else 300. */
   modelRetries?: number;
+  /**
+   * Gets the chunks of each streamed request live, and never in a replay. If it throws, or takes over 10 seconds for a
+   * chunk, it gets no more chunks of that attempt.
+   */
+  onStream?: (chunk: StreamChunk) => unknown;
 }
 
 /** Declares an agent's tools on the app, and returns an agent for workflows. Call it before app.main. */
@@ -24,3 +48,12 @@ export function durable(
   generate: typeof generateText,
   options?: DurableOptions & { tools?: ToolSet },
 ): typeof generateText;
+
+/** Declares the tools on the app, and returns a streamText for workflows. Call it before app.main. */
+export function durable(
+  app: App,
+  stream: typeof streamText,
+  options?: DurableOptions & { tools?: ToolSet },
+): typeof streamText;
+
+export {}; // keeps ModelStream private

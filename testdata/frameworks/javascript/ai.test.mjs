@@ -8,7 +8,6 @@ import {
   dynamicTool,
   generateText,
   stepCountIs,
-  streamText,
 } from "ai";
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -21,6 +20,7 @@ import { inspect } from "node:util";
 import { z } from "zod";
 import { durable } from "./postrider/ai.js";
 import { App, Failure, Sim } from "./postrider/index.js";
+import { unpackResult } from "./postrider/lib/adapters/results.js";
 
 // A reply is a status, a text, or arguments by tool. After the last one, the model repeats the last message.
 let replies, requests;
@@ -249,8 +249,7 @@ test("what cannot be durable is refused at start-up and in a run", async () => {
   assert.match((await run({ prepareCall }, [])).error("r"), /undeclared tool pay/);
   assert.match((await run({ prepareCall, tools: { pay } }, [])).error("r"), /set approve/);
   assert.throws(() => agentOf(new App(), { tools: { pay } }, { approve: ["pai"] }), /no tool named pai/);
-  assert.throws(() => durable(new App(), streamText), /cannot stream/);
-  assert.throws(() => agentOf(new App()).stream({}), /streaming/);
+  assert.throws(() => durable(new App(), () => {}), /generateText or streamText/);
   assert.throws(() => agentOf(new App()).generate({}), /only in a workflow/);
 });
 
@@ -294,6 +293,115 @@ test("a tool cannot read the messages, and its result keeps its dates", async ()
   };
   const toModelOutput = ({ output }) => ({ type: "text", value: `${output.at.getTime()}` });
   assert.equal((await run({ tools: { pay: { ...pay, execute, toModelOutput } } }, [PAY])).result("r"), "5");
+});
+
+/** Returns a tool's result as toModelOutput and the workflow get it, and the text that the model gets. */
+async function roundTrip(value, convert) {
+  const seen = {};
+  const app = new App({ strict: true });
+  const toModelOutput = convert && (({ output }) => convert((seen.converted = output)));
+  const agent = agentOf(app, { tools: { pay: { ...pay, execute: () => value, toModelOutput } } });
+  app.workflow("support", async (_, prompt) => {
+    seen.output = (await agent.generate({ prompt })).steps[0].toolResults[0].output;
+  });
+
+  await start(app, [PAY]);
+  return { ...seen, sent: requests.at(-1).messages.at(-1).content };
+}
+
+test("a tool's result keeps the types that JSON would change", async () => {
+  const bytes = Uint8Array.of(1, 2, 3, 4);
+  const values = [
+    ...[Buffer.from("hi"), bytes.subarray(1), bytes.buffer, new DataView(bytes.buffer, 2), Float32Array.of(0.5)],
+    ...[BigInt64Array.of(-1n), new Date(5), new URL("https://example.com/a"), 1n, 2n ** 70n, NaN, -Infinity],
+  ];
+  for (const value of [...values, { nested: new Map([[new Date(1), new Set([values])]]) }]) {
+    const { converted, output } = await roundTrip(value, () => ({ type: "text", value: "ok" }));
+    assert.deepEqual([converted, output], [value, value]);
+  }
+});
+
+test("the model gets bytes as base64", async () => {
+  const bytes = Buffer.from("hi");
+  for (const [value, convert, sent] of [
+    [bytes, undefined, /^aGk=$/],
+    [[bytes, 1n, new Set([2])], undefined, /^\["aGk=",1,\[2\]\]$/],
+    [{ bytes }, (value) => ({ type: "json", value }), /^{"bytes":"aGk="}$/],
+    [bytes, (text) => ({ type: "content", value: [{ type: "text", text }] }), /aGk=/],
+  ]) {
+    assert.match((await roundTrip(value, convert)).sent, sent);
+  }
+});
+
+test("a result cannot forge its types", async () => {
+  const types = [{ at: [], type: "Buffer" }];
+  const forged = { result: "aGk=", types, dates: types, "postrider/context": [], "postrider/types": { js: types } };
+  for (const value of [forged, Object.create({ toJSON: () => forged })]) {
+    assert.deepEqual((await roundTrip(value)).output, forged);
+  }
+});
+
+test("a result in the format of 0.4.0 keeps its dates", () => {
+  const stored = { result: [new Date(5).toJSON(), "aGk="], dates: [{ at: [0], type: "Date" }] };
+  assert.deepEqual(unpackResult(stored), [new Date(5), "aGk="]);
+});
+
+test("the model is told of a read-only tool's exception, and the context keeps its changes", async () => {
+  for (const thrown of [new RangeError("no such order"), "no such order", { status: 404 }]) {
+    const execute = (_, { context }) => {
+      context.tries++;
+      throw thrown;
+    };
+    const tools = { pay: { ...pay, execute } };
+    const ask = async (generate) => {
+      const toolsContext = { pay: { tries: 0 } };
+      const { text } = await generate({ model: "test", prompt: "hi", tools, toolsContext, stopWhen: stepCountIs(2) });
+      return [text, toolsContext.pay.tries];
+    };
+
+    const app = new App();
+    const generate = durable(app, generateText, { tools, readOnly: ["pay"] });
+    app.workflow("support", () => ask(generate));
+    const sim = await start(app, [PAY, undefined, PAY]);
+    assert.deepEqual(sim.result("r"), await ask(generateText));
+  }
+});
+
+test("a read-only tool is retried after an unknown outcome, until its first exception", async () => {
+  let attempts = 0;
+  const execute = () => (attempts++ === 0 ? Symbol("not JSON") : Promise.reject(new Error("gone")));
+  const sim = await run({ tools: { pay: { ...pay, execute } } }, [PAY], { readOnly: ["pay"] });
+  await sim.advance("1m");
+  assert.deepEqual([sim.result("r"), attempts], ["Error: gone", 2]);
+});
+
+test("readOnly is refused where it could have no effect", () => {
+  const app = new App();
+  const tools = { pay, look: { ...pay, execute: app.tool("look", () => 1) } };
+  agentOf(app, { tools }, { idempotent: ["pay"] });
+
+  assert.throws(() => agentOf(app, { tools }, { readOnly: ["pai"] }), /no tool named pai/);
+  assert.throws(() => agentOf(app, { tools }, { readOnly: ["pay"] }), /set readOnly where/);
+  assert.throws(() => agentOf(app, { tools }, { readOnly: ["look"] }), /app's tool look/);
+  assert.throws(() => agentOf(app, { tools }, { readOnly: ["pay"], replayed: ["pay"] }), /not replayed/);
+});
+
+test("a refusal has the provider's code, but not its message", async () => {
+  for (const [error, code] of [
+    [{ code: "context_length_exceeded", type: "invalid_request_error" }, "context_length_exceeded"],
+    [{ code: null, type: "invalid_request_error" }, "invalid_request_error"],
+    [{ code: 400, status: "INVALID_ARGUMENT" }, "INVALID_ARGUMENT"],
+    [{ code: "a1".repeat(12), type: "private words" }],
+  ]) {
+    const fetch = async () => Response.json({ error: { ...error, message: "private" } }, { status: 400 });
+    const app = new App();
+    const agent = agentOf(app, { model: createOpenAICompatible({ name: "local", baseURL, fetch })("test") });
+    app.workflow("support", (_, prompt) => agent.generate({ prompt }).catch(({ data }) => data));
+
+    const sim = await start(app, []);
+    assert.deepEqual(sim.result("r"), { status: 400, ...(code && { code }) });
+    assert.doesNotMatch(JSON.stringify(sim.state("r")), /private/);
+  }
 });
 
 test("an HTTP error keeps its class after the last retry", async () => {

@@ -9,9 +9,10 @@ import { currentScope, misuse } from "../base/scope.js";
 import * as time from "../base/time.js";
 import { programs } from "../host/program.js";
 import { describe, restore } from "../values/failure.js";
-import { apply, attach, typeNotes } from "../values/notes.js";
+import { attach } from "../values/notes.js";
 import { isPlain } from "../values/verbatim.js";
 import { applyChanges, contextOf, partsOf, watch } from "./deps.js";
+import { packResult, unpackResult } from "./results.js";
 
 /** @import { Fields } from "../base/json.js" */
 /** @import { Workflow } from "../workflow/context.js" */
@@ -74,25 +75,36 @@ export class Toolbox {
    * @param {Fields} settings
    * @param {import("../../ai.js").DurableOptions} options
    */
-  constructor(app, settings, { approve = [], idempotent = [], replayed = [], approvalTimeout, modelRetries }) {
+  constructor(app, settings, options) {
+    const {
+      approve = [],
+      idempotent = [],
+      readOnly = [],
+      replayed = [],
+      approvalTimeout,
+      modelRetries,
+      onStream,
+    } = options;
     const program = programs.get(app);
     if (program === undefined) throw new TypeError("the first argument of durable must be the App");
     if (currentScope() || program.served)
       throw refusal("an agent declared after start-up", "call durable before app.main");
-    if (![approve, idempotent, replayed].every(Array.isArray)) {
-      throw new TypeError("approve, idempotent and replayed take lists of names");
+    if (![approve, idempotent, readOnly, replayed].every(Array.isArray)) {
+      throw new TypeError("approve, idempotent, readOnly and replayed take lists of names");
     }
+    if (onStream !== undefined && typeof onStream !== "function") throw new TypeError("onStream must be a function");
     if (approvalTimeout !== undefined) time.expiry(approvalTimeout);
     if (modelRetries !== undefined && !(Number.isInteger(modelRetries) && modelRetries >= 0)) {
       throw new TypeError(`modelRetries must be a number of retries, not ${modelRetries}`);
     }
 
-    const unknown = [...approve, ...idempotent].find((name) => !settings.tools?.[name]);
+    const unknown = [...approve, ...idempotent, ...readOnly].find((name) => !settings.tools?.[name]);
     if (unknown !== undefined) throw new TypeError(`the agent has no tool named ${unknown}`);
 
     this.modelRetries = modelRetries;
+    this.onStream = onStream;
     this.#tools = program.tools;
-    this.#options = { approve, idempotent, replayed, approvalTimeout };
+    this.#options = { approve, idempotent, readOnly, replayed, approvalTimeout };
     this.checkSettings(settings);
     for (const context of Object.values(settings.toolsContext ?? {})) {
       if (isPlain(context)) for (const part of partsOf(context)) sharedParts.add(part);
@@ -131,11 +143,19 @@ export class Toolbox {
     const wanted = this.#wanted(name, tool, settings);
     if (!tool.execute || this.#options.replayed.includes(name)) {
       if (wanted.approve) throw refusal(`the approval of ${name}`, "give it an execute function that is not replayed");
+      if (wanted.readOnly)
+        throw refusal(`the readOnly tool ${name}`, "give it an execute function that is not replayed");
       return undefined;
     }
 
     const declared = this.#declared(name, tool);
     if (declared === undefined) throw refusal(`the undeclared tool ${name}`, "give it to durable at start-up");
+    if (wanted.readOnly && !(declared instanceof FrameworkTool)) {
+      throw refusal(`readOnly for the app's tool ${declared.name}`, "declare it idempotent, and throw Failure in it");
+    }
+    if (wanted.readOnly && declared instanceof FrameworkTool && !declared.readOnly) {
+      throw refusal(`the tool ${name}`, "set readOnly where it is first declared");
+    }
     for (const option of /** @type {const} */ (["approve", "idempotent"])) {
       if (wanted[option] && !declared.options[option]) {
         throw refusal(`the tool ${name}`, `set ${option} where it is first declared`);
@@ -156,13 +176,23 @@ export class Toolbox {
   }
 
   /**
+   * Reports whether a tool's result keeps its types. That of a tool of the app depends on its validator instead.
+   * @param {string} name
+   * @param {Fields} tool
+   */
+  keepsTypes(name, tool) {
+    return this.#declared(name, tool) instanceof FrameworkTool;
+  }
+
+  /**
    * @param {Fields} settings
    * @param {string} owner
    */
   #checkCallbacks(settings, owner) {
     for (const [name, value] of Object.entries(settings)) {
       if (!value || !CALLBACK.test(name) || this.#options.replayed.includes(name)) continue;
-      throw refusal(`${name} of ${owner}`, `if it may run in every replay, give durable replayed: ["${name}"]`);
+      const remedy = `if it may run in every replay, give durable replayed: ["${name}"]`;
+      throw refusal(`${name} of ${owner}`, `${remedy}; for a stream's live chunks, give durable onStream`);
     }
   }
 
@@ -187,9 +217,11 @@ export class Toolbox {
     if (typeof rule === "function") throw refusal(`the toolApproval function for ${name}`, "name the tool in approve");
 
     const flagged = Boolean(tool.needsApproval) || (rule?.type ?? rule) === "user-approval";
+    const readOnly = this.#options.readOnly.includes(name);
     return {
       approve: flagged || this.#options.approve.includes(name),
-      idempotent: this.#options.idempotent.includes(name),
+      idempotent: readOnly || this.#options.idempotent.includes(name),
+      readOnly,
     };
   }
 }
@@ -199,15 +231,16 @@ class FrameworkTool extends Tool {
   /**
    * @param {string} name
    * @param {Fields} source
-   * @param {{ approve: boolean, idempotent: boolean }} options
+   * @param {{ approve: boolean, idempotent: boolean, readOnly: boolean }} options
    */
-  constructor(name, source, options) {
+  constructor(name, source, { readOnly, ...options }) {
     const description = typeof source.description === "string" ? source.description : "";
     const inputSchema = { ...asSchema(source.inputSchema).jsonSchema, type: "object" };
     super(name, { ...options, description, inputSchema, params: ["input", "options"] }, (input, more) =>
       functionOf(source).call(source, input, more),
     );
     this.source = source;
+    this.readOnly = readOnly;
   }
 
   /** @param {any} context */
@@ -235,7 +268,7 @@ class FrameworkTool extends Tool {
         throw refusal(`a change by ${this.name} to the context of all runs`, "create toolsContext in prepareCall");
       }
       applyChanges(parts, data[CONTEXT]);
-      return apply(data.result, data.dates);
+      return unpackResult(data);
     };
     try {
       return unpack(await ctx.call(this.name, { ...input, [CONTEXT]: context }));
@@ -268,15 +301,19 @@ class FrameworkTool extends Tool {
 
     try {
       const input = await parse(this.source, raw);
-      if (!own) return await attempt(call, () => lastValue(fn(input, options)));
-
       const invoke = async () => {
         try {
           return await lastValue(fn(input, options));
-        } catch (error) {
-          throw error instanceof Failure ? failureWithChanges(error, changes()) : error;
+        } catch (thrown) {
+          if (!this.readOnly && !(thrown instanceof Failure)) throw thrown;
+
+          const error = thrown instanceof Failure ? thrown : new ToolError(thrown);
+          const failure = own ? failureWithChanges(error, changes()) : error;
+          if (this.readOnly) Reflect.set(failure, "retry", false); // only a final failure ends a call after a crash
+          throw failure;
         }
       };
+      if (!own) return await attempt(call, invoke);
       return await attempt(call, invoke, (result) => attach(json.encode(withChanges(result, changes())), []));
     } catch (error) {
       return { status: "error", text: `invalid arguments: ${lastLine(error)}` };
@@ -284,13 +321,24 @@ class FrameworkTool extends Tool {
   }
 }
 
+/** The exception of a read-only tool. It prints as the library would print that exception for the model. */
+class ToolError extends Failure {
+  /** @param {unknown} thrown */
+  constructor(thrown) {
+    const message = thrown instanceof Error ? thrown.message : thrown;
+    super(typeof message === "string" ? message : json.canonicalText(message));
+    this.name = thrown instanceof Error ? thrown.name : "";
+  }
+}
+
 /**
- * @param {any} result
+ * Wraps a result that needs notes or has changes. One that looks wrapped is wrapped too, and so stays data.
+ * @param {unknown} value
  * @param {unknown[]} changes
  */
-function withChanges(result, changes) {
-  const dates = typeNotes(result).filter(({ type }) => type === "Date");
-  return changes.length + dates.length > 0 || result?.[CONTEXT] ? { result, dates, [CONTEXT]: changes } : result;
+function withChanges(value, changes) {
+  const { result, types } = packResult(value);
+  return changes.length + types.length > 0 || result?.[CONTEXT] ? { result, types, [CONTEXT]: changes } : result;
 }
 
 /**
@@ -298,7 +346,7 @@ function withChanges(result, changes) {
  * @param {unknown[]} changes
  */
 function failureWithChanges(failure, changes) {
-  if (changes.length === 0 && !failure.data?.[CONTEXT]) return failure;
+  if (changes.length === 0 && !json.storable(failure.data)?.[CONTEXT]) return failure;
 
   const description = describe(failure);
   const changed = restore(failure.message, { ...description, data: withChanges(description.data ?? null, changes) });

@@ -1,30 +1,32 @@
 // Runs Vercel's AI SDK in a workflow: a model request is a ctx.run, and a tool is a call.
 
 import {
-  AISDKError,
   RetryError,
   ToolLoopAgent,
   asSchema,
   gateway,
-  generateId,
   generateText,
   jsonSchema,
+  streamText,
   wrapLanguageModel,
 } from "ai";
-import { Failure, Uncertain, isTransient, log } from "../base/errors.js";
-import * as json from "../base/json.js";
+import { Failure, Uncertain, log } from "../base/errors.js";
 import { currentScope } from "../base/scope.js";
 import { checkOptions } from "../values/validators.js";
 import { Workflow } from "../workflow/context.js";
 import { contextOf, exclusive } from "./deps.js";
+import { Playback } from "./playback.js";
+import { notifier, recordStream } from "./recording.js";
+import { asFailure, attemptRequest, request, restored, restoredPart, withFields } from "./requests.js";
+import { modelOutputOf } from "./results.js";
 import { CONTEXT_LOST, Toolbox, refusal } from "./tools.js";
 
 /** @import { Fields } from "../base/json.js" */
+/** @import { Scheduler } from "../workflow/scheduler.js" */
 
 const RETRIES = 300; // about a day
-const JOURNAL_SHARE = 0.9; // beyond this, nothing is retried, because a full journal would pause the run for good
-const REQUEST_MS = 14 * 60_000; // a function of ctx.run has 15 minutes
-const ORIGIN = "postrider/origin"; // in a Failure's data, the library's error that it replaces
+const OPTIONS = ["approve", "idempotent", "readOnly", "replayed", "approvalTimeout", "modelRetries", "onStream"];
+const GUARDED = { generate: guarded("generate"), stream: guarded("stream") };
 
 /**
  * See ai.d.ts.
@@ -33,49 +35,76 @@ const ORIGIN = "postrider/origin"; // in a Failure's data, the library's error t
  * @param {import("../../ai.js").DurableOptions & { tools?: Fields }} [options]
  */
 export function durable(app, target, options = {}) {
-  const isAgent =
-    target instanceof ToolLoopAgent && [ToolLoopAgent.prototype.generate, guardedGenerate].includes(target.generate);
-  if (!isAgent && target !== generateText) {
-    throw new TypeError("durable takes a ToolLoopAgent or generateText; a workflow cannot stream");
+  const isAgent = target instanceof ToolLoopAgent && !overrides(target, "generate");
+  if (!isAgent && target !== generateText && target !== streamText) {
+    throw new TypeError("durable takes a ToolLoopAgent, generateText or streamText");
   }
-  checkOptions("durable", options, [
-    "approve",
-    "idempotent",
-    "replayed",
-    "approvalTimeout",
-    "modelRetries",
-    ...(isAgent ? [] : ["tools"]),
-  ]);
+  checkOptions("durable", options, isAgent ? OPTIONS : [...OPTIONS, "tools"]);
 
   /** @type {any} */
   const settings = isAgent ? target.settings : { tools: options.tools };
   const toolbox = new Toolbox(app, settings, options);
-  if (!isAgent) {
-    return (/** @type {Fields} */ call) => new AgentRun(toolbox).complete((adapt) => generateText(adapt(call)));
-  }
+  if (isAgent) return durableAgent(target, toolbox);
 
-  Reflect.set(target, "generate", guardedGenerate);
+  return (/** @type {Fields} */ call) => {
+    const run = new AgentRun(toolbox, target === streamText);
+    return target === streamText
+      ? run.play(streamText(run.adapt(call)))
+      : run.complete(() => generateText(run.adapt(call)));
+  };
+}
+
+/**
+ * @param {any} original
+ * @param {Toolbox} toolbox
+ */
+function durableAgent(original, toolbox) {
+  const { settings } = original;
+  const agentFor = (/** @type {AgentRun} */ run, /** @type {Fields} */ call) => {
+    toolbox.checkSettings(call);
+    const prepareCall = async (/** @type {any} */ merged) =>
+      run.adapt((await settings.prepareCall?.(merged)) ?? merged);
+    return new ToolLoopAgent({ ...settings, prepareCall });
+  };
+
+  Reflect.set(original, "generate", GUARDED.generate);
+  if (!overrides(original, "stream")) Reflect.set(original, "stream", GUARDED.stream);
+
   return Object.assign(new ToolLoopAgent(settings), {
-    generate: (/** @type {any} */ call) =>
-      new AgentRun(toolbox).complete((adapt) => {
-        toolbox.checkSettings(call);
-        const prepareCall = async (/** @type {any} */ merged) =>
-          adapt((await settings.prepareCall?.(merged)) ?? merged);
-        return new ToolLoopAgent({ ...settings, prepareCall }).generate(call);
-      }),
-    stream() {
-      throw refusal("streaming", "use generate");
+    generate(/** @type {any} */ call) {
+      const run = new AgentRun(toolbox, false);
+      return run.complete(() => agentFor(run, call).generate(call));
+    },
+    async stream(/** @type {any} */ call) {
+      if (overrides(original, "stream")) throw refusal("an agent's own stream method", "use prepareCall");
+      const run = new AgentRun(toolbox, true);
+      try {
+        return run.play(await agentFor(run, call).stream(call));
+      } catch (error) {
+        throw asFailure(error);
+      }
     },
   });
 }
 
 /**
- * @this {ToolLoopAgent}
- * @param {any} call
+ * Returns a method for the original agent that refuses to run in a workflow.
+ * @param {"generate" | "stream"} method
+ * @returns {(this: ToolLoopAgent, call: unknown) => unknown}
  */
-function guardedGenerate(call) {
-  if (currentScope()?.workflow) throw refusal("a run of the original agent", "run the agent that durable returned");
-  return ToolLoopAgent.prototype.generate.call(this, call);
+function guarded(method) {
+  return function (call) {
+    if (currentScope()?.workflow) throw refusal("a run of the original agent", "run the agent that durable returned");
+    return Reflect.apply(ToolLoopAgent.prototype[method], this, [call]);
+  };
+}
+
+/**
+ * @param {any} agent
+ * @param {"generate" | "stream"} method
+ */
+function overrides(agent, method) {
+  return agent[method] !== ToolLoopAgent.prototype[method] && agent[method] !== GUARDED[method];
 }
 
 /** One generation, with all its steps. */
@@ -84,40 +113,83 @@ class AgentRun {
   #stopped;
   /** @type {(error: unknown) => void} Ends the wait for the other tools, whose approval may never come. */
   #abandon = () => {};
+  /** @type {Set<Promise<unknown>>} The requests and calls of a stream that are in flight. */
+  #pending = new Set();
   #toolbox;
   #ctx;
+  #scheduler;
+  #playback;
 
-  /** @param {Toolbox} toolbox */
-  constructor(toolbox) {
-    const ctx = currentScope()?.workflow?.context;
+  /**
+   * @param {Toolbox} toolbox
+   * @param {boolean} streamed
+   */
+  constructor(toolbox, streamed) {
+    this.#scheduler = /** @type {Scheduler} */ (currentScope()?.workflow);
+    const ctx = this.#scheduler?.context;
     if (!(ctx instanceof Workflow)) {
       throw new Error("a durable agent runs only in a workflow; if a tool runs it, name that tool in replayed");
     }
     this.#ctx = ctx;
     this.#toolbox = toolbox;
+    this.#playback = streamed ? new Playback(this.#scheduler) : undefined;
   }
 
-  /** @param {(adapt: (settings: Fields) => any) => Promise<unknown>} generate */
+  /** @param {() => Promise<unknown>} generate */
   async complete(generate) {
     try {
       const result = await new Promise((resolve, reject) => {
         this.#abandon = reject;
-        generate((settings) => this.#adapt(settings)).then(resolve, reject);
+        generate().then(resolve, reject);
       });
       if (this.#stopped) throw this.#stopped;
       return result;
     } catch (error) {
-      if (this.#stopped) throw this.#stopped;
-      if (error instanceof Failure) throw error;
-      if (!AISDKError.isInstance(error) || /InvalidArgument|InvalidPrompt/.test(error.name)) throw error;
-
-      // A recorded reply has caused it, so a pause would not help. The copied symbols keep isInstance working.
-      throw Object.assign(new Failure(error.message, { code: error.name }), error);
+      throw (this.#stopped ??= asFailure(error));
     }
   }
 
-  /** @param {Fields} settings */
-  #adapt(settings) {
+  /**
+   * Drives a streamed generation, and returns its result for the workflow.
+   * @param {Fields} result
+   */
+  play(result) {
+    const outcome = this.complete(async () => {
+      for await (const part of result.fullStream) {
+        if (part.type === "error") throw part.error;
+
+        // The library times tools with the real clock. The workflow's readers get the same part after this one.
+        const durations = part.performance?.toolExecutionMs ?? {};
+        for (const id of Object.keys(durations)) durations[id] = 0;
+      }
+    });
+    return this.#playback?.expose(result, outcome, (options) => this.#toolbox.checkSettings(options));
+  }
+
+  /**
+   * Performs a request or a call of a stream. Once the agent has stopped, the library gets no answer, because it would
+   * end the stream normally.
+   * @param {() => Promise<any>} start
+   */
+  async #inTurn(start) {
+    await this.#playback?.turn();
+    if (!this.#stopped) {
+      const operation = start();
+      this.#pending.add(operation);
+      await Promise.allSettled([operation]);
+      this.#pending.delete(operation);
+      if (!this.#stopped) return operation;
+    }
+
+    if (this.#pending.size === 0) this.#abandon(this.#stopped);
+    return new Promise(() => {});
+  }
+
+  /**
+   * @param {Fields} settings
+   * @returns {any}
+   */
+  adapt(settings) {
     this.#toolbox.checkSettings(settings);
     const prepareStep = settings.prepareStep ?? settings.experimental_prepareStep;
     const tools = Object.entries(settings.tools ?? {}).map(([name, tool]) => [name, this.#tool(name, tool, settings)]);
@@ -126,6 +198,7 @@ class AgentRun {
 
     return {
       ...settings,
+      ...this.#playback?.settings(),
       tools: settings.tools && Object.fromEntries(tools),
       toolApproval: Object.fromEntries(denied),
       maxRetries: 0,
@@ -175,10 +248,37 @@ class AgentRun {
         wrapGenerate: async ({ model: inner, params }) => {
           const modelRequest = () => request((abortSignal) => inner.doGenerate({ ...params, abortSignal }));
           const reply = await this.#record(modelRequest, retries);
-          return { ...reply, response: { ...reply.response, timestamp: new Date(reply.response.timestamp) } };
+          const response = { ...reply.response, timestamp: new Date(reply.response.timestamp) };
+          return { ...reply, content: reply.content.map(restoredPart), response };
         },
+        wrapStream: ({ model: inner, params }) =>
+          this.#inTurn(() => this.#stream(inner, params, retries).catch((error) => (this.#stopped ??= error))),
       },
     });
+  }
+
+  /**
+   * Records a streamed reply, and returns a stream of the record.
+   * @param {Fields} model
+   * @param {Fields} params
+   * @param {number} retries
+   */
+  async #stream(model, params, retries) {
+    const source = { tenant: this.#ctx.tenant, run: this.#ctx.runName, request: this.#scheduler.nextId() };
+    const modelStream = () =>
+      attemptRequest(async (abortSignal) => {
+        const { stream } = await model.doStream({ ...params, abortSignal });
+        return recordStream(stream, abortSignal, notifier(this.#toolbox.onStream, source));
+      });
+
+    const parts = await this.#record(modelStream, retries);
+    const stream = new ReadableStream({
+      start(controller) {
+        for (const part of parts) controller.enqueue(restoredPart(part));
+        controller.close();
+      },
+    });
+    return { stream };
   }
 
   /**
@@ -203,8 +303,11 @@ class AgentRun {
     };
     return {
       ...tool,
-      execute: (/** @type {unknown} */ input, /** @type {Fields} */ options) =>
-        exclusive(this.#ctx, call && contextOf(options), () => execute(input, options)),
+      ...(call && this.#toolbox.keepsTypes(name, tool) && { toModelOutput: modelOutputOf(tool) }),
+      execute: (/** @type {unknown} */ input, /** @type {Fields} */ options) => {
+        const start = () => exclusive(this.#ctx, call && contextOf(options), () => execute(input, options));
+        return this.#playback ? this.#inTurn(start) : start();
+      },
       needsApproval: false,
       inputSchema: call ? checkOnly(tool.inputSchema) : tool.inputSchema,
     };
@@ -223,72 +326,4 @@ function checkOnly(original) {
       return result?.success === false ? result : { success: true, value };
     },
   });
-}
-
-/**
- * Returns a model's reply as JSON, without the prompt and the HTTP headers.
- * @param {(signal: AbortSignal) => PromiseLike<Fields>} send
- * @returns {Promise<any>}
- */
-async function request(send) {
-  const [timeout, interruption] = [AbortSignal.timeout(REQUEST_MS), currentScope()?.signal];
-  const controller = new AbortController();
-  const abort = () => controller.abort(interruption?.reason ?? timeout.reason);
-  for (const signal of [timeout, interruption]) signal?.addEventListener("abort", abort);
-
-  try {
-    const reply = await send(controller.signal);
-    const { id = generateId(), timestamp = new Date(), modelId } = reply.response ?? {};
-    return json.encode({ ...reply, request: undefined, response: { id, timestamp, modelId } });
-  } catch (error) {
-    if (interruption?.aborted) throw error;
-
-    const { statusCode: status, isRetryable, message, name } = Object(error);
-    if (status === undefined && /invalid header value/.test(message)) throw invalidHeader();
-    if (status === undefined && !timeout.aborted && !isRetryable && !isTransient(error)) throw error;
-
-    // The server's own words may quote the API key, so they are never stored.
-    const retry = !(status >= 400 && status < 500) || [408, 409, 429].includes(status);
-    const text = `the model request failed: ${status >= 400 ? `HTTP ${status}` : "no valid response"}`;
-    const words = [401, 403].includes(status) ? "check the API key" : String(message).slice(0, 500);
-    log(`${text}: ${words.replace(/(?=[\w-]*\d)[\w-]{20,}/g, "...")}`);
-
-    const hasRoom = (currentScope()?.journalShare ?? 0) <= JOURNAL_SHARE;
-    const code = retry ? "model_unavailable" : "model_refused";
-    const markers = Object.getOwnPropertySymbols(error).flatMap((symbol) => Symbol.keyFor(symbol) ?? []);
-    const origin = { markers, fields: { name, statusCode: status, isRetryable } };
-    throw new Failure(text, { code, data: { status, [ORIGIN]: origin }, retry: retry && hasRoom });
-  } finally {
-    timeout.removeEventListener("abort", abort);
-  }
-}
-
-/**
- * Makes the failure of a request pass the isInstance of the error that it replaces.
- * @param {any} error
- */
-function restored(error) {
-  const origin = error?.data?.[ORIGIN];
-  if (origin === undefined) return error;
-
-  delete error.data[ORIGIN];
-  for (const marker of origin.markers) error[Symbol.for(marker)] = true;
-  return withFields(error, origin.fields);
-}
-
-/**
- * Adds fields that are not enumerable, or the SDK would warn that they do not leave the workflow.
- * @param {Failure} failure
- * @param {any} fields
- */
-function withFields(failure, fields) {
-  for (const key of Reflect.ownKeys(fields)) {
-    Object.defineProperty(failure, key, { value: fields[key], enumerable: false, writable: true });
-  }
-  return failure;
-}
-
-/** Replaces the error of fetch, which quotes the header. */
-function invalidHeader() {
-  return new TypeError("a header of the model request is invalid; check the API key");
 }

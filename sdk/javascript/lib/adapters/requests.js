@@ -1,0 +1,156 @@
+// Sends a model request inside a function of ctx.run, and turns the errors of Vercel's AI SDK into failures.
+
+import { AISDKError, generateId } from "ai";
+import { Failure, isTransient, log } from "../base/errors.js";
+import * as json from "../base/json.js";
+import { currentScope } from "../base/scope.js";
+
+/** @import { Fields } from "../base/json.js" */
+
+const JOURNAL_SHARE = 0.9; // beyond this, nothing is retried, because a full journal would pause the run for good
+const REQUEST_MS = 14 * 60_000; // a function of ctx.run has 15 minutes
+const ORIGIN = "postrider/origin"; // in a Failure's data, the library's error that it replaces
+const KEY = /(?=[\w-]*\d)[\w-]{20,}|\bsk-[\w-]+/g;
+
+/** A stream has begun, but has not ended properly. The cause may be an error, or any JSON from the provider. */
+export class BrokenStream extends Error {
+  /** @param {unknown} cause */
+  constructor(cause) {
+    const details = detailsOf(cause);
+    super(details.message ?? String(cause), { cause });
+
+    const statuses = [Object(cause).statusCode, details.status_code, details.status, details.code].map(Number);
+    this.statusCode = statuses.find((status) => status >= 400 && status < 600);
+    this.isRetryable = details.type !== "invalid_request_error" && details.code !== "context_length_exceeded";
+  }
+}
+
+/**
+ * Returns a model's reply as JSON, without the prompt and the HTTP headers.
+ * @param {(signal: AbortSignal) => PromiseLike<Fields>} send
+ * @returns {Promise<any>}
+ */
+export function request(send) {
+  return attemptRequest(async (signal) => {
+    const reply = await send(signal);
+    const { id = generateId(), timestamp = new Date(), modelId } = reply.response ?? {};
+    return json.encode({ ...reply, request: undefined, response: { id, timestamp, modelId } });
+  });
+}
+
+/**
+ * Gives a part of a recorded reply its types back. The library takes a file's bytes as base64 too.
+ * @param {Fields} part
+ */
+export function restoredPart(part) {
+  if (part.type === "response-metadata") return { ...part, timestamp: new Date(part.timestamp) };
+  return part.data?.type === "url" ? { ...part, data: { ...part.data, url: new URL(part.data.url) } } : part;
+}
+
+/** @param {(signal: AbortSignal) => Promise<unknown>} send */
+export async function attemptRequest(send) {
+  const [timeout, interruption] = [AbortSignal.timeout(REQUEST_MS), currentScope()?.signal];
+  const controller = new AbortController();
+  const abort = () => controller.abort(interruption?.reason ?? timeout.reason);
+  for (const signal of [timeout, interruption]) signal?.addEventListener("abort", abort);
+
+  try {
+    return await send(controller.signal);
+  } catch (error) {
+    if (interruption?.aborted) throw error;
+
+    const { statusCode, isRetryable, message } = Object(error);
+    if (statusCode !== undefined || error instanceof BrokenStream) throw requestFailure(error);
+    if (/invalid header value/.test(message)) throw invalidHeader();
+    throw timeout.aborted || isRetryable || isTransient(error) ? requestFailure(error) : error;
+  } finally {
+    timeout.removeEventListener("abort", abort);
+  }
+}
+
+/** @param {any} error */
+function requestFailure(error) {
+  const { statusCode: status, isRetryable, message } = error;
+  const inStream = error instanceof BrokenStream;
+  const retry = status >= 400 ? status >= 500 || [408, 409, 429].includes(status) : !inStream || isRetryable;
+
+  // The server's own words may quote the API key, so they are never stored.
+  const problem = retry ? "no valid response" : "the provider refused it";
+  const text = `the model request failed: ${status >= 400 ? `HTTP ${status}` : problem}`;
+  const words = [401, 403].includes(status) ? "check the API key" : String(message).slice(0, 500);
+  log(`${text}: ${words.replace(KEY, "...")}`);
+
+  const original = inStream ? Object(error.cause) : error;
+  const markers = Object.getOwnPropertySymbols(original).flatMap((symbol) => Symbol.keyFor(symbol) ?? []);
+  const name = original instanceof Error ? original.name : undefined;
+  const origin = { markers, fields: { name, statusCode: status, isRetryable: inStream ? retry : isRetryable } };
+
+  const data = { status, code: retry ? undefined : providerCode(original), [ORIGIN]: origin };
+  const hasRoom = (currentScope()?.journalShare ?? 0) <= JOURNAL_SHARE;
+  return new Failure(text, { code: retry ? "model_unavailable" : "model_refused", data, retry: retry && hasRoom });
+}
+
+/**
+ * Returns the provider's description of an error. The gateway's errors have the response in their cause.
+ * @param {any} error
+ * @returns {Fields}
+ */
+function detailsOf(error) {
+  let body = error;
+  try {
+    [body] = [JSON.parse(error.responseBody ?? error.cause.responseBody)].flat();
+  } catch {
+    // An error in a stream is its own description.
+  }
+  return [body?.response?.error, body?.error, body].find(json.isObject) ?? {};
+}
+
+/** @param {unknown} error */
+function providerCode(error) {
+  const { code, type, status } = detailsOf(error);
+  return [code, type, status].find(
+    (text) => typeof text === "string" && /^[\w.-]{1,64}$/.test(text) && !text.match(KEY),
+  );
+}
+
+/**
+ * Returns a Failure for an error that a recorded reply has caused, because a pause would not help.
+ * @param {unknown} error
+ */
+export function asFailure(error) {
+  if (error instanceof Failure) return error;
+  if (!AISDKError.isInstance(error) || /InvalidArgument|InvalidPrompt/.test(error.name)) return error;
+
+  // The copied symbols keep isInstance working.
+  return Object.assign(new Failure(error.message, { code: error.name }), error);
+}
+
+/**
+ * Makes the failure of a request pass the isInstance of the error that it replaces.
+ * @param {any} error
+ */
+export function restored(error) {
+  const origin = error?.data?.[ORIGIN];
+  if (origin === undefined) return error;
+
+  delete error.data[ORIGIN];
+  for (const marker of origin.markers) error[Symbol.for(marker)] = true;
+  return withFields(error, origin.fields);
+}
+
+/**
+ * Adds fields that are not enumerable, or the SDK would warn that they do not leave the workflow.
+ * @param {Failure} failure
+ * @param {any} fields
+ */
+export function withFields(failure, fields) {
+  for (const key of Reflect.ownKeys(fields)) {
+    Object.defineProperty(failure, key, { value: fields[key], enumerable: false, writable: true });
+  }
+  return failure;
+}
+
+/** Replaces the error of fetch, which quotes the header. */
+function invalidHeader() {
+  return new TypeError("a header of the model request is invalid; check the API key");
+}
