@@ -82,8 +82,15 @@ type Tool struct {
 	Concurrency         int // see turns.go; 0: no limit
 }
 
-// tool returns the declaration of a tool, or nil.
+// tool returns the declaration of a tool, or nil. SERVER.* stands for each SERVER.TOOL that has no declaration of its own.
 func (d *Declaration) tool(name string) *Tool {
+	if server, rest, _ := strings.Cut(name, "."); rest != "" {
+		return cmp.Or(d.exactTool(name), d.exactTool(server+".*"))
+	}
+	return d.exactTool(name)
+}
+
+func (d *Declaration) exactTool(name string) *Tool {
 	i, found := slices.BinarySearchFunc(d.Tools, name, func(t Tool, name string) int { return cmp.Compare(t.Name, name) })
 	if !found {
 		return nil
@@ -258,7 +265,7 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 		if err := json.Unmarshal(entry, &t); err != nil {
 			return typeError(fmt.Sprintf("tool %.80q", t.Name), err)
 		}
-		if err := record.CheckName(t.Name); err != nil {
+		if err := checkToolName(t.Name); err != nil {
 			return fmt.Errorf("tool name %w", err)
 		}
 		if t.Meta.Concurrency < 0 {
@@ -278,7 +285,21 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 			return fmt.Errorf("tool %s is declared twice", d.Tools[i].Name)
 		}
 	}
+
+	for _, t := range d.Tools {
+		if server, _, ok := strings.Cut(t.Name, "."); ok && d.exactTool(server+".*") == nil {
+			return fmt.Errorf("tool name %.80q has a dot, but the app does not declare the server %s.*", t.Name, server)
+		}
+	}
 	return nil
+}
+
+// checkToolName also accepts SERVER.TOOL, for an MCP server to which the app forwards calls.
+func checkToolName(name string) error {
+	if server, rest, _ := strings.Cut(name, "."); rest != "" {
+		return cmp.Or(record.CheckName(server), record.CheckText(rest))
+	}
+	return record.CheckName(name)
 }
 
 // typeError describes a decoding error without the names of Go types.

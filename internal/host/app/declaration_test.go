@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-
-	"postrider/internal/record"
 )
 
 func TestDeclarationNeedsAKnownVersion(t *testing.T) {
@@ -54,7 +52,7 @@ func FuzzParseDeclaration(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if name := d.Tools[0].Name; record.CheckName(name) != nil || d.tool(name) == nil {
+		if name := d.Tools[0].Name; checkToolName(name) != nil || d.tool(name) == nil {
 			t.Errorf("the tool %q was accepted, but is invalid or cannot be found", name)
 		}
 		if changes := d.Changes(d.Layout); changes != "" {

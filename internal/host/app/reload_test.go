@@ -3,6 +3,8 @@ package app_test
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -202,6 +204,36 @@ func TestStartErrors(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", text, err, want)
 		}
+	}
+}
+
+func TestAppDeclaresTheToolsOfAServer(t *testing.T) {
+	t.Parallel()
+	commands := []string{newProject(t, `{"tools":[{"name":"bank.*"},{"name":"bank.v2.pay","approve":true}]}`).command()}
+	set, err := app.Open(t.Context(), commands, app.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer set.Close(t.Context())
+
+	for name, want := range map[string][2]bool{
+		"bank.look": {true, false}, "bank.v2.pay": {true, true}, "bank": {}, "bank.": {}, "shop.look": {},
+	} {
+		if declared, needsApproval := set.Lookup(name); [2]bool{declared, needsApproval} != want {
+			t.Errorf("%s: declared %v, needs approval %v; want %v", name, declared, needsApproval, want)
+		}
+	}
+	if tools, err := set.ListTools(t.Context()); len(tools) > 0 || err != nil {
+		t.Errorf("a model is offered %v, %v", tools, err)
+	}
+
+	config := filepath.Join(t.TempDir(), "mcp.json")
+	if err := os.WriteFile(config, []byte(`{"mcpServers":{"bank":{"command":"true"}}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err = app.Open(t.Context(), commands, app.Options{Tools: tool.Options{MCPConfigs: []string{config}}})
+	if err == nil || !strings.Contains(err.Error(), "its MCP server bank is also given with --mcp-config") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -107,6 +107,11 @@ func (s *Set) checkNames(a *App, d *Declaration) error {
 			return fmt.Errorf("its tool %s is also given with --tool; rename one of them", name)
 		}
 	}
+	for _, t := range d.Tools { // the node's server would get the calls, without the app's approvals
+		if server, ok := strings.CutSuffix(t.Name, ".*"); ok && slices.Contains(s.o.Tools.ServerNames(), server) {
+			return fmt.Errorf("its MCP server %s is also given with --mcp-config; rename one of them", server)
+		}
+	}
 	for _, name := range s.o.Pure {
 		if d.agent(name).IsWorkflow() {
 			return fmt.Errorf("its agent %s is given with --pure, but %w", name, errPureWorkflow)

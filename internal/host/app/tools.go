@@ -35,7 +35,9 @@ func (s *Set) ListTools(ctx context.Context) (tools []agent.ToolInfo, _ error) {
 			_ = a.refresh(ctx, version) // it logs the error
 		}
 		for _, t := range a.Declaration().Tools {
-			tools = append(tools, t.ToolInfo)
+			if !strings.Contains(t.Name, ".") { // the app declares no schemas for its MCP servers
+				tools = append(tools, t.ToolInfo)
+			}
 		}
 	}
 	return tools, nil

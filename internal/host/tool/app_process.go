@@ -253,14 +253,19 @@ func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int
 	case err != nil: // an app reports every certain failure with isError
 		return 0, nil, &agent.UncertainError{Err: err}
 	}
-	return result.deferredStructured(p.result)
+	return result.deferredStructured(func(raw []byte) (_, _ json.RawMessage, _ error) { return p.result(r.Tool, raw) })
 }
 
 // result is callResult, except that a function whose result is unusable has not failed. Only a failure has structured
-// content, which describes it to the SDK.
-func (p *AppProcess) result(raw []byte) (result, structured json.RawMessage, err error) {
+// content, which describes it to the SDK. The failure of SERVER.TOOL comes from an MCP server, and may be a lost answer.
+func (p *AppProcess) result(tool string, raw []byte) (result, structured json.RawMessage, err error) {
 	result, err = callResult(raw, p.server.maxResult)
 	if failure, ok := errors.AsType[*reportedError](err); ok {
+		if strings.Contains(tool, ".") {
+			if lost, ok := errors.AsType[*agent.UncertainError](reportedOutcome(err)); ok {
+				return nil, nil, lost
+			}
+		}
 		return nil, structuredContent(raw), finalIf(failure.final, errors.New(failure.exact))
 	}
 	if err != nil {
@@ -279,7 +284,7 @@ func (p *AppProcess) finish(key string, reply *jsonrpc.Response) {
 		return
 	}
 	if reply != nil && f.attempt.Err() != nil && !p.terminating {
-		result, _, err := p.result(reply.Result)
+		result, _, err := p.result(f.tool, reply.Result)
 		p.server.log.Warn("a function has returned after its timeout", "call", key, "succeeded", err == nil)
 		if err == nil && f.onResult != nil {
 			f.onResult(result)

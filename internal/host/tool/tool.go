@@ -62,6 +62,16 @@ func (o Options) StopSurvivors(ctx context.Context, key string, mayFinish bool) 
 	return o.groups.StopSurvivors(ctx, key, mayFinish)
 }
 
+// ServerNames returns the names of the servers in MCPConfigs. Load reports the problems of those files.
+func (o Options) ServerNames() (names []string) {
+	for _, file := range o.MCPConfigs {
+		for _, c := range readConfig(file, os.LookupEnv, func(error, bool) {}) {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
 // Checker is implemented by every tool of this package. Check tests the tool without calling it, and describes what it found.
 type Checker interface {
 	Check(ctx context.Context) (string, error)
