@@ -56,7 +56,7 @@ lint_python() {
 
 	# Each group has its own libraries, or repeats a module name of another. The SDK's own tests need no types.
 	local mypy=(env MYPYPATH=sdk/python "$tools/mypy" --cache-dir /dev/null)
-	local adapters=(sdk/python/postrider/{pydantic_ai,openai_agents}.py 'testdata/frameworks/*_app.py' 'testdata/mcp/*.py')
+	local adapters=(sdk/python/postrider/{,_adapters/}{pydantic,openai}_*.py 'testdata/frameworks/*_app.py' 'testdata/mcp/*.py')
 	local scripts=(testdata/{agents,clients,consumer,openapi,tinymodel}'/*.py' 'internal/test/peerbench/*.py')
 	local feed='examples/feed/*.py' packaging='packaging/*.py'
 	local others=("${adapters[@]}" "${scripts[@]}" "$feed" "$packaging" sdk/python/tests testdata/frameworks)

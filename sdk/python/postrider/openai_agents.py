@@ -7,19 +7,21 @@ import functools
 import inspect
 import json
 from collections.abc import Collection
-from typing import Any, NoReturn, TypeVar, cast
+from typing import Any, Callable, TypeVar, cast
 
 import agents
-from agents import Agent, FunctionTool, Handoff, Model, ModelResponse, RunConfig
+from agents import Agent, FunctionTool, Handoff, Model, RunConfig
 from agents.function_schema import function_schema
-from agents.models._retry_runtime import provider_managed_retries_disabled
 from agents.run import AgentRunner, set_default_agent_runner
 from agents.tool_context import ToolContext
-from openai.types.responses import Response
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
+from ._adapters.failures import raised_by_tool
 from ._adapters.framework import AgentRun, resolved
+from ._adapters.openai_events import Events
+from ._adapters.openai_model import RecordedModel
+from ._adapters.streams import Chunk
 from ._adapters.tools import MODEL_RETRIES, RESULT, FrameworkTool, Options, Source, check_approval, refusal
 from ._agents.tool import Call
 from ._base.errors import Failure
@@ -30,11 +32,10 @@ from ._values import notes as _notes
 from ._values.validators import is_plain
 from ._workflow.context import current
 
-__all__ = ["durable"]
+__all__ = ["Chunk", "durable"]
 
 C = TypeVar("C")
 
-_RESPONSE = TypeAdapter(ModelResponse)
 _NOTE = "postrider/note"  # beside a tool's result
 _HISTORY = "keep result.to_input_list() in the workflow instead"
 
@@ -57,6 +58,8 @@ def durable(
     approval_timeout: Duration | None = None,
     shared: object = None,
     model_retries: int = MODEL_RETRIES,
+    read_only: Collection[str] = (),
+    on_stream: Callable[[Chunk], object] | None = None,
 ) -> Agent[C]:
     """Declares the tools of the agent and of those that it can reach, and returns an agent for Runner.run in workflows.
 
@@ -65,15 +68,18 @@ def durable(
     replayed names the tools, hook classes and on_handoff functions that are workflow code, and may run in every replay.
     shared lists the module-level clients and secrets in a context. A tool gets its process's, and they are not stored.
     model_retries limits the retries of a request while the server is unavailable.
+    read_only names the tools that change nothing. Their exceptions reach the framework, and are not uncertain.
+    on_stream gets each chunk of a streamed request as it arrives, and never in a replay.
     """
     if not isinstance(agent, Agent):
         raise TypeError(f"durable takes an Agent of the OpenAI Agents SDK, not a {type(agent).__name__}")
 
-    options = Options(approve, idempotent, replayed, approval_timeout, shared, model_retries)
+    options = Options(approve, idempotent, replayed, approval_timeout, shared, model_retries, read_only, on_stream)
     team = _reachable(agent, options)
     for member in team:
         vars(member).setdefault(_OPTIONS, options)  # a later run may start with result.last_agent
-    options.declare(app, [_Tool(tool, options) for member in team for tool in member.tools if not tool._is_agent_tool])
+    tools = [_Tool(tool, options) for member in team for tool in member.tools if not tool._is_agent_tool]
+    options.declare(app, tools, [server for member in team for server in _servers(member)])
 
     _extend_clone()
     agents.set_tracing_disabled(True)
@@ -109,8 +115,6 @@ def _changed(original: C, **fields: Any) -> C:
 
 def _check(agent: Agent[Any], options: Options) -> list[Any]:
     """Refuses what cannot be durable in an agent, and returns the agents that it uses."""
-    for server in agent.mcp_servers:
-        raise refusal(f"the MCP server {server.name}", "use it inside a function tool")
     if agent.hooks is not None:
         options.check_replayed("hooks", type(agent.hooks).__name__)
 
@@ -135,6 +139,15 @@ def _check(agent: Agent[Any], options: Options) -> list[Any]:
             if callback := inspect.getclosurevars(target.on_invoke_handoff.args[0]).nonlocals["on_handoff"]:
                 options.check_replayed("on_handoff function", getattr(callback, "__name__", target.tool_name))
     return others
+
+
+def _servers(agent: Agent[Any]) -> list[Any]:
+    if not agent.mcp_servers:
+        return []
+
+    from ._adapters.openai_mcp import Server
+
+    return [Server(server, agent) for server in agent.mcp_servers]
 
 
 def _check_plain(agent: Agent[Any]) -> None:
@@ -220,24 +233,8 @@ class _Runner(AgentRunner):
             _check_plain(starting_agent)
             return await super().run(starting_agent, input, **kwargs)
 
-        run = AgentRun(vars(starting_agent).get(_OPTIONS))
-        for name in ("session", "conversation_id"):
-            if kwargs.get(name) is not None:
-                raise refusal(f"the argument {name}", _HISTORY)
-        if isinstance(input, agents.RunState):
-            raise refusal("a RunState", _HISTORY)
-        if kwargs.get("hooks") is not None:
-            run.options.check_replayed("hooks", type(kwargs["hooks"]).__name__)
-
-        tools = [tool for member in _reachable(starting_agent, run.options) for tool in member.tools]
-        run.check_context([_source(t) for t in tools if not t._is_agent_tool], _unwrapped(kwargs.get("context")))
-
-        team = _Team(run, kwargs.get("run_config") or {})
-        kwargs["run_config"] = team.config
-        start = functools.partial(super().run, team.agent(starting_agent), input, **kwargs)
-        result = await run.complete(
-            start, lambda e: isinstance(e, agents.AgentsException) and not isinstance(e, agents.UserError)
-        )
+        run, agent = _prepare(starting_agent, input, kwargs)
+        result = await run.complete(functools.partial(super().run, agent, input, **kwargs), _is_final)
         result._last_agent = vars(result.last_agent)[_ORIGINAL]
         return result
 
@@ -247,10 +244,43 @@ class _Runner(AgentRunner):
         return super().run_sync(starting_agent, input, **kwargs)
 
     def run_streamed(self, starting_agent: Any, input: Any, **kwargs: Any) -> Any:
-        if current() is not None or _DURABLE in vars(starting_agent):
-            raise refusal("streaming", "await Runner.run")
-        _check_plain(starting_agent)
-        return super().run_streamed(starting_agent, input, **kwargs)
+        if current() is None and _DURABLE not in vars(starting_agent):
+            _check_plain(starting_agent)
+            return super().run_streamed(starting_agent, input, **kwargs)
+
+        run, agent = _prepare(starting_agent, input, kwargs)
+        with run.enclosing():
+            result: Any = super().run_streamed(agent, input, **kwargs)
+
+        async def complete(start: Any) -> None:
+            await run.complete(start, _is_final)
+            result.current_agent = vars(result.last_agent)[_ORIGINAL]
+
+        result.stream_events = Events(result, complete).read
+        return result
+
+
+def _prepare(starting_agent: Any, input: Any, kwargs: Object) -> tuple[AgentRun, Agent[Any]]:
+    """Returns a run and its copy of the agent, and changes the arguments for that copy."""
+    run = AgentRun(vars(starting_agent).get(_OPTIONS))
+    for name in ("session", "conversation_id"):
+        if kwargs.get(name) is not None:
+            raise refusal(f"the argument {name}", _HISTORY)
+    if isinstance(input, agents.RunState):
+        raise refusal("a RunState", _HISTORY)
+    if kwargs.get("hooks") is not None:
+        run.options.check_replayed("hooks", type(kwargs["hooks"]).__name__)
+
+    tools = [tool for member in _reachable(starting_agent, run.options) for tool in member.tools]
+    run.check_context([_source(t) for t in tools if not t._is_agent_tool], _unwrapped(kwargs.get("context")))
+
+    team = _Team(run, kwargs.get("run_config") or {})
+    kwargs["run_config"] = team.config
+    return run, team.agent(starting_agent)
+
+
+def _is_final(error: Exception) -> bool:
+    return isinstance(error, agents.AgentsException) and not isinstance(error, agents.UserError)
 
 
 class _Team(agents.ModelProvider):
@@ -268,7 +298,7 @@ class _Team(agents.ModelProvider):
         self.config = self._copy(config, model_provider=self, tracing_disabled=True)
 
     def get_model(self, model_name: str | None) -> Model:
-        return _Model(self._provider.get_model(model_name), self._run)
+        return RecordedModel(self._provider.get_model(model_name), self._run)
 
     def agent(self, original: Any) -> Agent[Any]:
         original = vars(original).get(_ORIGINAL, original)
@@ -276,6 +306,8 @@ class _Team(agents.ModelProvider):
             _check(original, self._run.options)
             agent = self._agents[id(original)] = self._copy(original, tools=[*map(self._tool, original.tools)])
             agent.handoffs = [*map(self._handoff, original.handoffs)]
+            agent.mcp_servers = [self._guard_tool(server.stand_in(self._run)) for server in _servers(original)]
+            agent.mcp_config = {**original.mcp_config, "tool_needs_approval": False}
             if callable(original.instructions):
                 agent.instructions = self._instructions
         return self._agents[id(original)]
@@ -289,7 +321,7 @@ class _Team(agents.ModelProvider):
         for name in ("input_guardrails", "output_guardrails"):
             fields[name] = self._guardrails(getattr(original, name), agents.GuardrailFunctionOutput)
         if isinstance(original.model, Model):
-            fields["model"] = _Model(original.model, self._run)
+            fields["model"] = RecordedModel(original.model, self._run)
         return _changed(original, **fields, **{_ORIGINAL: original})
 
     def _handoff(self, target: Any) -> Any:
@@ -314,12 +346,16 @@ class _Team(agents.ModelProvider):
     def _tool(self, tool: FunctionTool) -> FunctionTool:
         # The node asks for approvals, and limits the duration of a call.
         fields: Object = {"needs_approval": False, "timeout_seconds": None}
-        for name in ("tool_input_guardrails", "tool_output_guardrails"):
-            fields[name] = self._guardrails(getattr(tool, name), agents.ToolGuardrailFunctionOutput)
         if not tool._is_agent_tool:
             declared = self._run.options.find(self._run.ctx._tools, _source(tool))
             fields["on_invoke_tool"] = functools.partial(self._invoke, tool, declared)
-        return _changed(tool, **fields)
+        return self._guard_tool(_changed(tool, **fields))
+
+    def _guard_tool(self, copied: C) -> C:
+        """Records the guardrails of this run's copy of a tool or an MCP server."""
+        for name in ("tool_input_guardrails", "tool_output_guardrails"):
+            setattr(copied, name, self._guardrails(getattr(copied, name, None), agents.ToolGuardrailFunctionOutput))
+        return copied
 
     async def _invoke(self, tool: FunctionTool, declared: Any, ctx: ToolContext[Any], text: str) -> Any:
         source, text = _source(tool), text or "{}"
@@ -339,10 +375,11 @@ class _Team(agents.ModelProvider):
         try:
             result = await self._run.call(declared, json.loads(text), ctx.context, ctx.usage, typed=is_typed)
         except Failure as failure:
+            raised = raised_by_tool(failure)
             if tool._use_default_failure_error_function:
-                return f"error: {failure}"
-            if tool._failure_error_function is None:
-                self._run.stop(failure)
+                return agents.default_tool_error_function(ctx, raised) if raised else f"error: {failure}"
+            if raised or tool._failure_error_function is None:  # that function has seen an exception already
+                self._run.stop(raised or failure)
             return await resolved(tool._failure_error_function(ctx, failure))
 
         if is_typed:
@@ -354,31 +391,3 @@ class _Team(agents.ModelProvider):
             if _to_json(typed := _result_type(source.function).validate_json(json.dumps(result))) == result:
                 return typed
         return result
-
-
-class _Model(Model):
-    def __init__(self, model: Model, run: AgentRun) -> None:
-        self._model, self._run = model, run
-
-    def get_default_model_settings(self) -> Any:
-        return self._model.get_default_model_settings()
-
-    def _get_request_settings(self, *args: Any, **kwargs: Any) -> Any:
-        return self._model._get_request_settings(*args, **kwargs)
-
-    async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
-        async def send() -> ModelResponse:
-            with provider_managed_retries_disabled(True):  # their delays would occupy the process
-                return await self._model.get_response(*args, **kwargs)
-
-        # The library sends the items back to the server, with exactly the fields that were set.
-        dump = functools.partial(_RESPONSE.dump_python, mode="json", exclude_unset=True, by_alias=True, warnings=False)
-        reply = await self._run.record("model_request", send, dump)
-
-        # Like the client, this tolerates an item that lacks a required field.
-        response = _RESPONSE.validate_python({**reply, "output": []})
-        response.output = Response.construct(output=reply["output"]).output
-        return response
-
-    def stream_response(self, *args: Any, **kwargs: Any) -> NoReturn:
-        raise refusal("streaming", "await Runner.run")

@@ -10,21 +10,23 @@ import inspect
 import itertools
 import json
 import uuid
-from collections.abc import Collection, Iterator
+from collections.abc import AsyncIterator, Collection, Iterator
 from dataclasses import dataclass, replace
-from typing import Any, NoReturn, TypeVar, cast
+from typing import Any, Callable, NoReturn, TypeVar, cast
 
-from pydantic import TypeAdapter
-from pydantic_ai import Agent, RunContext, RunUsage, Tool, ToolReturn, exceptions, toolsets
+from pydantic_ai import Agent, RunContext, RunUsage, Tool, exceptions, toolsets
 from pydantic_ai._function_schema import FunctionSchema
 from pydantic_ai._utils import disable_threads
 from pydantic_ai.agent import AbstractAgent, WrapperAgent
 from pydantic_ai.capabilities import AbstractCapability
-from pydantic_ai.messages import ModelRequest, ModelResponse
+from pydantic_ai.messages import ModelRequest
 from pydantic_ai.models import Model, infer_model
-from pydantic_ai.models.wrapper import WrapperModel
 
+from ._adapters import pydantic_mcp as _mcp, pydantic_results as _results
+from ._adapters.failures import raised_by_tool
 from ._adapters.framework import AgentRun
+from ._adapters.pydantic_model import RecordedModel, pass_other_events, refuse_native
+from ._adapters.streams import Chunk
 from ._adapters.tools import MODEL_RETRIES, FrameworkTool, Options, Source, check_approval, refusal
 from ._agents.tool import Call
 from ._base.errors import Failure
@@ -33,18 +35,16 @@ from ._base.time import Duration
 from ._host.app import App
 from ._workflow.context import current
 
-__all__ = ["durable"]
+__all__ = ["Chunk", "durable"]
 
 D = TypeVar("D")
 T = TypeVar("T")
 
-_RESPONSE = TypeAdapter(ModelResponse)
-_RETURN = TypeAdapter(ToolReturn)
-_FULL_RETURN = "postrider/tool_return"
 _CONVERTED = "_postrider_converted"  # an attribute of an agent that was given to durable
 
 # These only shape a request.
 _HARMLESS = {
+    "MCP",
     "ToolSearch",
     "PendingMessageDrainCapability",
     "Thinking",
@@ -54,7 +54,6 @@ _HARMLESS = {
 }
 
 _named_model = functools.cache(infer_model)  # or each replay would build an HTTP client
-_client_retries: dict[int, list[int]] = {}  # by a client's ID, its max_retries before each request in flight
 _raw_arguments: contextvars.ContextVar[Object] = contextvars.ContextVar("postrider.raw_arguments")
 
 
@@ -68,18 +67,23 @@ def durable(
     approval_timeout: Duration | None = None,
     shared: object = None,
     model_retries: int = MODEL_RETRIES,
+    read_only: Collection[str] = (),
+    on_stream: Callable[[Chunk], object] | None = None,
 ) -> AbstractAgent[D, T]:
     """Declares the agent's tools on the app, and returns an agent for workflows. Call it below the last tool.
 
     replayed names the tools, capabilities and output functions that are workflow code, and may run in every replay.
     shared lists the module-level clients and secrets in deps. A tool gets its process's, and they are not stored.
     model_retries limits the retries of a request while the server is unavailable.
+    read_only names the tools that change nothing. Their exceptions reach the framework, and are not uncertain.
+    on_stream gets each chunk of a streamed request as it arrives, and never in a replay.
     """
     if not isinstance(agent, Agent):
         raise TypeError(f"durable takes an Agent of Pydantic AI, not a {type(agent).__name__}")
 
-    options = Options(approve, idempotent, replayed, approval_timeout, shared, model_retries)
-    options.declare(app, [_Tool(agent, tool, options) for tool in _check(agent, options, {})])
+    options = Options(approve, idempotent, replayed, approval_timeout, shared, model_retries, read_only, on_stream)
+    tools, servers = _check(agent, options, {})
+    options.declare(app, [_Tool(agent, tool, options) for tool in tools], servers)
     _guard_plain_agents()
     vars(agent)[_CONVERTED] = True
     return _Agent(agent, options)
@@ -102,8 +106,8 @@ def _guard_plain_agents() -> None:
     cast(Any, FunctionSchema).call, cast(Any, Agent).iter = call, iterate
 
 
-def _check(agent: Agent[Any, Any], options: Options, run: Object) -> list[Tool[Any]]:
-    """Refuses what cannot be durable in an agent or in the arguments of its run, and returns the tools."""
+def _check(agent: Agent[Any, Any], options: Options, run: Object) -> tuple[list[Tool[Any]], list[_mcp.Server]]:
+    """Refuses what cannot be durable in an agent or in the arguments of its run, and returns the tools and servers."""
     if agent._concurrency_limiter is not None:
         raise refusal("max_concurrency", "remove it, because the node limits the requests in flight")
     for name in ("timeout", "cancellation_token", "workspace", "spec"):
@@ -111,24 +115,25 @@ def _check(agent: Agent[Any, Any], options: Options, run: Object) -> list[Tool[A
             raise refusal(f"the argument {name}", "remove it; asyncio.timeout can limit a run")
 
     def check_capability(capability: AbstractCapability[Any]) -> None:
-        _refuse_native(capability.get_native_tools())
+        refuse_native(capability.get_native_tools())
         if type(capability).__name__ not in _HARMLESS:
             options.check_replayed("capability", type(capability).__name__)
 
-    for capability in (agent.effective_root_capability, *(run.get("capabilities") or ())):
+    root = getattr(agent, "effective_root_capability", agent.root_capability)  # new in 2.84
+    for capability in (root, *(run.get("capabilities") or ())):
         if not isinstance(capability, AbstractCapability):
             raise refusal("a function that returns a capability", "give the capability itself")
         capability.apply(check_capability)
-    return [tool for toolset in (*agent.toolsets, *(run.get("toolsets") or ())) for tool in _tools_of(toolset)]
+
+    found = [tool for toolset in (*agent.toolsets, *(run.get("toolsets") or ())) for tool in _tools_of(toolset)]
+    servers = [_mcp.Server(toolset, agent.model) for toolset in found if _mcp.is_server(toolset)]
+    return [tool for tool in found if isinstance(tool, Tool)], servers
 
 
-def _refuse_native(tools: Collection[Any]) -> None:
-    for tool in tools:
-        if not getattr(tool, "optional", False):
-            raise refusal(f"the provider's tool {type(tool).__name__}", "make that request inside a tool of your own")
-
-
-def _tools_of(toolset: Any) -> list[Tool[Any]]:
+def _tools_of(toolset: Any) -> list[Any]:
+    """Returns the function tools and the MCP toolsets in a toolset."""
+    if _mcp.is_server(toolset):
+        return [toolset]
     if isinstance(toolset, toolsets.ApprovalRequiredToolset):
         raise refusal("an ApprovalRequiredToolset", "name its tools in approve")
     if getattr(type(toolset), "call_tool", None) is toolsets.FunctionToolset.call_tool:
@@ -173,9 +178,7 @@ class _Tool(FrameworkTool):
         return ctx, *self._schema._call_args(valid, ctx)
 
     def dump(self, result: Any) -> Any:
-        if isinstance(result, ToolReturn):
-            return {_FULL_RETURN: _RETURN.dump_python(result, mode="json", by_alias=True)}
-        return _RETURN.dump_python(ToolReturn(result), mode="json", by_alias=True)["return_value"]
+        return _results.dump(result)
 
     @contextlib.contextmanager
     def failures(self) -> Iterator[None]:
@@ -194,24 +197,30 @@ class _Agent(WrapperAgent[D, T]):
         super().__init__(agent)
         self._agent, self._options = agent, options
 
-    async def run(self, *args: Any, **kwargs: Any) -> Any:
-        run = AgentRun(self._options)
-        run.check_context(map(_source, _check(self._agent, self._options, kwargs)), kwargs.get("deps"))
+    async def __aenter__(self) -> AbstractAgent[D, T]:
+        """Opens nothing, because the workflow has no connections."""
+        return self
 
-        agent = _with_recorded_prompts(self._agent, run)
-        agent.instrument = False
-        if isinstance(name := kwargs.get("model") or agent.model, str):
-            kwargs["model"] = _named_model(name)
-        kwargs["capabilities"] = [*(kwargs.get("capabilities") or ()), _Durability(run)]
+    async def __aexit__(self, *args: Any) -> None:
+        pass
+
+    async def run(self, *args: Any, **kwargs: Any) -> Any:
+        run, agent = self._prepare(kwargs, takes_handler=True)
 
         async def start() -> Any:
             with disable_threads():
                 return await agent.run(*args, **kwargs)
 
-        return await run.complete(start, lambda error: isinstance(error, exceptions.AgentRunError))
+        return await run.complete(start, _is_final)
 
-    def iter(self, *args: Any, **kwargs: Any) -> NoReturn:
-        raise refusal("streaming or iterating", "await run")
+    def run_stream(self, *args: Any, **kwargs: Any) -> Any:
+        return self._block("run_stream", args, kwargs)
+
+    def run_stream_events(self, *args: Any, **kwargs: Any) -> Any:
+        return self._block("run_stream_events", args, kwargs)
+
+    def iter(self, *args: Any, **kwargs: Any) -> Any:
+        return self._block("iter", args, kwargs)
 
     def tool(self, *args: Any, **kwargs: Any) -> NoReturn:
         raise refusal("a tool that is added later", "call durable below the last tool")
@@ -219,7 +228,41 @@ class _Agent(WrapperAgent[D, T]):
     def run_sync(self, *args: Any, **kwargs: Any) -> NoReturn:
         raise refusal("run_sync", "await run in a workflow")
 
+    def run_stream_sync(self, *args: Any, **kwargs: Any) -> NoReturn:
+        raise refusal("run_stream_sync", "use run_stream in a workflow")
+
     tool_plain = tool
+
+    @contextlib.asynccontextmanager
+    async def _block(self, method: str, args: tuple[Any, ...], kwargs: Object) -> AsyncIterator[Any]:
+        run, agent = self._prepare(kwargs, takes_handler=method == "run_stream")
+        async with run.block(_is_final):
+            with disable_threads():
+                async with getattr(agent, method)(*args, **kwargs) as result:
+                    if method == "run_stream":
+                        _set_timestamps_on_read(result, run)
+                    yield result
+
+    def _prepare(self, kwargs: Object, takes_handler: bool) -> tuple[AgentRun, Agent[D, T]]:
+        """Returns a run and its copy of the agent, and changes the arguments for that copy."""
+        run = AgentRun(self._options)
+        tools, _ = _check(self._agent, self._options, kwargs)
+        run.check_context(map(_source, tools), kwargs.get("deps"))
+
+        agent = _with_recorded_prompts(self._agent, run)
+        agent.instrument = False
+        if isinstance(name := kwargs.get("model") or agent.model, str):
+            kwargs["model"] = _named_model(name)
+
+        handler = (kwargs.get("event_stream_handler") or agent.event_stream_handler) if takes_handler else None
+        if handler is not None:
+            kwargs["event_stream_handler"] = functools.partial(pass_other_events, run, handler)
+        kwargs["capabilities"] = [*(kwargs.get("capabilities") or ()), _Durability(run, handler)]
+        return run, agent
+
+
+def _is_final(error: Exception) -> bool:
+    return isinstance(error, exceptions.AgentRunError)
 
 
 def _with_recorded_prompts(original: Agent[D, T], run: AgentRun) -> Agent[D, T]:
@@ -246,8 +289,8 @@ def _with_recorded_prompts(original: Agent[D, T], run: AgentRun) -> Agent[D, T]:
 
 
 class _Durability(AbstractCapability[Any]):
-    def __init__(self, run: AgentRun) -> None:
-        ctx = run.ctx
+    def __init__(self, run: AgentRun, event_handler: Any) -> None:
+        ctx, self._event_handler = run.ctx, event_handler
         number = next(vars(ctx).setdefault("_agent_runs", itertools.count()))
         self._run, self._id = (
             run,
@@ -261,10 +304,12 @@ class _Durability(AbstractCapability[Any]):
         return run_id
 
     def get_wrapper_model(self, model: Model) -> Model:
-        return _Model(model, self._run)
+        return RecordedModel(model, self._run, self._event_handler)
 
     def get_wrapper_toolset(self, toolset: toolsets.AbstractToolset[Any]) -> toolsets.AbstractToolset[Any]:
-        return toolset.visit_and_replace(lambda leaf: _Toolset(leaf, self._run))
+        return toolset.visit_and_replace(
+            lambda leaf: (_mcp.Toolset if _mcp.is_server(leaf) else _Toolset)(leaf, self._run)
+        )
 
     async def before_tool_execute(self, ctx: RunContext[Any], *, call: Any, args: Any, **_: Any) -> Any:
         _raw_arguments.set(call.args_as_dict())
@@ -275,50 +320,33 @@ class _Durability(AbstractCapability[Any]):
             self._run.options.check_replayed("output function", output_context.function_name or "output_type")
         return output
 
+    async def after_node_run(self, ctx: RunContext[Any], *, node: Any, result: Any) -> Any:
+        if Agent.is_end_node(result):  # the block of iter has the result before after_run
+            _set_timestamps([message for message in ctx.messages if message.run_id == self._id], self._run)
+        return result
+
     async def after_run(self, ctx: RunContext[Any], *, result: Any) -> Any:
-        """Replaces the readings of the clock, so that the messages can be the argument of a call."""
-        for message in result.new_messages():
-            for item in (message, *message.parts) if isinstance(message, ModelRequest) else ():
-                if hasattr(item, "timestamp"):
-                    item.timestamp = self._run.ctx.now
+        _set_timestamps(result.new_messages(), self._run)
         return result
 
 
-class _Model(WrapperModel):
-    def __init__(self, model: Model, run: AgentRun) -> None:
-        super().__init__(model)
-        self._run = run
-
-    async def request(self, messages: Any, model_settings: Any, model_request_parameters: Any) -> ModelResponse:
-        _refuse_native(model_request_parameters.native_tools)
-
-        async def send() -> ModelResponse:
-            with _without_retries(self.wrapped):
-                return await self.wrapped.request(messages, model_settings, model_request_parameters)
-
-        reply = await self._run.record("model_request", send, functools.partial(_RESPONSE.dump_python, mode="json"))
-        return _RESPONSE.validate_json(json.dumps(reply))
-
-    def request_stream(self, *args: Any, **kwargs: Any) -> NoReturn:
-        raise refusal("streaming", "use run, without an event handler")
+def _set_timestamps(messages: list[Any], run: AgentRun) -> None:
+    """Replaces the readings of the clock, so that the messages can be the argument of a call."""
+    for message in messages:
+        for item in (message, *message.parts) if isinstance(message, ModelRequest) else ():
+            if hasattr(item, "timestamp"):
+                item.timestamp = run.ctx.now
 
 
-@contextlib.contextmanager
-def _without_retries(model: Model) -> Iterator[None]:
-    """The workflow retries with durable timers. Requests may overlap, so the last one restores a client's setting."""
-    members = getattr(model, "models", [model])
-    clients: list[Any] = [c for member in members if hasattr(c := getattr(member, "client", None), "max_retries")]
-    for client in clients:
-        _client_retries.setdefault(id(client), []).append(client.max_retries)
-        client.max_retries = 0
+def _set_timestamps_on_read(result: Any, run: AgentRun) -> None:
+    """The result of run_stream has its own list of messages, which no hook gets."""
+    original, first_new = result.all_messages, len(result.all_messages()) - len(result.new_messages())
 
-    try:
-        yield
-    finally:
-        for client in clients:
-            client.max_retries = _client_retries[id(client)].pop()
-            if not _client_retries[id(client)]:
-                del _client_retries[id(client)]
+    def all_messages(**options: Any) -> Any:
+        _set_timestamps(original()[first_new:], run)
+        return original(**options)
+
+    result.all_messages = all_messages
 
 
 @dataclass
@@ -337,7 +365,8 @@ class _Toolset(toolsets.WrapperToolset[Any]):
     async def call_tool(self, name: str, tool_args: Object, ctx: RunContext[Any], tool: Any) -> Any:
         schema, declared = self._find(tool)
         if declared is None:
-            return await self.run.guard(lambda: schema.call(tool_args, ctx))
+            with self.run.enclosing():
+                return await self.run.guard(lambda: schema.call(tool_args, ctx))
 
         arguments = _raw_arguments.get()
         first, second = (
@@ -351,15 +380,15 @@ class _Toolset(toolsets.WrapperToolset[Any]):
         try:
             result = await self.run.call(declared, arguments, ctx.deps, ctx.usage, ctx.retry)
         except Failure as failure:
+            if (error := raised_by_tool(failure)) is not None:
+                raise error from None
             if failure.code == "ApprovalRequired":
                 self.run.stop(failure)
             raise (exceptions.ModelRetry if failure.code == "ModelRetry" else exceptions.ToolFailed)(
                 str(failure)
             ) from None
 
-        full = result.get(_FULL_RETURN) if isinstance(result, dict) else None
-        restored = _RETURN.validate_json(json.dumps(full or {"return_value": result}))
-        return restored if full else restored.return_value
+        return _results.load(result)
 
     def _find(self, offered: Any) -> tuple[Any, Any]:
         tool = cast(Any, self.wrapped).tools[offered.original_name]

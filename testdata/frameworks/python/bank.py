@@ -40,6 +40,11 @@ async def refund(order: str) -> str:
     return _log("refund", order)
 
 
+def log_text(run: str, text: str) -> None:
+    with open(f"text-{run}", "a") as file:
+        file.write(text)
+
+
 def serve(ask: Callable[[str], Awaitable[object]]) -> None:
     async def support(ctx: Workflow, prompt: str) -> object:
         return await ask(prompt)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import threading
 import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -12,7 +13,11 @@ from postrider import App, Sim
 
 
 class Scene:
-    """An app and its model. A reply is a status, a text, or arguments by tool. The model then repeats the last message."""
+    """An app and its model. A reply is a status, a text, or arguments by tool. The model then repeats the last message.
+
+    A reply can be paired with a fault: the error of a status, or how a stream ends. That is "cut", "half", "length", an
+    error, or a function that the server calls before the end.
+    """
 
     def __init__(self):
         self.app, self.replies, self.requests = App(), [], []
@@ -48,6 +53,42 @@ def response(text, calls):
     return {"object": "response", "created_at": 1, "status": "completed", "output": output}
 
 
+def chat_events(reply, fault):
+    def chunk(reason=None, **delta):
+        return {
+            **reply,
+            "object": "chat.completion.chunk",
+            "choices": [{"index": 0, "delta": delta, "finish_reason": reason}],
+        }
+
+    (choice,) = reply["choices"]
+    for word in re.findall(r"\S+\s*", choice["message"]["content"] or ""):
+        yield chunk(content=word)
+    for index, call in enumerate(choice["message"]["tool_calls"]):
+        yield chunk(tool_calls=[{"index": index, **call}])
+    yield (
+        {"error": fault} if isinstance(fault, dict) else chunk(fault if fault == "length" else choice["finish_reason"])
+    )
+
+
+def response_events(reply, fault):
+    def event(kind, **fields):
+        return {"type": f"response.{kind}", "sequence_number": 0, **fields}
+
+    yield event("created", response={**reply, "status": "in_progress", "output": []})
+    for index, item in enumerate(reply["output"]):
+        yield event("output_item.added", output_index=index, item={**item, "content": []})
+        for word in re.findall(r"\S+\s*", item["content"][0]["text"] if "content" in item else ""):
+            yield event("output_text.delta", output_index=index, content_index=0, item_id=item["id"], delta=word)
+        yield event("output_item.done", output_index=index, item=item)
+
+    if isinstance(fault, dict):
+        reply = {**reply, "status": "failed", "error": fault}
+    elif fault == "length":
+        reply = {**reply, "status": "incomplete", "incomplete_details": {"reason": "max_output_tokens"}}
+    yield event(reply["status"], response=reply)
+
+
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"  # so that clients keep their connections
     wbufsize = -1
@@ -63,14 +104,33 @@ class Handler(BaseHTTPRequestHandler):
             self.rfile.read()
             return
 
+        reply, fault = reply if isinstance(reply, tuple) else (reply, None)
         calls = [{"name": k, "arguments": json.dumps(v)} for k, v in reply.items()] if isinstance(reply, dict) else []
         fields = (chat_completion if "messages" in request else response)(None if calls else reply, calls)
-        body = json.dumps({"id": uuid.uuid4().hex, "model": request["model"], **fields}).encode()
+        fields.update(id=uuid.uuid4().hex, model=request["model"], instructions=request.get("instructions"))
+        if request.get("stream") and not isinstance(reply, int):
+            return self.stream([*(chat_events if "messages" in request else response_events)(fields, fault)], fault)
+
+        body = json.dumps({"error": fault} if fault else fields).encode()
         self.send_response_only(reply if isinstance(reply, int) else 200)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
+
+    def stream(self, events, fault):
+        self.send_response_only(200)
+        self.send_header("Content-Type", "text/event-stream")
+        self.send_header("Connection", "close")
+        self.end_headers()
+
+        *lines, last = (f"data: {json.dumps(event)}\n\n".encode() for event in events)
+        self.wfile.writelines(lines)
+        self.wfile.flush()
+        if callable(fault):
+            fault()
+        if fault != "cut":
+            self.wfile.write(last[:20] + b"\n\n" if fault == "half" else last)
 
 
 server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)

@@ -399,3 +399,54 @@ def test_no_tool_acts_before_a_slow_guardrail_has_decided(scene):
     agent = OpenAI(scene.app, pay, settings={"input_guardrails": [slow]})
     sim = scene.run(agent.ask, PAY, concurrent=True, function_wait="1m")
     assert sim.status("r") == "failed" and sim.calls == []
+
+
+@pytest.mark.parametrize(
+    ("error", "data"),
+    [
+        ({"code": "context_length_exceeded", "type": "invalid_request_error"}, {"code": "context_length_exceeded"}),
+        ({"code": 400, "type": "exceed_context_size_error"}, {"code": "exceed_context_size_error"}),
+        ({"code": "sk-0123456789abcdefghijklmn", "type": "not a name"}, {}),
+    ],
+)
+def test_a_refusal_has_the_providers_code(scene, kind, error, data):
+    async def body(ctx):
+        try:
+            await agent.ask(ctx)
+        except Failure as failure:
+            return [failure.code, failure.data, await agent.ask(ctx)]
+
+    agent = kind(scene.app)
+    sim = scene.run(body, (400, {"message": "too long", **error}), "short")
+    assert sim.result("r") == ["model_refused", {"status": 400, **data}, "short"]
+
+
+@pytest.mark.parametrize("error", [KeyError("7"), ConnectionError("reset"), UnicodeDecodeError("a", b"b", 0, 1, "c")])
+def test_the_exception_of_a_read_only_tool_reaches_the_framework(scene, kind, error):
+    def look(ctx: kind.Context[Customer]) -> str:
+        (ctx.deps if kind is Pydantic else ctx.context).seats.append("seen")
+        raise error
+
+    async def body(ctx):
+        try:
+            return [await agent.ask(ctx, customer := Customer("a")), customer.seats]
+        except type(error) as raised:
+            return [raised.code, str(raised), customer.seats]
+
+    agent = kind(scene.app, look, read_only=["look"])
+    sim = scene.run(body, {"look": {}})
+    told = [type(error).__name__, str(error)] if kind is Pydantic else [agents.default_tool_error_function(None, error)]
+    assert (sim.result("r"), sim.calls) == ([*told, ["seen"]], ["look"])
+
+
+def test_read_only_applies_only_where_it_is_declared(scene, kind):
+    agent = kind(scene.app, pay, refund, read_only=["refund"])
+    with pytest.raises(TypeError, match="set read_only where it is first declared"):
+        kind(scene.app, pay, read_only=["pay"])
+    with pytest.raises(ValueError, match="no function tool named lok"):
+        kind(scene.app, pay, read_only=["lok"])
+    with pytest.raises(TypeError, match=r"@app\.tool"):
+        kind(scene.app, scene.app.tool(lost), read_only=["lost"])
+
+    sim = scene.run(agent.ask, PAY, unattended=True, pay=lambda euros: {}[euros])
+    assert sim.error("r") == "the outcome of call pay is unknown"

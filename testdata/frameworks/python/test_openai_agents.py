@@ -1,11 +1,9 @@
-import os
 from http.client import BadStatusLine
 from json import JSONDecodeError
 
 import agents
 import pytest
 from agents import Agent, Runner, function_tool, handoff
-from agents.mcp import MCPServerStreamableHttp
 
 from postrider import Paused
 from postrider.openai_agents import durable
@@ -78,7 +76,6 @@ def test_a_tool_with_its_own_schema_and_a_guardrail(scene):
     [
         ({"tools": [agents.WebSearchTool()]}, "tool web_search"),
         ({"tools": [Agent("b").as_tool("b", "", needs_approval=True)]}, "approval of the agent b"),
-        ({"mcp_servers": [MCPServerStreamableHttp({"url": os.environ["OPENAI_BASE_URL"]}, name="files")]}, "files"),
         ({"hooks": agents.AgentHooks()}, "replayed="),
         ({"handoffs": [handoff(Agent("b"), on_handoff=repr)]}, "on_handoff function repr"),
     ],
@@ -96,7 +93,6 @@ def test_refusals_at_start_up_and_in_a_run(scene, fields, error):
         (lambda agent: Runner.run(agent.clone(tools=[pay]), ""), "undeclared tool pay"),
         (lambda agent: Runner.run(agent, "", session=object()), "to_input_list"),
         (lambda agent: Runner.run(agent, "", hooks=agents.RunHooks()), "replayed="),
-        (lambda agent: Runner.run_streamed(agent, ""), "streaming"),
     ],
 )
 def test_refusals_in_a_run(scene, run, error):

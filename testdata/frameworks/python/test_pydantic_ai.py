@@ -73,16 +73,10 @@ def test_refusals_at_start_up_and_in_a_run(scene, arguments, error):
         scene.run(ask(durable(scene.app, Agent(MODEL)), **arguments))
 
 
-async def listen(ctx, events):
-    async for _ in events:
-        pass
-
-
 @pytest.mark.parametrize(
     ("arguments", "reply", "error"),
     [
         ({"toolsets": [FunctionToolset([lambda: 1])]}, PAY, "undeclared tool <lambda>"),
-        ({"event_stream_handler": listen}, PAY, "streaming"),
         ({"output_type": pay}, {"final_result": {"euros": 1}}, "output function pay"),
         ({"capabilities": [Hooks(before_tool_execute=lambda ctx, **_: {"euros": 0})]}, PAY, "arguments of pay"),
     ],
@@ -143,3 +137,9 @@ def test_the_original_agent_points_to_the_durable_one(scene):
     durable(scene.app, original := Agent(MODEL))
     with pytest.raises(Paused, match="agent that durable returned"):
         scene.run(ask(original))
+
+
+def test_a_hook_can_show_the_exception_of_a_read_only_tool_to_the_model(scene):
+    hooks = Hooks(tool_execute_error=lambda ctx, error, **_: f"no {error}" if isinstance(error, KeyError) else "")
+    agent = durable(scene.app, Agent(MODEL, tools=[pay], capabilities=[hooks]), replayed=["Hooks"], read_only=["pay"])
+    assert scene.run(ask(agent), PAY, pay=lambda euros: {}[euros]).result("r") == "no 1"

@@ -7,21 +7,20 @@ import contextlib
 import contextvars
 import functools
 import inspect
-import re
-import sys
-from collections.abc import AsyncIterator, Awaitable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Iterable, Iterator
 from typing import Any, Callable, NoReturn, cast
 
 from pydantic import TypeAdapter
 
 from .._agents.tool import ModelArguments, Request, Tool
-from .._base import errors as _errors, guard as _guard
+from .._base import guard as _guard
 from .._base.errors import Cancelled, Failure, Uncertain
 from .._base.json import Object
 from .._workflow import step as _step
 from .._workflow.context import current
 from .._workflow.job import on_thread
 from .._workflow.scheduler import Operation, settled
+from . import failures as _failures
 from .deps import Snapshot
 from .tools import (
     CONTEXT,
@@ -39,9 +38,6 @@ from .tools import (
 
 _JOURNAL_SHARE = 0.9  # beyond this, nothing is retried, because a full journal would pause the run for good
 _REQUEST_SECONDS = 14 * 60  # the node ends a step after 15 minutes
-_NO_REPLY = re.compile("(API|Model)(Connection|Timeout|EmptyResponse|InvalidResponse)Error|ModelRequestTimeout")
-_ORIGIN = "postrider/origin"  # in a Failure's data, the library's error that it replaces
-_KEPT_FIELDS = ("status_code", "model_name", "provider_error_code", "provider_error_type", "retry_after", "request_id")
 
 _enclosing: contextvars.ContextVar[AgentRun | None] = contextvars.ContextVar("postrider.agent_run", default=None)
 
@@ -62,6 +58,7 @@ class AgentRun:
         outer = _enclosing.get()
         self.ctx = ctx
         self.options: Options = options or (outer.options if outer else Options())
+        self.listings: dict[str, Object] = {}  # by the name of an MCP server
         self._root: AgentRun = outer._root if outer else self
         self._error: BaseException | None = None
         self._calls: list[Operation[Any]] = []
@@ -71,30 +68,38 @@ class AgentRun:
         """Runs the framework. is_final selects its errors that recorded replies cause, so that no fix would help."""
 
         async def run() -> Any:
-            _enclosing.set(self)
-            _guard.strict.set(True)
             try:
-                return await start()
+                with self.enclosing():
+                    return await start()
             except Exception as error:
-                if is_final(error) and not isinstance(error, Failure):
-                    vars(error)["code"] = type(error).__name__
-                    error.__class__ = _failure_class(cast(Any, type(error)))
-                self._root._error = self._root._error or error
+                self._note(error, is_final)
 
+        async with self._ending():
+            return await asyncio.create_task(run())  # the branches of ctx.gather share their context variables
+
+    @contextlib.asynccontextmanager
+    async def block(self, is_final: Callable[[Exception], bool]) -> AsyncIterator[None]:
+        """Is like complete, for a framework that runs in a with block of the workflow."""
+        shared = await self._switch_context(contextvars.copy_context())
         try:
-            result = await asyncio.create_task(run())  # the branches of ctx.gather share their context variables
-        except asyncio.CancelledError:
-            await self._finish_calls()
-            if self._error is None:  # a timeout must not hide an uncertain call
-                raise
-        await self._finish_calls()
+            async with self._ending():
+                _guard.strict.set(True)
+                try:
+                    yield
+                except Exception as error:
+                    self._note(error, is_final)
+        finally:
+            await self._switch_context(shared)
 
-        if isinstance(self._error, Cancelled):
-            raise self.ctx._execution.scheduler.show(self._error)
-        if self._error is not None:
-            raise self._error
-        self._check()
-        return result
+    @contextlib.contextmanager
+    def enclosing(self) -> Iterator[None]:
+        """Makes the code in the block, and the tasks that it creates, a part of this run."""
+        outer, strict = _enclosing.set(self), _guard.strict.set(True)
+        try:
+            yield
+        finally:
+            _enclosing.reset(outer)
+            _guard.strict.reset(strict)
 
     def stop(self, error: BaseException) -> NoReturn:
         if self._root._error is None or isinstance(error, Uncertain):
@@ -113,11 +118,11 @@ class AgentRun:
                 verdict.retry = False
                 raise
             except Exception as error:
-                if (failure := _request_failure(name, error)) is None:
+                if (failure := _failures.request_failure(name, error)) is None:
                     raise
-                if len(self.ctx._execution.journal.entries) > _JOURNAL_SHARE * _step.MAX_ENTRIES:
+                if not self.has_room():
                     failure.retry = False
-                failure.data[_ORIGIN] = _origin(error)
+                failure.data[_failures.ORIGIN] = _failures.origin(error)
                 raise failure from None
 
         async def retried() -> Any:
@@ -134,8 +139,8 @@ class AgentRun:
         try:
             return await self.guard(lambda: _applied(retried(), snapshot) if snapshot else retried())
         except Failure as failure:
-            origin = failure.data.pop(_ORIGIN, None) if isinstance(failure.data, dict) else None
-            self.stop(_restored(failure, origin))
+            origin = failure.data.pop(_failures.ORIGIN, None) if isinstance(failure.data, dict) else None
+            self.stop(_failures.restored(failure, origin))
 
     async def callback(
         self,
@@ -212,6 +217,43 @@ class AgentRun:
         except (Cancelled, Uncertain) as error:
             self.stop(error)
 
+    def has_room(self) -> bool:
+        """Reports whether the journal can take a retry. A replay may get another answer."""
+        return len(self.ctx._execution.journal.entries) <= _JOURNAL_SHARE * _step.MAX_ENTRIES
+
+    def _note(self, error: Exception, is_final: Callable[[Exception], bool]) -> None:
+        if is_final(error) and not isinstance(error, Failure):
+            vars(error)["code"] = type(error).__name__
+            error.__class__ = _failures.failure_class(cast(Any, type(error)))
+        self._root._error = self._root._error or error
+
+    @contextlib.asynccontextmanager
+    async def _ending(self) -> AsyncIterator[None]:
+        """Waits for the run's calls after the block, and raises the error that has stopped the run."""
+        try:
+            yield
+        except asyncio.CancelledError:
+            await self._finish_calls()
+            if self._error is None:  # a timeout must not hide an uncertain call
+                raise
+        await self._finish_calls()
+
+        if isinstance(self._error, Cancelled):
+            raise self.ctx._execution.scheduler.show(self._error)
+        if self._error is not None:
+            raise self._error
+        self._check()
+
+    async def _switch_context(self, context: Any) -> Any:
+        """Replaces the context variables of the run's task, and returns the previous ones."""
+        task, scheduler = cast(Any, self._task), self.ctx._execution.scheduler
+        previous, task.branch.context = task.branch.context, context
+
+        resumed: Operation[None] = Operation(scheduler)  # unlike sleep(0), it delivers no pending cancellation
+        task.loop.enqueue(functools.partial(scheduler.finish, resumed))
+        await settled(resumed)
+        return previous
+
     @contextlib.asynccontextmanager
     async def _exclusive(self, context: Any, shared: list[Any]) -> AsyncIterator[None]:
         """Waits for the workflow's earlier calls and callbacks that could change a part of the context."""
@@ -279,50 +321,3 @@ async def _within(seconds: float, request: Awaitable[Any]) -> Any:
 
 async def resolved(value: Any) -> Any:
     return await value if inspect.isawaitable(value) else value
-
-
-@functools.cache
-def _failure_class(kind: Any) -> Any:
-    """Returns a class that matches both the framework's class and Failure in an except clause."""
-    return type(kind.__name__, (kind, Failure), {"_stands_in": True, "__module__": kind.__module__})
-
-
-def _origin(error: Exception) -> Object:
-    """Describes a library's error without the server's words. Pydantic AI renames classes, so __name__ is no key."""
-    module = type(error).__module__
-    names = [name for name, kind in getattr(sys.modules.get(module), "__dict__", {}).items() if kind is type(error)]
-    kept = {k: v for k, v in vars(error).items() if k in _KEPT_FIELDS and isinstance(v, (str, int, float))}
-    return {
-        "class": [module, names[0] if names and module != "builtins" else ""],
-        "fields": {**dict.fromkeys(vars(error)), **kept},
-        "members": [*map(_origin, getattr(error, "exceptions", ()))],
-    }
-
-
-def _restored(failure: Failure, origin: Any) -> Exception:
-    """Returns a failure that also has the class of the library's error, if that is possible."""
-    with contextlib.suppress(Exception):
-        module, name = origin["class"]
-        kind = _failure_class(getattr(sys.modules[module], name))
-        error: Exception = kind.__new__(kind, str(failure), [_restored(failure, m) for m in origin["members"]])
-        error.args = failure.args
-        vars(error).update(origin["fields"], message=str(failure), **vars(failure))
-        return error
-    return failure
-
-
-def _request_failure(name: str, error: Exception) -> Failure | None:
-    """Describes an error of a server or of the network. The server's words may quote the API key, so none is stored."""
-    if members := getattr(error, "exceptions", None):  # of a model with fallbacks
-        failures = [failure for member in members if (failure := _request_failure(name, member))]
-        return max(failures, key=lambda failure: failure.retry, default=None)
-
-    status = getattr(error, "status_code", None)
-    if status is None and not _errors.is_transient(error) and not _NO_REPLY.fullmatch(type(error).__name__):
-        return None
-
-    retry = status not in range(400, 500) or status in (408, 409, 429)
-    text = f"the {name.replace('_', ' ')} failed: {f'HTTP {status}' if status else 'no valid response'}"
-    words = "check the API key" if status in (401, 403) else str(error)[:500]
-    print(f"{text}:", re.sub(r"(?=[\w-]*\d)[\w-]{20,}", "...", words), file=sys.stderr)
-    return Failure(text, code="model_unavailable" if retry else "model_refused", data={"status": status}, retry=retry)

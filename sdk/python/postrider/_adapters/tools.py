@@ -7,7 +7,7 @@ import inspect
 import weakref
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Any, Callable
+from typing import TYPE_CHECKING, Any, Callable
 
 from pydantic_core import to_jsonable_python
 
@@ -20,6 +20,10 @@ from .._base.time import Duration
 from .._host.app import App
 from .._values import failure as _failure, notes as _notes
 from .deps import Snapshot, Unstorable
+from .failures import tool_failure
+
+if TYPE_CHECKING:
+    from .mcp import Server
 
 CONTEXT = "postrider/context"  # beside the model's arguments; in a result or a Failure's data, the changes to it
 RESULT = "postrider/result"  # beside those changes
@@ -69,7 +73,9 @@ class FrameworkTool(Tool):
     """A tool whose arguments are the model's JSON. Validated ones could have a default that differs in a replay."""
 
     def __init__(self, source: Source, options: Options) -> None:
-        super().__init__(lambda: None, source.name, concurrency=None, **options.wanted(source))
+        wanted = options.wanted(source)
+        super().__init__(lambda: None, source.name, wanted["idempotent"], wanted["approve"], concurrency=None)
+        self.read_only = wanted["read_only"]
         self.source, self.shared = source, options.shared_objects()
         self.needs_context = source.takes_context or source.on_error is not None
 
@@ -130,14 +136,24 @@ class FrameworkTool(Tool):
             except Failure as failure:
                 raise failure_with_changes(failure, snapshot, usage()) if own else failure from None
             except Exception as error:
-                if self.source.on_error is None or _errors.may_be_lost_answer(error):
+                if self.source.on_error is None or (_errors.may_be_lost_answer(error) and not self.read_only):
                     raise
                 return _tool.finish(self.source.on_error(ctx, error))
+
+        def invoke_read_only() -> Any:
+            try:
+                return invoke()
+            except Failure as failure:
+                failure.retry = False  # no earlier attempt has acted either
+                raise
+            except Exception as error:
+                described = tool_failure(error)
+                raise failure_with_changes(described, snapshot, usage()) if own else described from None
 
         def pack(result: Any) -> Any:
             return with_changes(self.dump_for_app(result), snapshot, usage()) if own else self.dump(result)
 
-        return _tool.attempt(call, invoke, pack=pack)
+        return _tool.attempt(call, invoke_read_only if self.read_only else invoke, pack=pack)
 
 
 def with_changes(data: Any, snapshot: Snapshot, usage: Object) -> Any:
@@ -170,11 +186,15 @@ class Options:
     approval_timeout: Duration | None = None
     shared: Any = None
     model_retries: int = MODEL_RETRIES
+    read_only: Collection[str] = ()
+    on_stream: Callable[[Any], Any] | None = None
 
     def __post_init__(self) -> None:
-        for names in (self.approve, self.idempotent, self.replayed):
+        for names in (self.approve, self.idempotent, self.read_only, self.replayed):
             if isinstance(names, str) or not all(isinstance(name, str) for name in names):
-                raise TypeError("approve, idempotent and replayed take lists of names")
+                raise TypeError("approve, idempotent, read_only and replayed take lists of names")
+        if self.on_stream is not None and not callable(self.on_stream):
+            raise TypeError("on_stream takes a function of one chunk")
         if self.approval_timeout is not None:
             _time.expiry(self.approval_timeout)
         if type(self.model_retries) is not int or self.model_retries < 0:
@@ -184,15 +204,28 @@ class Options:
         given = self.shared if type(self.shared) in (list, tuple) else [self.shared]
         return [value for value in given if value is not None]
 
-    def wanted(self, source: Source) -> dict[str, bool]:
-        approve = source.needs_approval or source.name in self.approve
-        return {"approve": approve, "idempotent": source.name in self.idempotent}
+    def named_tools(self) -> set[str]:
+        return {*self.approve, *self.idempotent, *self.read_only}
 
-    def declare(self, app: App, candidates: Collection[FrameworkTool]) -> None:
+    def wanted(self, source: Source) -> dict[str, bool]:
+        def is_in(names: Collection[str]) -> bool:
+            return source.name in names or _tool.wildcard(source.name) in names
+
+        return {
+            "approve": source.needs_approval or is_in(self.approve),
+            "read_only": is_in(self.read_only),
+            "idempotent": is_in(self.idempotent) or is_in(self.read_only),
+        }
+
+    def declare(self, app: App, candidates: Collection[FrameworkTool], servers: Collection[Server]) -> None:
         if _tool.in_step.get():
             raise refusal("an agent declared after start-up", "call durable at module level")
-        if unknown := {*self.approve, *self.idempotent} - {tool.name for tool in candidates}:
-            raise ValueError(f"the agent has no function tool named {min(unknown)}")
+
+        prefixes = tuple(f"{server.name}." for server in servers)
+        for name in sorted(self.named_tools() - {tool.name for tool in candidates}):
+            if not name.startswith(prefixes):
+                hint = f"; the name of an MCP tool starts with {' or '.join(map(repr, prefixes))}" if servers else ""
+                raise ValueError(f"the agent has no function tool named {name}{hint}")
 
         _toolsets.add(tools := app._program.tools)
         for tool in candidates:
@@ -200,21 +233,28 @@ class Options:
                 tool.agents = app._program.agents
                 tools.add(tool)
             self.find(tools, tool.source)
+        for server in servers:
+            server.declare(tools, self)
 
     def find(self, tools: Tools, source: Source) -> Tool | None:
         """Returns the app's tool, or None if the function is workflow code."""
-        wanted = self.wanted(source)
         if source.name in self.replayed:
-            if wanted["approve"]:
+            if self.wanted(source)["approve"]:
                 raise refusal(f"the approval of {source.name}", "remove the tool from replayed")
             return None
 
         if (tool := _declared(tools, source)) is None:
             raise refusal(f"the undeclared tool {source.name}", "add it to its agent before you call durable")
-        for option, value in wanted.items():
+        self.check_declared(tool, source)
+        return tool
+
+    def check_declared(self, tool: Tool, source: Source) -> None:
+        """Refuses a tool whose first declaration lacks one of these options."""
+        for option, value in self.wanted(source).items():
+            if value and not hasattr(tool, option):
+                raise refusal(f"the {option} tool {source.name}", "remove its @app.tool, or let it raise Failure")
             if value and not getattr(tool, option):
                 raise refusal(f"the tool {source.name}", f"set {option} where it is first declared")
-        return tool
 
     def check_replayed(self, kind: str, name: str) -> None:
         if name not in self.replayed:

@@ -125,6 +125,15 @@ class Tool:
                     found[name] = default
         return found
 
+    def check_name(self) -> None:
+        check_name("tool", self.name)
+
+    def member(self, name: str) -> Tool:
+        """Returns one of the tools that this one stands for, if it is named SERVER.*."""
+        member = copy.copy(self)
+        member.name = name
+        return member
+
     def describe(self) -> Object:
         definitions: Object = {}
         schema = _jsonschema.describe_fields(self.parameters, lambda hint: _jsonschema.describe(hint, definitions))
@@ -211,12 +220,18 @@ class Tools:
         self._by_function: dict[Callable[..., Any], Tool] = {}
 
     def add(self, tool: Tool) -> None:
-        check_name("tool", tool.name)
+        tool.check_name()
         if tool.name in self.by_name:
             raise ValueError(f"there are two tools named {tool.name}")
         if tool.agents is self.agents:  # a Sim also collects the tools of its apps
             tool.rules = self.rules
         self.by_name[tool.name] = self._by_function[tool.function] = self._by_function[tool.guarded] = tool
+
+    def named(self, name: str) -> Tool | None:
+        """Returns the tool that performs the calls of a name."""
+        if (tool := self.by_name.get(name)) is None and (server := self.by_name.get(wildcard(name))):
+            return server.member(name)
+        return tool
 
     def has(self, function: Callable[..., Any]) -> bool:
         return function in self._by_function
@@ -249,7 +264,7 @@ class Tools:
 
     def encode(self, request: Request, check: bool = True) -> Any:
         """Returns the arguments as JSON. Wrong arguments for a function are the caller's bug, and not a failed call."""
-        data, tool = _json.encode(request.arguments, path=request.name), self.by_name.get(request.name)
+        data, tool = _json.encode(request.arguments, path=request.name), self.named(request.name)
         if tool is None:
             self.rules.unsent(request.arguments, data, f"an argument of {request.name}")
             return data
@@ -272,7 +287,7 @@ class Tools:
         input = request["input"]
         if input and ("types" in input or "reply_to" in input):
             return {**request, "input": self.rules.admit(input, self.agents)}
-        if not input or input["type"] != "postrider.call.result" or input["data"].get("tool") not in self.by_name:
+        if not input or input["type"] != "postrider.call.result" or not self.named(input["data"].get("tool") or ""):
             return request
 
         result, note = _notes.detach(input["data"].get("result"))
@@ -292,6 +307,12 @@ class Tools:
             value = arguments[name] if isinstance(arguments, dict) else getattr(arguments, name, data[name])
             written[name], notes[name] = self.rules.argument(field.hint, value, data[name], name, tool.name)
         return _notes.attach(written, _notes.join(notes.items()) if any(notes.values()) else {})
+
+
+def wildcard(name: str) -> str:
+    """Returns SERVER.* for SERVER.TOOL, and any other name as it is."""
+    server, _, tool = name.partition(".")
+    return f"{server}.*" if tool else name
 
 
 def check_name(what: str, name: str) -> None:

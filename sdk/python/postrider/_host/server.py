@@ -215,7 +215,7 @@ class _Server:
         caller = meta.get("postrider/call", {})
         call = Call(meta.get("postrider/idempotency-key", ""), *(caller.get(k, "") for k in ("tenant", "agent", "run")))
 
-        tool = self._program.tools.by_name.get(params["name"])
+        tool = self._program.tools.named(params["name"])
         if tool is None:
             outcome = Outcome("error", f"the app has no tool {params['name']}")
         else:

@@ -98,7 +98,7 @@ class Calls:
         self._node.arrive(Input(f"{run.agent}@{run.node}", run.name, fields, sender=run))
 
     def _tool_of(self, call: Call) -> _tool.Tool | None:
-        return self._node.program.tools.by_name.get(call.fields["tool"])
+        return self._node.program.tools.named(call.fields["tool"])
 
     def _add(self, run: Run, fields: Object) -> None:
         call = Call(run, fields, f"key-{next(self._node.ids):08}", "pending")

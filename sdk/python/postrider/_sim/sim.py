@@ -55,6 +55,8 @@ class Sim(Record):
         for name in fakes.keys() - tools:
             if name in self._node.program.agents:
                 raise TypeError(f"{name} is an agent of the app; a fake can replace only a tool or another app's agent")
+            if self._node.program.tools.named(name):  # of an MCP server
+                continue
             if similar := difflib.get_close_matches(name, tools - fakes.keys(), 1, 0.8):
                 raise TypeError(f"the app has no tool {name}; did you mean {similar[0]}?")
 
@@ -168,7 +170,7 @@ class Sim(Record):
     def resolve(self, tool: str, result: Any = None, *, error: str | None = None) -> None:
         """Gives the oldest uncertain call of a tool a result or an error."""
         call = self._node.calls.oldest(tool, "uncertain")
-        declared = self._node.program.tools.by_name.get(tool)
+        declared = self._node.program.tools.named(tool)
         own = declared is not None and call.run.agent in declared.agents
         data = (
             _notes.attach(*declared.rules.resolution(declared.result, result, tool))

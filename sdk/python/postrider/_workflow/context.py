@@ -195,7 +195,7 @@ class Workflow(Effects):
 
     def _call(self, request: Request, timeout: Duration | None, retry: int, backoff: Duration) -> Operation[Any]:
         hint = Any if request.tool is None else request.tool.result
-        declared = self._tools.by_name.get(request.name)
+        declared = self._tools.named(request.name)
         brief = not (declared and declared.approve)
         call, checksum = self._prepare(request, timeout, bool(retry))
         attempt = functools.partial(self._execution.call, call, checksum, hint=hint, brief=brief)

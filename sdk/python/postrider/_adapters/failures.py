@@ -1,0 +1,135 @@
+"""Records the errors of libraries as failures, and restores their classes in the workflow."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import re
+import sys
+from typing import Any
+
+from .._base import errors as _errors
+from .._base.errors import Failure
+from .._base.json import Object
+from .deps import class_name, find_class
+
+ORIGIN = "postrider/origin"  # in a Failure's data, the library's error that it replaces
+RAISED = "postrider/raised"  # likewise, the exception of a read-only tool
+
+_NO_REPLY = re.compile("(API|Model)(Connection|Timeout|EmptyResponse|InvalidResponse)Error|ModelRequestTimeout")
+_KEPT_FIELDS = ("status_code", "model_name", "provider_error_code", "provider_error_type", "retry_after", "request_id")
+_LIKE_A_KEY = re.compile(r"(?=[\w-]*\d)[\w-]{20,}")
+_REFUSALS = {"invalid_request_error", "invalid_prompt", "context_length_exceeded"}  # an error in a stream has no status
+_MAX_TEXT = 2000
+
+
+class BrokenStream(ConnectionError):
+    """A stream has ended before its reply was complete. body is the server's error, if it has sent one."""
+
+    in_stream = True
+
+    def __init__(self, body: Object | None = None) -> None:
+        super().__init__((body or {}).get("message") or "the stream has ended without a finish reason")
+        self.body = body
+
+
+def incomplete_reply() -> Failure:
+    return Failure("the token limit or a content filter has cut the model's reply", code="model_incomplete")
+
+
+def request_failure(name: str, error: Exception) -> Failure | None:
+    """Describes an error of a server or of the network. The server's words may quote the API key, so none is stored."""
+    if members := getattr(error, "exceptions", None):  # of a model with fallbacks
+        failures = [failure for member in members if (failure := request_failure(name, member))]
+        return max(failures, key=lambda failure: failure.retry, default=None)
+
+    status, codes = getattr(error, "status_code", None), _provider_codes(error)
+    if isinstance(status, int) and status >= 400:
+        retry = status >= 500 or status in (408, 409, 429)
+    elif getattr(error, "in_stream", False) or class_name(type(error)) == "openai:APIError":
+        retry = _REFUSALS.isdisjoint(codes)
+    elif status is not None or _errors.is_transient(error) or _NO_REPLY.fullmatch(type(error).__name__):
+        retry = True
+    else:
+        return None
+
+    text = f"the {name.replace('_', ' ')} failed: {f'HTTP {status}' if status else 'no valid response'}"
+    print(f"{text}:", "check the API key" if status in (401, 403) else without_keys(str(error)), file=sys.stderr)
+    data = {"status": status, **({"code": codes[0]} if codes and not retry else {})}
+    return Failure(text, code="model_unavailable" if retry else "model_refused", data=data, retry=retry)
+
+
+def without_keys(words: str) -> str:
+    return _LIKE_A_KEY.sub("...", words[:500])
+
+
+def _provider_codes(error: Exception) -> list[str]:
+    """Returns the names that a provider has given to its error, the most specific first."""
+    body = getattr(error, "body", None)
+    body = body.get("error", body) if isinstance(body, dict) else None
+    found = [body.get(key) for key in ("code", "type", "status")] if isinstance(body, dict) else []
+    found += [getattr(error, key, None) for key in ("provider_error_code", "provider_error_type")]
+
+    names = (code for code in found if isinstance(code, str) and re.fullmatch(r"[\w.-]{1,64}", code))
+    return [name for name in names if not _LIKE_A_KEY.search(name)]
+
+
+@functools.cache
+def failure_class(kind: Any) -> Any:
+    """Returns a class that matches both the framework's class and Failure in an except clause."""
+    return type(kind.__name__, (kind, Failure), {"_stands_in": True, "__module__": kind.__module__})
+
+
+def origin(error: Exception) -> Object:
+    """Describes a library's error without the server's words. Pydantic AI renames classes, so __name__ is no key."""
+    module = type(error).__module__
+    names = [name for name, kind in getattr(sys.modules.get(module), "__dict__", {}).items() if kind is type(error)]
+    kept = {k: v for k, v in vars(error).items() if k in _KEPT_FIELDS and isinstance(v, (str, int, float))}
+    return {
+        "class": [module, names[0] if names and module != "builtins" else ""],
+        "fields": {**dict.fromkeys(vars(error)), **kept},
+        "members": [*map(origin, getattr(error, "exceptions", ()))],
+    }
+
+
+def restored(failure: Failure, source: Any) -> Exception:
+    """Returns a failure that also has the class of the library's error, if that is possible."""
+    with contextlib.suppress(Exception):
+        module, name = source["class"]
+        kind = failure_class(getattr(sys.modules[module], name))
+        error: Exception = kind.__new__(kind, str(failure), [restored(failure, m) for m in source["members"]])
+        error.args = failure.args
+        vars(error).update(source["fields"], message=str(failure), **vars(failure))
+        return error
+    return failure
+
+
+def tool_failure(error: Exception) -> Failure:
+    """Describes the exception of a read-only tool."""
+    print(_errors.detail(error), end="", file=sys.stderr)
+
+    classes = [class_name(kind) for kind in type(error).__mro__ if issubclass(kind, Exception)]
+    raised = {"classes": classes, "text": str(error)[:_MAX_TEXT]}
+    return Failure(_errors.last_line(error)[:_MAX_TEXT], code=type(error).__name__, data={RAISED: raised}, retry=False)
+
+
+def raised_by_tool(failure: Failure) -> Exception | None:
+    """Reverses tool_failure, and returns None for other failures. No fix would change it, so it is a Failure too."""
+    if not isinstance(failure.data, dict) or (raised := failure.data.get(RAISED)) is None:
+        return None
+
+    for name in raised["classes"]:
+        with contextlib.suppress(LookupError, TypeError):
+            kind = _with_plain_text(find_class(name))
+            error: Exception = kind.__new__(kind)
+            vars(error).update(code=failure.code, retry=False)
+            error.args = (raised["text"],)
+            return error
+    return Failure(raised["text"], code=failure.code, retry=False)
+
+
+@functools.cache
+def _with_plain_text(kind: Any) -> Any:
+    """Is like failure_class, for an exception that has lost its attributes."""
+    members = {"_stands_in": True, "__str__": BaseException.__str__, "__repr__": BaseException.__repr__}
+    return type(kind.__name__, (failure_class(kind),), {**members, "__module__": kind.__module__})

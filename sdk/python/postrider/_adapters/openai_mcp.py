@@ -1,0 +1,92 @@
+"""The MCP servers of the OpenAI Agents SDK. This module is imported on first use, because it needs much memory."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import json
+import re
+from collections.abc import AsyncIterator
+from typing import Any
+
+from agents import RunContextWrapper
+from mcp.types import CallToolResult, TextContent, Tool
+
+from .._agents.tool import Call
+from .._base.errors import Failure
+from .._base.json import Object
+from . import mcp as _mcp
+from .framework import AgentRun
+
+_DEFAULT_NAME = re.compile("(stdio|sse|streamable_http): ")  # the rest varies with the machine, and may have a secret
+
+
+class Server(_mcp.Server):
+    """The context of a call is its _meta."""
+
+    def __init__(self, server: Any, agent: Any) -> None:
+        policy = agent.mcp_config.get("tool_needs_approval") or server._needs_approval_policy
+        guarded = policy if isinstance(policy, dict) else {"*": policy}
+        name = None if _DEFAULT_NAME.match(server.name) else server.name
+        super().__init__(server, name, takes_context=True, approve=[tool for tool in guarded if guarded[tool]])
+
+    @contextlib.asynccontextmanager
+    async def connected(self) -> AsyncIterator[Any]:
+        client = copy.copy(self.original)
+        client.exit_stack = contextlib.AsyncExitStack()
+        client.max_retry_attempts, client.cache_tools_list, client.tool_filter = 0, False, None
+
+        try:
+            await client.connect()
+            yield client
+        finally:
+            await client.cleanup()
+
+    async def list_tools(self, client: Any) -> Object:
+        return {"tools": {tool.name: _dump(tool) for tool in await client.list_tools()}}
+
+    def wrap_context(self, context: Any, call: Call) -> Any:
+        return RunContextWrapper(context)
+
+    async def call_tool(self, client: Any, description: Object, arguments: Object, ctx: Any) -> Any:
+        # The client would raise the same class as for a lost connection.
+        if missing := set(description["inputSchema"].get("required") or ()) - arguments.keys():
+            raise Failure(f"invalid arguments: {min(missing)} is missing")
+
+        meta = {"meta": ctx.context} if ctx.context else {}
+        result = _dump(await client.call_tool(description["name"], arguments, **meta))
+        if result.get("isError"):
+            raise _mcp.reported("\n".join(block.get("text", "") for block in result["content"]))
+        return result
+
+    def stand_in(self, run: AgentRun) -> Any:
+        """Returns the copy that takes the server's place in the workflow, and never connects."""
+
+        async def list_tools(run_context: Any = None, agent: Any = None) -> Any:
+            tools = [*map(Tool.model_validate, (await self.listing(run))["tools"].values())]
+            if getattr(self.original, "tool_filter", None) is None:
+                return tools
+            return await self.original._apply_tool_filter(tools, run_context, agent)
+
+        async def call_tool(tool_name: str, arguments: Any, meta: Any = None) -> CallToolResult:
+            try:
+                result = await self.call(run, tool_name, arguments or {}, meta, None)
+            except Failure as failure:
+                return _text_result(f"error: {failure}", isError=True)
+
+            with contextlib.suppress(ValueError):
+                return CallToolResult.model_validate(result)
+            return _text_result(result if isinstance(result, str) else json.dumps(result))  # of an operator or a fake
+
+        server = copy.copy(self.original)
+        server.list_tools, server.call_tool = list_tools, call_tool
+        server._needs_approval_policy = False  # the node asks for approvals
+        return server
+
+
+def _dump(value: Any) -> Any:
+    return value.model_dump(mode="json", by_alias=True, exclude_none=True)
+
+
+def _text_result(text: str, **fields: Any) -> CallToolResult:
+    return CallToolResult(content=[TextContent(type="text", text=text)], **fields)

@@ -1,0 +1,152 @@
+"""Records the model requests of Pydantic AI, including streamed ones."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import copy
+import functools
+import json
+from collections.abc import AsyncIterable, AsyncIterator, Collection, Iterator
+from typing import Any, Callable
+
+from pydantic import TypeAdapter
+from pydantic_ai.messages import (
+    FinalResultEvent,
+    ModelResponse,
+    PartDeltaEvent,
+    PartEndEvent,
+    PartStartEvent,
+    TextPart,
+    TextPartDelta,
+)
+from pydantic_ai.models import CompletedStreamedResponse, Model, StreamedResponse
+from pydantic_ai.models.wrapper import WrapperModel
+
+from . import streams as _streams
+from .failures import BrokenStream, incomplete_reply
+from .framework import AgentRun
+from .tools import refusal
+
+_RESPONSE = TypeAdapter(ModelResponse)
+_MODEL_EVENTS = (PartStartEvent, PartDeltaEvent, PartEndEvent, FinalResultEvent)
+
+_client_retries: dict[int, list[int]] = {}  # by a client's ID, its max_retries before each request in flight
+
+
+class RecordedModel(WrapperModel):
+    def __init__(self, model: Model, run: AgentRun, event_handler: Any) -> None:
+        super().__init__(model)
+        self._run, self._event_handler = run, event_handler
+
+    async def request(self, messages: Any, model_settings: Any, model_request_parameters: Any) -> ModelResponse:
+        refuse_native(model_request_parameters.native_tools)
+
+        async def send() -> ModelResponse:
+            with _without_retries(self.wrapped):
+                return await self.wrapped.request(messages, model_settings, model_request_parameters)
+
+        reply = await self._run.record("model_request", send, functools.partial(_RESPONSE.dump_python, mode="json"))
+        return _RESPONSE.validate_json(json.dumps(reply))
+
+    @contextlib.asynccontextmanager
+    async def request_stream(
+        self, messages: Any, model_settings: Any, model_request_parameters: Any, run_context: Any = None
+    ) -> AsyncIterator[StreamedResponse]:
+        refuse_native(model_request_parameters.native_tools)
+
+        async def read(attempt: _streams.Attempt) -> Any:
+            request = self.wrapped.request_stream(messages, model_settings, model_request_parameters, run_context)
+            with _without_retries(self.wrapped):
+                async with request as stream, _feeding(self._event_handler, run_context) as feed:
+                    async for event in stream:
+                        feed(event)
+                        await attempt.deliver(_text(event), event)
+
+            reply = _RESPONSE.dump_python(_complete_reply(stream), mode="json")
+            return {"reply": reply, "output_mode": stream.model_request_parameters.output_mode}
+
+        # Only the model that has answered knows the output mode, and a model with fallbacks has several.
+        recorded = await _streams.record(self._run, read)
+        parameters = model_request_parameters.with_default_output_mode(recorded["output_mode"])
+        response = _RESPONSE.validate_json(json.dumps(recorded["reply"]))
+        yield CompletedStreamedResponse(response, model_request_parameters=parameters, replay_events=True)
+
+
+async def pass_other_events(run: AgentRun, handler: Any, ctx: Any, events: AsyncIterable[Any]) -> None:
+    """Stands in for an event_stream_handler in the workflow. That handler has had the model's events already."""
+
+    async def handle(event: Any) -> None:
+        async with _feeding(handler, ctx) as feed:
+            feed(event)
+
+    async for event in events:
+        if not isinstance(event, _MODEL_EVENTS):
+            await run.record("event_stream_handler", functools.partial(handle, event), lambda _: None)
+
+
+@contextlib.asynccontextmanager
+async def _feeding(handler: Any, ctx: Any) -> AsyncIterator[Callable[[Any], None]]:
+    """Yields a function that passes an event to an event_stream_handler, whose errors do not affect the request."""
+    if handler is None:
+        yield lambda event: None
+        return
+    queue: asyncio.Queue[Any] = asyncio.Queue()
+
+    async def events() -> AsyncIterator[Any]:
+        while (event := await queue.get()) is not None:
+            yield event
+
+    task = asyncio.ensure_future(handler(ctx, events()))
+    try:
+        yield lambda event: queue.put_nowait(copy.deepcopy(event))
+    finally:
+        queue.put_nowait(None)
+        await _streams.handled(task)
+
+
+def _text(event: Any) -> str:
+    if isinstance(event, PartStartEvent) and isinstance(event.part, TextPart):
+        return event.part.content
+    if isinstance(event, PartDeltaEvent) and isinstance(event.delta, TextPartDelta):
+        return event.delta.content_delta
+    return ""
+
+
+def _complete_reply(stream: StreamedResponse) -> ModelResponse:
+    reply = stream.get()
+    if reply.finish_reason in ("length", "content_filter"):
+        if reply.tool_calls:
+            raise incomplete_reply()
+        return reply
+
+    # For Chat Completions, the library makes up a missing reason. Its models for tests have no reason and no ID.
+    has_reason = reply.finish_reason or "finish_reason" in (reply.provider_details or {})
+    finished = getattr(stream, "_has_finish_reason", has_reason or not reply.provider_response_id)
+    if not finished or reply.state == "incomplete" or reply.finish_reason == "error":
+        raise BrokenStream
+    return reply
+
+
+def refuse_native(tools: Collection[Any]) -> None:
+    for tool in tools:
+        if not getattr(tool, "optional", False):
+            raise refusal(f"the provider's tool {type(tool).__name__}", "make that request inside a tool of your own")
+
+
+@contextlib.contextmanager
+def _without_retries(model: Model) -> Iterator[None]:
+    """The workflow retries with durable timers. Requests may overlap, so the last one restores a client's setting."""
+    members = getattr(model, "models", [model])
+    clients: list[Any] = [c for member in members if hasattr(c := getattr(member, "client", None), "max_retries")]
+    for client in clients:
+        _client_retries.setdefault(id(client), []).append(client.max_retries)
+        client.max_retries = 0
+
+    try:
+        yield
+    finally:
+        for client in clients:
+            client.max_retries = _client_retries[id(client)].pop()
+            if not _client_retries[id(client)]:
+                del _client_retries[id(client)]
