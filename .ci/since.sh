@@ -9,7 +9,7 @@ RULES='^(sdk|internal/(host|replay|test/sdktest))/   sdk-binary interpreters fra
 ^(docs|examples|sdk)/                                site recipes guides
 ^(README|CHANGELOG|CONTRIBUTING)\.md$                site recipes guides
 ^examples/|^docs/(.*/)?(postgres|upgrading|brokers)  faults
-^docs/frameworks\.md$                                frameworks
+^docs/(frameworks|streaming)\.md$                    frameworks
 ^docs/unattended\.md$                                sdk-binary
 ^internal/test/e2e/                                  guides schemathesis faults measuring
 ^internal/test/(bintest|released)/                   full

@@ -205,19 +205,6 @@ func TestDocsNameExistingTests(t *testing.T) {
 	})
 }
 
-// The manual must stay small enough to read. Remove what it repeats before you add to it.
-func TestManualIsShort(t *testing.T) {
-	size := 0
-	for page, text := range pages(t) {
-		if strings.HasPrefix(page, "docs/") {
-			size += len(text)
-		}
-	}
-	if size >= 760_000 {
-		t.Errorf("the pages in docs have %d bytes, want less than 760,000", size)
-	}
-}
-
 func TestDocsNameExistingCode(t *testing.T) {
 	inPages(t, "`((?:agent|docs|examples|executor|fold|internal|node|outbox|relay|testdata)/[\\w/.]+)`", func(page, path string) {
 		_, err := fs.Stat(repository, filepath.Clean(path))

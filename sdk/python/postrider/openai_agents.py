@@ -127,6 +127,8 @@ def _check(agent: Agent[Any], options: Options) -> list[Any]:
                 raise refusal(f"the approval of the agent {tool.name}", "approve that agent's tools instead")
             others.append(tool._agent_instance)
         elif hasattr(tool.on_invoke_tool, "_invoke_tool_impl") and not hasattr(tool, "__wrapped__"):
+            if not hasattr(FunctionTool, "__wrapped__"):
+                raise refusal(f"a tool of openai-agents {agents.__version__}", "upgrade that library to 0.20 or later")
             raise refusal(f"the tool {tool.name}, which hides its errors,", "use it inside a function tool")
 
     for target in agent.handoffs:

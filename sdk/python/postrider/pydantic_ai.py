@@ -14,6 +14,9 @@ from collections.abc import AsyncIterator, Collection, Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Callable, NoReturn, TypeVar, cast
 
+from ._adapters import pydantic_version as _version  # noqa: F401
+
+# isort: split
 from pydantic_ai import Agent, RunContext, RunUsage, Tool, exceptions, toolsets
 from pydantic_ai._function_schema import FunctionSchema
 from pydantic_ai._utils import disable_threads
@@ -230,6 +233,11 @@ class _Agent(WrapperAgent[D, T]):
 
     def run_stream_sync(self, *args: Any, **kwargs: Any) -> NoReturn:
         raise refusal("run_stream_sync", "use run_stream in a workflow")
+
+    def realtime(self, *args: Any, **kwargs: Any) -> Any:
+        if current() is not None:
+            raise refusal("a voice session", "hold it outside the workflow")
+        return super().realtime(*args, **kwargs)
 
     tool_plain = tool
 

@@ -111,6 +111,15 @@ def test_the_guide(scene, index):
     assert "thoughts" in str(scene.requests[1])
 
 
+@pytest.mark.parametrize("index", [0, 1])
+def test_the_guide_gives_each_run_its_instructions(scene, index):
+    guide, module = (Path(__file__).parents[3] / "docs/frameworks.md").read_text(), {"__name__": "guide"}
+    code, line = re.findall("```python\n(.*?)```", guide, re.S)[index], re.findall("`(await .*?)`", guide)[index]
+    exec(re.sub(r"await .*question\)", line, code), module)
+    scene.start(module["app"]).send("support", "other", "start", "hello")
+    assert re.findall(r"customer is (\w+)", str(scene.requests)) == ["r", "other"]
+
+
 @pytest.mark.parametrize("declared", [False, True])
 def test_a_validator_applies_once_and_a_random_default_replays(scene, kind, declared):
     def ship(order: Order) -> int:

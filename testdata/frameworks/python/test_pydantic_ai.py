@@ -1,3 +1,5 @@
+import importlib
+
 import pytest
 from pydantic_ai import Agent, BinaryContent, FunctionToolset, ModelRetry, RunContext, ToolReturn
 from pydantic_ai.capabilities import Hooks, WebSearch
@@ -6,6 +8,7 @@ from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.toolsets import ExternalToolset
 
 from postrider import Paused
+from postrider._adapters import pydantic_version
 from postrider.pydantic_ai import durable
 
 MODEL = "openai-chat:test"
@@ -143,3 +146,14 @@ def test_a_hook_can_show_the_exception_of_a_read_only_tool_to_the_model(scene):
     hooks = Hooks(tool_execute_error=lambda ctx, error, **_: f"no {error}" if isinstance(error, KeyError) else "")
     agent = durable(scene.app, Agent(MODEL, tools=[pay], capabilities=[hooks]), replayed=["Hooks"], read_only=["pay"])
     assert scene.run(ask(agent), PAY, pay=lambda euros: {}[euros]).result("r") == "no 1"
+
+
+def test_only_versions_that_are_known_to_fail_are_refused(monkeypatch):
+    for version in ("2.63.0", "2.100.0", "3.0.0b1"):
+        monkeypatch.setattr("pydantic_ai.__version__", version)
+        importlib.reload(pydantic_version)
+
+    for version in ("1.99.0", "2.7.0", "2.62.1"):
+        monkeypatch.setattr("pydantic_ai.__version__", version)
+        with pytest.raises(ImportError, match=f"2.63 or later, not {version}"):
+            importlib.reload(pydantic_version)
