@@ -129,7 +129,8 @@ class Jobs:
 
     def _give_turns(self) -> None:
         while self._queue and self._room():
-            del self._queue[run := next(iter(self._queue))]
+            run = next(iter(self._queue))
+            del self._queue[run]
             self._turns[run] = asyncio.get_running_loop().call_later(TURN_SECONDS, self._leave_queue, run)
             self._notify({"wake": run})
 
