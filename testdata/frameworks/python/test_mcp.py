@@ -1,5 +1,7 @@
 """MCP servers in both Python adapters."""
 
+import asyncio
+import contextlib
 import socket
 import sys
 import threading
@@ -15,7 +17,8 @@ from mcp.server import MCPServer
 from pydantic_ai.capabilities import MCP
 from pydantic_ai.mcp import MCPToolset
 
-from postrider import Paused, openai_agents
+from postrider import Failure, Paused, openai_agents
+from postrider._adapters.mcp_connection import Connection
 from postrider.pydantic_ai import durable
 
 SERVER = str(Path(__file__).with_name("mcp_server.py"))
@@ -194,3 +197,30 @@ def test_the_settings_of_pydantic_ai(scene, tmp_path, capability):
     ask = bank.ask(server, [MCP(local=server)] if capability else [], approve=["bank.pay"])
     scene.run(ask, {"my_pay": {}}).approve("bank.pay")
     assert bank.actions(2) == ["u1"] and "be exact" in str(scene.requests[1])
+
+
+def test_a_failed_check_does_not_close_a_connection_with_a_call_in_flight():
+    closed, busy = [], []
+
+    @contextlib.asynccontextmanager
+    async def connect():
+        yield (client := object())
+        closed.append(client)
+
+    async def list_tools(client):
+        if client in busy:
+            raise TimeoutError
+        return {}
+
+    async def main():
+        connection = Connection("bank", connect, list_tools)
+        async with connection.use() as (first, _):
+            busy.append(first)
+            with pytest.raises(Failure, match="unavailable"):
+                await connection.use().__aenter__()
+            assert closed == []
+
+        async with connection.use() as (second, _):
+            assert closed == [first] and second is not first
+
+    asyncio.run(main())

@@ -19,6 +19,7 @@ from pydantic_ai.models.fallback import FallbackModel
 
 from postrider import Failure, openai_agents
 from postrider._adapters import streams as _streams
+from postrider._base import guard as _guard
 from postrider.pydantic_ai import durable
 
 pytestmark = pytest.mark.filterwarnings("error::pytest.PytestUnraisableExceptionWarning")
@@ -194,6 +195,7 @@ def test_a_timeout_waits_for_a_started_call(scene, kind):
 def test_streams_in_the_branches_of_a_gather(scene, kind, concurrent):
     async def later(ctx):
         await ctx.sleep(0.001)
+        assert not _guard.strict.get(), "the other branch's context variables have leaked"
         return await agent.ask(ctx)
 
     agent = kind(scene.app, approve=["pay"])
@@ -269,6 +271,7 @@ def test_leaving_the_events_of_openai_early(scene, mode, requests):
         result = agents.Runner.run_streamed(agent, "hello")
         async for event in result.stream_events():
             if getattr(event, "name", "") == "tool_output":
+                await ctx.sleep(1)
                 mode and result.cancel(mode)
                 break
         await ctx.sleep("1h")
@@ -276,7 +279,7 @@ def test_leaving_the_events_of_openai_early(scene, mode, requests):
 
     agent = Responses(scene.app).agent
     sim = scene.run(body, PAY)
-    sim.advance("1h")
+    sim.advance("2h")
     gc.collect()
     assert (sim.result("r"), len(scene.requests)) == ("left", requests)
 
