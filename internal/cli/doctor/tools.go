@@ -116,6 +116,10 @@ func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found 
 
 // toolNames returns the names of a server's tools, or else the key.
 func toolNames(ctx context.Context, key string, t agent.Tool) (names []string) {
+	if key == glob.Apps { // their list for models omits their MCP servers
+		return glob.Keys(agent.Tools{key: t})
+	}
+
 	server, ok := t.(interface {
 		ListTools(context.Context) ([]agent.ToolInfo, error)
 	})
