@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"postrider/internal/test/testkit"
@@ -30,6 +31,13 @@ func (n *agentNode) written(name string) string {
 	return string(text)
 }
 
+func (n *agentNode) serverIsBusy() bool {
+	file, err := os.Open(filepath.Join(n.dir, "actions"))
+	must(n.t, err)
+	defer func() { must(n.t, file.Close()) }()
+	return syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != nil
+}
+
 func (n *agentNode) checkLostAnswerOfAProxy() {
 	n.prompt("unattended", "paying", "pay proxy")
 	n.wantStatus("paying", "failed")
@@ -42,11 +50,12 @@ func (n *agentNode) checkLostAnswerOfAProxy() {
 
 // checkKillsWithAnMCPServer kills the node in a tool, during an approval, and in the next request.
 func (n *agentNode) checkKillsWithAnMCPServer() {
-	must(n.t, os.Remove(filepath.Join(n.dir, "actions")))
+	must(n.t, os.Truncate(filepath.Join(n.dir, "actions"), 0))
 	second := n.hold("killed", 2, nil)
 	n.prompt("concurrent", "killed", "pay slow refund a")
-	testkit.Eventually(n.t, "the payment has started", func() bool { return n.written("actions") != "" })
+	testkit.Eventually(n.t, "the payment has started", n.serverIsBusy)
 	n.killAndStart()
+	testkit.Eventually(n.t, "the server has ended with its app", func() bool { return !n.serverIsBusy() })
 
 	n.decideOnly("bank.refund", "awaiting_approval", "approve", nil)
 	n.decideOnly("bank.pay", "uncertain", "resolve", object{"result": "paid"})

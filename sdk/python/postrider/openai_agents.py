@@ -125,6 +125,8 @@ def _check(agent: Agent[Any], options: Options) -> list[Any]:
         if tool._is_agent_tool:
             if tool.needs_approval:
                 raise refusal(f"the approval of the agent {tool.name}", "approve that agent's tools instead")
+            if callback := _stream_callback(tool):
+                options.check_replayed("on_stream function", getattr(callback, "__name__", tool.name))
             others.append(tool._agent_instance)
         elif hasattr(tool.on_invoke_tool, "_invoke_tool_impl") and not hasattr(tool, "__wrapped__"):
             if not hasattr(FunctionTool, "__wrapped__"):
@@ -141,6 +143,16 @@ def _check(agent: Agent[Any], options: Options) -> list[Any]:
             if callback := inspect.getclosurevars(target.on_invoke_handoff.args[0]).nonlocals["on_handoff"]:
                 options.check_replayed("on_handoff function", getattr(callback, "__name__", target.tool_name))
     return others
+
+
+def _stream_callback(tool: FunctionTool) -> Any:
+    """Returns the on_stream of as_tool, which gets the recorded events in each replay."""
+    function = getattr(tool.on_invoke_tool, "_invoke_tool_impl", None)
+    if not inspect.isfunction(function):
+        return None
+
+    cell = dict(zip(function.__code__.co_freevars, function.__closure__ or ())).get("on_stream")
+    return cell and cell.cell_contents
 
 
 def _servers(agent: Agent[Any]) -> list[Any]:

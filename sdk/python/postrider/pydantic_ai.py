@@ -45,7 +45,7 @@ T = TypeVar("T")
 
 _CONVERTED = "_postrider_converted"  # an attribute of an agent that was given to durable
 
-# These only shape a request.
+# These only shape a request, as do those of the UI adapters.
 _HARMLESS = {
     "MCP",
     "ToolSearch",
@@ -119,7 +119,7 @@ def _check(agent: Agent[Any, Any], options: Options, run: Object) -> tuple[list[
 
     def check_capability(capability: AbstractCapability[Any]) -> None:
         refuse_native(capability.get_native_tools())
-        if type(capability).__name__ not in _HARMLESS:
+        if type(capability).__name__ not in _HARMLESS and not type(capability).__module__.startswith("pydantic_ai.ui."):
             options.check_replayed("capability", type(capability).__name__)
 
     root = getattr(agent, "effective_root_capability", agent.root_capability)  # new in 2.84

@@ -1,8 +1,10 @@
 """An MCP server that appends its actions to the file DIRECTORY/actions. It exits if DIRECTORY/down exists."""
 
+import fcntl
 import json
 import os
 import sys
+import time
 from pathlib import Path
 
 HOME = Path(sys.argv[1])
@@ -16,7 +18,8 @@ def call(params):
         print(params["name"], os.getpid(), params.get("_meta", {}).get("user", "-"), file=file)
 
     if how == "slow":
-        sys.stdin.read()
+        fcntl.flock(os.open(HOME / "actions", os.O_RDONLY), fcntl.LOCK_EX)  # shows that the process is alive
+        time.sleep(300)
     if how in ("crash", "slow"):
         os._exit(1)
     if how in ("invalid", "internal"):

@@ -8,7 +8,7 @@ import json
 import re
 import threading
 from pathlib import Path
-from types import SimpleNamespace
+from types import AsyncGeneratorType, SimpleNamespace
 
 import agents
 import openai
@@ -16,6 +16,7 @@ import pydantic_ai
 import pytest
 from pydantic import BaseModel
 from pydantic_ai.models.fallback import FallbackModel
+from pydantic_ai.ui.vercel_ai import VercelAIAdapter
 
 from postrider import Failure, openai_agents
 from postrider._adapters import streams as _streams
@@ -289,3 +290,49 @@ def test_the_guide(scene):
     exec(re.findall("```python\n(.*?)```", guide, re.S)[0], module)
     module["urlopen"] = lambda url, body, timeout: posted.append(json.loads(body)["text"]) or io.BytesIO()
     assert scene.start(module["app"], "one two").result("r") == "".join(posted) == "one two"
+
+
+def test_a_discarded_replay_leaves_no_stream_to_the_garbage_collector(scene):
+    async def body(ctx):
+        async with agent.run_stream("hello"):
+            await ctx.sleep("1h")
+
+    agent = RunStream(scene.app).agent
+    gc.collect()
+    gc.disable()
+    try:
+        scene.run(body).advance("1h")
+        suspended = [
+            item.__qualname__ for item in gc.get_objects() if type(item) is AsyncGeneratorType and item.ag_suspended
+        ]
+    finally:
+        gc.enable()
+    assert [name for name in suspended if name.startswith("_Continuation")] == []
+
+
+def test_a_ui_adapter_of_pydantic_ai(scene):
+    async def body(ctx):
+        message = {"id": "1", "role": "user", "parts": [{"type": "text", "text": "hello"}]}
+        request = VercelAIAdapter.build_run_input(
+            json.dumps({"trigger": "submit-message", "id": "1", "messages": [message]})
+        )
+        return [
+            event.delta async for event in VercelAIAdapter(agent, request).run_stream() if event.type == "text-delta"
+        ]
+
+    agent = RunStream(scene.app).agent
+    assert scene.run(body, PAY).result("r") == ["paid 1"]
+
+
+def test_the_on_stream_of_an_agent_as_a_tool_must_be_declared(scene):
+    def watch(event):
+        pass
+
+    outer, chunks = Responses(scene.app), []
+    agent = agents.Agent("b", tools=[agents.Agent("c").as_tool("inner", "", on_stream=watch)])
+    with pytest.raises(TypeError, match=r'replayed=\["watch"'):
+        openai_agents.durable(scene.app, agent)
+
+    outer.agent = openai_agents.durable(scene.app, agent, replayed=["watch"], on_stream=chunks.append)
+    assert scene.run(outer.ask, {"inner": {"input": "hi"}}, "inside", "outside").result("r") == "outside"
+    assert [text for _, text in attempts(chunks)] == ["", "inside", "outside"]

@@ -53,7 +53,8 @@ def request_failure(name: str, error: Exception) -> Failure | None:
     else:
         return None
 
-    text = f"the {name.replace('_', ' ')} failed: {f'HTTP {status}' if status else 'no valid response'}"
+    problem = "no valid response" if retry else "the provider refused it"
+    text = f"the {name.replace('_', ' ')} failed: {f'HTTP {status}' if status else problem}"
     print(f"{text}:", "check the API key" if status in (401, 403) else without_keys(str(error)), file=sys.stderr)
     data = {"status": status, **({"code": codes[0]} if codes and not retry else {})}
     return Failure(text, code="model_unavailable" if retry else "model_refused", data=data, retry=retry)

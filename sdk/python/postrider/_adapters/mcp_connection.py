@@ -12,6 +12,7 @@ from typing import Any, Callable
 from .._base.errors import Failure
 from .._base.json import Object
 from .failures import without_keys
+from .mcp_processes import supervised
 
 UNAVAILABLE = "mcp_unavailable"  # the code of a Failure of a call that was not sent
 
@@ -73,10 +74,11 @@ class Connection:
     async def _hold(self, opened: asyncio.Future[Any]) -> None:
         """Keeps a client open until the task is cancelled. The task that has opened a client must also close it."""
         try:
-            async with self._connect() as client:
-                opened.set_result(client)
-                with contextlib.suppress(asyncio.CancelledError):
-                    await asyncio.Event().wait()
+            with supervised():
+                async with self._connect() as client:
+                    opened.set_result(client)
+                    with contextlib.suppress(asyncio.CancelledError):
+                        await asyncio.Event().wait()
         except Exception as error:
             if not opened.done():
                 opened.set_exception(error)
@@ -87,6 +89,8 @@ class Connection:
 async def _outcome(listing: Awaitable[Object], seconds: float) -> Object | Exception:
     try:
         return await asyncio.wait_for(listing, seconds)
+    except asyncio.TimeoutError:
+        return TimeoutError("it has not listed its tools in time, and may be busy with a call")
     except asyncio.CancelledError:  # which is how AnyIO ends the users of a failed transport
         return ConnectionError("the connection was closed")
     except Exception as error:

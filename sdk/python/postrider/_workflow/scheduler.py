@@ -287,6 +287,8 @@ class Scheduler:
                     branch.close()
                 else:
                     branch.context.run(branch.close)
+            if self.loop is not None:
+                self.loop.close_generators()
             self.ready.clear()
         finally:
             sys.unraisablehook = hook

@@ -13,11 +13,12 @@ import itertools
 import sys
 import threading
 import traceback
+import weakref
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any, Callable
 
 from ..._agents import tool as _tool
-from ..._base import errors as _errors, stack as _stack, time as _time
+from ..._base import errors as _errors, guard as _guard, stack as _stack, time as _time
 from ..._base.errors import Cancelled, Failure, Stuck, Timeout, Uncertain
 from ..gathers import INTERRUPTED
 from ..scheduler import DEADLINE, OUTCOMES, Branch, Operation, settled
@@ -60,6 +61,7 @@ class Loop(_Base):  # type: ignore[misc]
         self._overdue: set[tuple[str, str]] = set()  # those that a timeout has followed
         self._interrupts: set[Task] = set()
         self._scopes: list[Callable[[], None]] = []  # see repeat_scopes
+        self._generators: weakref.WeakKeyDictionary[Any, None] = weakref.WeakKeyDictionary()  # oldest first
         self._idle: Operation[None] | None = None
         self.branch: Branch | None = None
         self._current: Any = None  # its task
@@ -195,11 +197,10 @@ class Loop(_Base):  # type: ignore[misc]
         """Becomes the thread's running loop. In an async test, it replaces another until leave."""
         outer: Any = asyncio._get_running_loop()
         task = outer and asyncio.current_task(outer)
-        self._outer, self._thread = (outer, task, outer and sys.get_asyncgen_hooks()), threading.get_ident()
+        self._outer, self._thread = (outer, task, sys.get_asyncgen_hooks()), threading.get_ident()
         if task is not None:
             asyncio._leave_task(outer, task)
-        if outer is not None:
-            sys.set_asyncgen_hooks(None, None)
+        sys.set_asyncgen_hooks(self._note_generator, None)
         asyncio._set_running_loop(self)
         if self.scheduler.running is not None:  # it has just imported asyncio
             self.switch(self.scheduler.running)
@@ -208,8 +209,7 @@ class Loop(_Base):  # type: ignore[misc]
         self.switch(None)
         (outer, task, hooks), self._thread = self._outer, None
         asyncio._set_running_loop(outer)
-        if outer is not None:
-            sys.set_asyncgen_hooks(*hooks)
+        sys.set_asyncgen_hooks(*hooks)
         if task is not None:
             asyncio._enter_task(outer, task)
 
@@ -440,6 +440,21 @@ class Loop(_Base):  # type: ignore[misc]
         for _ in range(len(ready)):
             with contextlib.suppress(BaseException):
                 ready.popleft()()
+
+    def close_generators(self) -> None:
+        """Closes the async generators that a framework has left suspended in a halted workflow.
+
+        The garbage collector would close them in any order, and print the errors that this causes.
+        """
+        for generator in list(self._generators):
+            with contextlib.suppress(BaseException):
+                (closing := generator.aclose()).send(None)
+                for _ in range(_DISCARD_ATTEMPTS):
+                    closing.throw(_Discarded())
+
+    def _note_generator(self, generator: Any) -> None:
+        if _guard.strict.get():
+            self._generators[generator] = None
 
     def _now(self) -> float:
         return _time.parse(self.execution.journal.entry["now"]).timestamp()
