@@ -8,6 +8,8 @@ import typing as _typing
 from ._agents.handler import Context, Result, on
 from ._agents.tool import Call, current_call
 from ._base.errors import Cancelled, Failure, Timeout, Uncertain
+from ._devices.devices import Devices
+from ._devices.step import DeviceNotice
 from ._host.app import App
 from ._workflow.context import Workflow
 from ._workflow.execution import Selected
@@ -52,6 +54,8 @@ __all__ = [
     "Client",
     "ClientError",
     "Context",
+    "DeviceNotice",
+    "Devices",
     "Failure",
     "NeedsOperator",
     "Operation",

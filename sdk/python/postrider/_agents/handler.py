@@ -152,6 +152,7 @@ class Context(Effects):
     def __init__(self, request: Object, reply: Reply, tools: Tools, declared_unattended: bool = False) -> None:
         super().__init__(request, reply, tools)
         self._declared_unattended = declared_unattended
+        self._branch, self._step = request.get("branch", ""), request.get("step", 0)
         self.input: Object = request["input"]
         """The input as the agent protocol describes it."""
         self.topic: str = self.input["data"]["topic"] if _is_message(self.input) else ""

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterable
 from typing import Any, Callable, TypeVar, cast, overload
 
 from .._agents.handler import HandlerAgent
 from .._agents.subscription import Texts, read_triggers
 from .._agents.tool import Tool
 from .._base.time import Duration
+from .._devices.devices import DeviceAgent, Devices, read_names, read_seconds
+from .._devices.driver import Driver, Reads, Value, check_value
+from .._devices.state import Group
 from .._workflow.agent import WorkflowAgent
 from . import ignored as _ignored, modules as _modules, server as _server
 from .program import Program
@@ -164,6 +167,44 @@ class App:
             return cls
 
         return declare if cls is None else declare(cls)
+
+    def devices(
+        self,
+        name: str,
+        devices: Iterable[str],
+        *,
+        command: str | Callable[..., Any],
+        report: str | None = None,
+        rest: Value | None = None,
+        field: str | None = None,
+        reads: Reads | None = None,
+        payload: Callable[[Any, int], Any] | None = None,
+        by_hand: Duration | None = None,
+        retry: Duration = "5s",
+        notify: str | None = None,
+    ) -> Devices:
+        """Declares devices that are at rest unless they are held. A command is repeated until the device reports it.
+
+        command and report are topics, in which {} stands for a device's name. command may also be an idempotent tool
+        that takes the name and the value. Without rest, a device returns to what it reported before a hold.
+
+        field names the value's member in JSON payloads, and reads translates reports, as in {"CLOSED": "CLOSE"}.
+        payload(value, seconds_left) builds a command, so that the device can end a hold by itself.
+
+        by_hand lets an uncommanded change stand for that long. It is for lamps, and never for valves or pumps.
+        retry is the delay before the first repeat. notify names an agent that handles device.unconfirmed, for example.
+        """
+        group = Group(
+            name,
+            read_names(name, devices),
+            Driver(command, report, field, reads, payload),
+            None if rest is None else check_value("rest", rest),
+            None if by_hand is None else read_seconds("by_hand", by_hand),
+            read_seconds("retry", retry),
+            notify,
+        )
+        self._program.add(DeviceAgent(group, self._program.tools))
+        return Devices(group)
 
     def watch(self, path: P) -> P:
         """Declares a settings file that the program reads at import, and returns path. The node treats it as code."""

@@ -120,7 +120,13 @@ def _after_main(caller: FrameType) -> Iterator[str]:
     file, lines = caller.f_code.co_filename, linecache.getlines(caller.f_code.co_filename)
     with contextlib.suppress(SyntaxError, ValueError):
         for node in ast.walk(ast.parse("".join(lines))) if lines[caller.f_lineno :] else ():
-            declares = isinstance(node, ast.Attribute) and node.attr in ("agent", "tool", "workflow", "watch")
+            declares = isinstance(node, ast.Attribute) and node.attr in (
+                "agent",
+                "devices",
+                "tool",
+                "workflow",
+                "watch",
+            )
             declares = declares and hasattr(caller.f_globals.get(ast.unparse(node).partition(".")[0]), "_program")
             imports = isinstance(node, (ast.Import, ast.ImportFrom)) and node.col_offset == 0
             if (declares or imports) and (line := getattr(node, "lineno", 0)) > caller.f_lineno:

@@ -480,11 +480,17 @@ class Workflow(Effects):
             execution.warn("workflow.not_sent", {"operation": action})
             raise scheduler.show(Cancelled(execution.stopped))
 
-    def _register(self, undo: Object) -> None:
+    def _undo_once(self, command: Object, action: str, arguments: Any) -> None:
+        """Registers a command unless it is already on the undo list. It reverses no call."""
+        if all(undo["effect"] != command for undo in self._execution.undo):
+            checksum = self._execution.defaults.checksum(arguments)
+            self._register(_undo.item("commands", command, action, checksum), follows_action=False)
+
+    def _register(self, undo: Object, follows_action: bool = True) -> None:
         execution = self._execution
         execution.refuse_in_run()
         if not execution.scheduler.halted:
-            if execution.unattended and execution.acted:  # for the node, after a restore
+            if follows_action and execution.unattended and execution.acted:  # for the node, after a restore
                 undo["after"] = execution.acted.pop()
             execution.undo.append(undo)
             if self._reply.enabled:

@@ -1,0 +1,166 @@
+"""Plays the scenarios of app.devices that the JavaScript SDK plays too. testdata/sdk/README.md describes them."""
+
+import heapq
+import json
+from datetime import timedelta
+
+import pytest
+from conftest import TESTDATA
+
+from postrider import App, DeviceNotice, Failure, Sim, on
+
+SCENARIOS = json.loads((TESTDATA / "devices.json").read_bytes())
+
+
+def timed(value, seconds):
+    assert value != "BUG"
+    return f"{value}/{seconds}"
+
+
+class Site:
+    """One device, and the agents that hold it."""
+
+    def __init__(self, options, strict=True):
+        self.options, self.strict = options, strict
+        self.called, self.works = [], True
+
+    def build(self, devices=("Bed 2",), flow_duration="10m", **options):
+        app = App(strict=self.strict)
+
+        @app.tool(idempotent=options.get("command") != "unsafe")
+        def write(device: str, value: str):
+            assert device == "Bed 2"
+            self.called.append(value)
+            if not self.works:
+                raise Failure("no answer", retry=False)
+
+        functions = {"tool": write, "unsafe": write, "timed": timed, "nested": lambda report: report["relay"]["state"]}
+        options = {"command": "d/{}/set", "report": "d/{}", "rest": "OFF", "notify": "alarms", **options}
+        self.group = group = app.devices("d", devices, **{k: functions.get(str(v), v) for k, v in options.items()})
+
+        @app.agent(unattended=True)
+        class Holder:
+            @on("hold")
+            def hold(self, ctx, arguments: list):
+                group.hold(ctx, "Bed 2", *arguments)
+
+            @on("release")
+            def release(self, ctx):
+                group.release(ctx, "Bed 2")
+
+        @app.agent
+        class Alarms:
+            @on("device.unconfirmed")
+            def unconfirmed(self, ctx, notice: DeviceNotice):
+                assert notice.text == f"d Bed 2 has not confirmed {notice.value}"
+                ctx.emit("told")
+
+        @app.workflow(unattended=True)
+        async def flow(ctx, end: str):
+            for _ in range(2):
+                group.hold(ctx, "Bed 2", "ON", flow_duration)
+            if end == "wait":
+                end = await ctx.receive("resume")
+            if end != "return":
+                raise Failure("dry") if end == "fail" else KeyError()
+
+        return app
+
+    def act(self, line):
+        action, _, text = line.partition(" ")
+        words = text.split()
+        actions = {
+            "report": lambda: self.sim.publish("d/Bed 2", text),
+            "retained": lambda: self.sim.publish("d/Bed 2", text, retain=True, qos=0),
+            "hold": lambda: self.sim.send("holder", words[0], "hold", words[1:]),
+            "release": lambda: self.sim.send("holder", text, "release"),
+            "send": lambda: self.sim.send("d", "d-Bed 2", words[0], json.loads(words[1])),
+            "flow": lambda: self.sim.send("flow", "f", "start", text),
+            "resume": lambda: self.sim.send("flow", "f", "resume", text),
+            "cancel": lambda: self.sim.cancel("f"),
+            "force": lambda: self.sim.cancel("f", force=True),
+            "deploy": lambda: self.sim.deploy(self.build(**self.options, **json.loads(text)), force=False),
+        }
+        if action in actions:
+            actions[action]()
+        else:
+            getattr(self if hasattr(self, action) else self.sim, action)(*words)
+
+    def boot(self, now=None):
+        self.sim = Sim(self.build(**self.options), now=now)
+
+    def tool(self, behavior):
+        self.works = behavior == "works"
+
+    def releases(self, count):
+        assert [command.type for command in self.sim.commands].count("release") == int(count)
+
+    def clock(self, seconds):
+        """Sets the wall clock, which only the timers with a time follow."""
+        shift, timers = timedelta(seconds=float(seconds)), self.sim._node._timers
+        self.sim.now += shift
+        for i, timer in enumerate(timers):
+            follows = timer.input and timer.input.fields["from"]["id"].startswith("end at")
+            timers[i] = timer._replace(time=max(timer.time, self.sim.now) if follows else timer.time + shift)
+        heapq.heapify(timers)
+
+    def branch(self):
+        node = self.sim._node
+        request, name = node._request, str(next(node.ids))
+        node._request = lambda *args: {**request(*args), "branch": name}
+
+    def commands(self):
+        payloads = [*self.called, *(message.payload for message in self.sim.messages)]
+        del self.called[:], self.sim.messages[:]
+        return [p if isinstance(p, str) else json.dumps(p, separators=(",", ":")) for p in payloads]
+
+    def notices(self):
+        words = []
+        for _, type, data in self.sim.events:
+            if type == "told":
+                words[words.index("reminder")] = "unconfirmed"
+            elif type.startswith("device."):
+                special = {"device.unconfirmed": "reminder", "device.hold_missed": f"missed:{data['reason']}"}
+                words.append(special.get(type, type.removeprefix("device.")))
+
+        words += ["dead"] * len(self.sim.dead_letters)
+        del self.sim.events[:], self.sim.dead_letters[:]
+        return words
+
+
+@pytest.mark.parametrize("strict", [True, False])
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(name, strict):
+    options, *steps = SCENARIOS[name]
+    site = Site(options, strict)
+    for number, step in enumerate(steps, 1):
+        line, _, expected = step.partition(" => ")
+        if line.startswith("refused "):
+            with pytest.raises((TypeError, ValueError), match=line.removeprefix("refused ")):
+                site.boot()
+        else:
+            site.act(line)
+            assert site.commands() + site.notices() == expected.split(), f"step {number}: {step}"
+
+
+def test_one_step_can_end_the_most_holds():
+    site = Site({})
+    for line in ["boot", *(f"hold r{i} ON 1m" for i in range(300)), "stop", "advance 1h", "start"]:
+        site.act(line)
+    assert site.commands()[-1] == "OFF"
+    assert site.notices() == ["missed:overridden"] * 44 + ["missed:unconfirmed"] * 256
+
+
+def test_a_hold_takes_a_time_and_its_command_expires():
+    site = Site({})
+    app = site.build()
+
+    @app.workflow
+    async def evening(ctx):
+        site.group.hold(ctx, "Bed 2", "ON", ctx.now + timedelta(seconds=3))
+
+    sim, replies = Sim(app), []
+    commit = sim._node._commit
+    sim._node._commit = lambda run, reply, cause: (replies.append(reply), commit(run, reply, cause))
+    sim.send("evening", "e", "start")
+    assert replies[-1]["messages"] == [{"topic": "d/Bed 2/set", "text": "ON", "expires_in": "3000ms"}]
