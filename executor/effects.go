@@ -16,7 +16,6 @@ import (
 	"postrider/internal/delta"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
-	"postrider/internal/retry"
 )
 
 const (
@@ -46,7 +45,7 @@ type stepPlan struct {
 	olderCopy   bool // see calls.Cancel
 	cancellable bool
 
-	setbacks []retry.Cause // see planSetbacks
+	setbacks []setback // see planSetbacks
 	untyped  string        // the type of a command that is sent without its types
 
 	restoreRules restored.CallRules

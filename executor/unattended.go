@@ -113,9 +113,7 @@ func (e *Executor) planUnattended(a *attempt, plan *stepPlan) error {
 		c.continues = -1 // its compensation may need such steps too, and is finite
 	}
 
-	if a.traits.workflow {
-		e.planSetbacks(c, plan)
-	}
+	e.planSetbacks(a, plan)
 	return nil
 }
 

@@ -33,7 +33,7 @@ var summaries = map[string]string{
 	"damage":        "the database is damaged or unreadable",
 	"device":        "messages to or from the device broker are held up",
 	"device_status": "the device status is not published",
-	"failures":      "steps or calls of an unattended agent have failed recently",
+	"failures":      "steps or calls of an unattended agent have failed recently, or a device does not confirm",
 	"inbound":       "MQTT messages are not received or not stored",
 	"lag":           "an input has been due for over a minute",
 	"relay":         "the relay has stalled, or failed for a local reason",

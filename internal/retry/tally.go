@@ -35,6 +35,7 @@ type tallied struct {
 	count int64
 	last  time.Time
 	gap   time.Duration // between the last two failures
+	over  bool
 
 	reports    int
 	nextReport time.Time
@@ -43,7 +44,7 @@ type tallied struct {
 
 // recent reports whether the cause may still exist. One that fails at long intervals counts until it has missed a turn.
 func (e *tallied) recent() bool {
-	return time.Since(e.last) < min(max(minRecent, 2*e.gap), forgetAfter)
+	return !e.over && time.Since(e.last) < min(max(minRecent, 2*e.gap), forgetAfter)
 }
 
 // Peek returns what Add will return for the failure with a unique id. A transaction may repeat it.
@@ -61,11 +62,21 @@ func (t *Tally) Add(c Cause, id string) (count int64, report bool) {
 	defer t.mu.Unlock()
 
 	e := t.entry(c)
-	e.count, e.gap, e.last = e.count+1, time.Since(e.last), time.Now()
+	e.count, e.gap, e.last, e.over = e.count+1, time.Since(e.last), time.Now(), false
 	if report = e.selects(id); report {
 		e.selected = ""
 	}
 	return e.count, report
+}
+
+// Resolve removes a cause from Recent until it fails again. Its reports keep their spacing.
+func (t *Tally) Resolve(c Cause) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if e := t.subjects[c.Subject][c]; e != nil {
+		e.over = true
+	}
 }
 
 func (e *tallied) selects(id string) bool {
