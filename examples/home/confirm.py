@@ -1,51 +1,53 @@
-"""Sends a command up to three times, and reports a switch that does not confirm it.
+"""Switches a pump on request, for a limited time, and reports a switch that does not confirm or that cuts off."""
 
-One run takes all requests for a switch, so a new request replaces the previous one. A workflow for each request
-would either skip an OFF while ON awaits its confirmation, or could send the two in the wrong order.
-"""
-
-from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Literal
 
-from postrider import App, Context, on
-from settings import NOTIFY, Confirm, load, on_each
+from house import app, zigbee_devices
+from postrider import Context, on
+from settings import Confirm, load, on_each
 
-app = App(strict=True)
 DEVICES = load(app, Confirm)
+RETRY = max((device.timeout for device in DEVICES.values()), default="10s")
 
-
-@dataclass
-class Report:
-    state: str = ""
+# There is no by_hand, because a plug that powers up on must not leave the pump running.
+plugs = zigbee_devices("plug", [device.switch for device in DEVICES.values()], rest="OFF", retry=RETRY)
 
 
 @app.agent(pure=True, unattended=True)
 class Switch:
-    awaited: str | None = None
+    started: datetime | None = None
 
     @on_each(DEVICES, "requests", retained=False, max_age="1m")
     def request(self, ctx: Context, state: Literal["ON", "OFF"]) -> None:
-        self.awaited = state
-        self.attempt(ctx, 1)
+        device = DEVICES[ctx.original_name]
+        if state == "ON":
+            self.started = ctx.now - ctx.late
+            plugs.hold(ctx, device.switch, "ON", device.limit)
+        else:
+            plugs.release(ctx, device.switch)
+
+    @on("stop")
+    def stop(self, ctx: Context, arrived: datetime) -> None:
+        if self.started and arrived - self.started > timedelta(seconds=1):  # a newer ON may have overtaken it
+            self.request(ctx, "OFF")
 
     @on("attempt")
-    def attempt(self, ctx: Context, number: int) -> None:
-        device = DEVICES[ctx.original_name]
-        if number > 3 or ctx.late > timedelta(minutes=1):  # after downtime, the request is too old to retry
-            ctx.publish(NOTIFY, f"{device.name} did not confirm {self.awaited}")
-            self.awaited = None
-        else:
-            ctx.publish(f"{device.switch}/set", {"state": self.awaited}, expires_in=device.timeout)
-            ctx.timer("attempt", device.timeout, number + 1)
+    def ignore(self, ctx: Context) -> None:
+        """Takes the timer that a database of 0.4.0 may have."""
 
-    @on_each(DEVICES, "switch", retained=False)  # a retained report confirms nothing
-    def report(self, ctx: Context, report: Report) -> None:
-        if report.state == self.awaited:
-            self.awaited = None
-            ctx.cancel("attempt")
-            ctx.emit("switch.confirmed", {"state": report.state})
 
+class LateStop:
+    """Gets the requests without max_age, because OFF is valid at any age."""
+
+    @on_each({f"stop.{run}": device for run, device in DEVICES.items()}, "requests", retained=False)
+    def request(self, ctx: Context, state: Literal["ON", "OFF"]) -> None:
+        if state == "OFF":
+            ctx.send("switch", ctx.original_name.removeprefix("stop."), "stop", ctx.now - ctx.late)
+
+
+if DEVICES:  # an agent needs a handler
+    app.agent(pure=True, unattended=True)(LateStop)
 
 if __name__ == "__main__":
     app.main()

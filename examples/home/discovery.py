@@ -2,10 +2,10 @@
 
 from dataclasses import field
 
-from postrider import App, Context, on
+from house import app
+from postrider import Context, on
 from settings import Modbus, load
 
-app = App(strict=True)
 SENSORS = load(app, Modbus)
 
 

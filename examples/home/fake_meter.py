@@ -10,6 +10,7 @@ REGISTERS = [
     SimData(100, values=-12345, datatype=DataType.INT32),
     SimData(102, values=50000, datatype=DataType.UINT16),
     SimData(103, values=[230.5, math.nan], datatype=DataType.FLOAT32),
+    SimData(107, values=[0x80000000, 0x7FFFFFFF, 0xFFFFFFFF, 0x7F7FFFFF], datatype=DataType.UINT32),  # sentinels
 ]
 
 if __name__ == "__main__":

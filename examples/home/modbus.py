@@ -3,17 +3,25 @@
 import math
 from datetime import timedelta
 
-from pymodbus.client import ModbusTcpClient
-
-from postrider import App, Context, Failure, Result, on
+from house import app
+from postrider import Context, Failure, Result, on
 from settings import Modbus, load, on_each
 
-app = App(strict=True)
 SENSORS = load(app, Modbus)
+SENTINELS: dict[str, list[float]] = {  # what devices send in place of a reading, such as an inverter at night
+    "int16": [-0x8000, 0x7FFF],
+    "uint16": [0xFFFF],
+    "int32": [-0x80000000, 0x7FFFFFFF],
+    "uint32": [0xFFFFFFFF],
+    "float32": [-3.4028234663852886e38, 3.4028234663852886e38],
+}
+
+if SENSORS:
+    from pymodbus.client import ModbusTcpClient
 
 
 @app.tool(concurrency=1)  # many devices accept only one connection
-def read_sensor(sensor: Modbus) -> float:
+def read_sensor(sensor: Modbus) -> float | None:
     count = 2 if sensor.type.endswith("32") else 1
     with ModbusTcpClient(sensor.host, port=sensor.port, timeout=2, retries=0) as client:
         reply = client.read_holding_registers(sensor.address, count=count, device_id=sensor.device_id)
@@ -21,8 +29,9 @@ def read_sensor(sensor: Modbus) -> float:
         raise Failure(f"{sensor.name}: Modbus exception {reply.exception_code}")
 
     value = client.convert_from_registers(reply.registers, client.DATATYPE[sensor.type.upper()])
-    if not isinstance(value, int | float) or not math.isfinite(value):
-        raise Failure(f"{sensor.name}: {value} is not a reading")
+    sentinels = SENTINELS[sensor.type] if sensor.sentinels is None else sensor.sentinels
+    if not isinstance(value, int | float) or not math.isfinite(value) or value in sentinels:
+        return None  # a failure would degrade the node's health every night
     return round(value * sensor.scale, 6)
 
 
@@ -35,7 +44,7 @@ class Meter:
 
     @on(result=read_sensor)  # the node logs and counts the failures
     def reading(self, ctx: Context, result: Result) -> None:
-        if result.ok and ctx.late < timedelta(seconds=30):
+        if result.ok and result.result is not None and ctx.late < timedelta(seconds=30):
             ctx.publish(SENSORS[ctx.original_name].topic, result.result, expires_in="30s")
 
 

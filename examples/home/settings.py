@@ -1,6 +1,7 @@
 """Reads settings.toml, and gives each of its tables a run. To check the file, run: python3 settings.py"""
 
 import re
+import struct
 import sys
 import tomllib
 from collections.abc import Callable, Mapping
@@ -16,6 +17,7 @@ from postrider import App, on
 FILE = Path(__file__).with_name("settings.toml")
 BASE_TOPIC = "zigbee2mqtt"
 NOTIFY = "home/notify"  # the topic of messages for people
+BY_HAND = "2h"  # how long a change by hand of a lamp or a radiator valve stands
 
 
 def check_name(text: str) -> str:
@@ -26,8 +28,12 @@ def check_name(text: str) -> str:
     return text
 
 
+def device_name(name: str) -> str:
+    return name.removeprefix(BASE_TOPIC + "/")
+
+
 def device_topic(name: str) -> str:
-    return f"{BASE_TOPIC}/{name.removeprefix(BASE_TOPIC + '/')}"
+    return f"{BASE_TOPIC}/{device_name(name)}"
 
 
 def parse_duration(value: object) -> timedelta:
@@ -48,6 +54,7 @@ def parse_time(value: object) -> time:
 
 Name = Annotated[str, AfterValidator(check_name)]
 Device = Annotated[Name, AfterValidator(device_topic)]  # a name in the file, and a topic in the recipes
+Actuator = Annotated[Name, AfterValidator(device_name)]  # a name in both
 Duration = Annotated[timedelta, Field(gt=timedelta(0)), BeforeValidator(parse_duration)]
 
 
@@ -58,14 +65,15 @@ class Table(BaseModel, extra="forbid", strict=True, allow_inf_nan=False):
 class Motion(Table):
     sensor: Device
     button: Device | None = None
-    lamp: Device
+    lamp: Actuator
     quiet: Duration
     override: Duration
+    limit: Duration = timedelta(hours=1)
 
 
 class Window(Table):
     sensors: list[Device] = Field(min_length=1)
-    valve: Device
+    valve: Actuator
     limit: Duration
 
 
@@ -83,7 +91,7 @@ class Washer(Table):
 
 
 class Sunset(Table):
-    lamp: Device
+    lamp: Actuator
     latitude: float = Field(ge=-90, le=90)
     longitude: float = Field(ge=-180, le=180)
     zone: ZoneInfo
@@ -96,9 +104,10 @@ class Watchdog(Table):
 
 
 class Confirm(Table):
-    switch: Device
+    switch: Actuator
     requests: Name
     timeout: Duration
+    limit: Duration = timedelta(hours=1)
 
 
 class Modbus(Table):
@@ -109,9 +118,22 @@ class Modbus(Table):
     address: int = Field(ge=0, le=65535)
     type: Literal["int16", "uint16", "int32", "uint32", "float32"]
     scale: float
+    sentinels: list[int | float] | None = None
     unit: str | None = None
     device_class: str | None = Field(None, pattern=r"^[a-z0-9_]+$")
     state_class: Literal["measurement", "total", "total_increasing"] | None = None
+
+    @model_validator(mode="after")
+    def check_sentinels(self) -> Self:
+        """Refuses a value that could never match, and rounds a float as the registers do."""
+        code = {"int16": ">h", "uint16": ">H", "int32": ">i", "uint32": ">I", "float32": ">f"}[self.type]
+        values = self.sentinels or []
+        for i, value in enumerate(values):
+            try:
+                values[i] = struct.unpack(code, struct.pack(code, value))[0]
+            except (struct.error, OverflowError):
+                raise ValueError(f"sentinels: {value} is out of range for {self.type}") from None
+        return self
 
     @property
     def topic(self) -> str:
@@ -156,20 +178,17 @@ def read() -> dict[str, Table]:
 
 
 def check_exclusive(tables: Mapping[str, Table]) -> None:
-    owners: dict[str, str] = {}
+    owners: dict[tuple[bool, str], str] = {}  # an ID may equal a device's name
     for run, table in tables.items():
         for key, value in table:
-            if key in EXCLUSIVE and owners.setdefault(value, run) != run:
-                sys.exit(f"{FILE}: {run}.{key}: {owners[value]} already uses {value}")
+            if key in EXCLUSIVE and (owner := owners.setdefault((key == "id", value), run)) != run:
+                sys.exit(f"{FILE}: {run}.{key}: {owner} already uses {value}")
 
 
 def load(app: App, kind: type[T]) -> dict[str, T]:
     """Returns the tables of one recipe. A handler finds its own under ctx.original_name."""
     app.watch(FILE)
-    tables = {run: table for run, table in read().items() if isinstance(table, kind)}
-    if not tables:
-        sys.exit(f"{FILE}: this app needs a table [{kind.__name__.lower()}.NAME]")
-    return tables
+    return {run: table for run, table in read().items() if isinstance(table, kind)}
 
 
 def on_each(tables: Mapping[str, Table], key: str | None = None, **options: Any) -> Callable[[F], F]:

@@ -5,21 +5,23 @@ It checks the sun's elevation, because a polar day has no time of sunset. In a p
 
 from datetime import datetime, timedelta
 
-from astral import Observer
-from astral.sun import elevation
+from house import app, zigbee_devices
+from postrider import Context, on
+from settings import BY_HAND, Sunset, load
 
-from postrider import App, Context, on
-from settings import Sunset, load
-
-app = App(strict=True)
 PLACES = load(app, Sunset)
 HORIZON = -0.833  # the elevation of the sun's center at sunset, in degrees
+lamps = zigbee_devices("evening_lamp", [place.lamp for place in PLACES.values()], rest="OFF", by_hand=BY_HAND)
+
+if PLACES:
+    from astral import Observer
+    from astral.sun import elevation
 
 
 @app.agent(pure=True, unattended=True)
 class EveningLight:
     @on(connect=True)
-    @on(schedule="*/5 * * * *")
+    @on("check")
     def command(self, ctx: Context) -> None:
         for place in PLACES.values():
             dark = elevation(Observer(place.latitude, place.longitude), ctx.now, with_refraction=False) < HORIZON
@@ -29,7 +31,13 @@ class EveningLight:
             if off.hour < 12:
                 off += timedelta(days=1)
 
-            ctx.publish(f"{place.lamp}/set", {"state": "ON" if dark and ctx.now < off else "OFF"}, expires_in="1m")
+            if dark and ctx.now + timedelta(minutes=1) < off:  # a shorter hold could be reported as missed
+                lamps.hold(ctx, place.lamp, "ON", off)
+            else:
+                lamps.release(ctx, place.lamp)
+
+        if PLACES:
+            ctx.timer("check", "5m")
 
 
 if __name__ == "__main__":

@@ -23,8 +23,35 @@ LEFT, RIGHT, VALVE = "zigbee2mqtt/Left Window", "zigbee2mqtt/Right Window", "zig
 PLUG, PORCH, FREEZER = "zigbee2mqtt/Washer Plug", "zigbee2mqtt/Porch Lamp", "zigbee2mqtt/Freezer Thermometer"
 PUMP, REQUESTS = "zigbee2mqtt/Pump Plug", "home/pump/set"
 READINGS, CONFIG = "home/sensors/grid_power", "homeassistant/sensor/postrider_grid_power/config"
+RECIPES = ["motion", "window", "washer", "sunset", "watchdog", "confirm", "modbus", "discovery"]
 
 sims: list[Sim] = []
+
+
+class House(Sim):
+    """Has devices that report each command as their new state, unless they are away."""
+
+    answered = 0
+    away = False
+
+    def publish(self, topic: str, payload: Any, **options: Any) -> None:
+        self.answer()
+        super().publish(topic, payload, **options)
+        self.answer()
+
+    def advance(self, duration: Any) -> None:
+        end = self.now + settings.parse_duration(duration)
+        self.answer()
+        while self.now < end:
+            super().advance(min(end - self.now, timedelta(seconds=4)))
+            self.answer()
+
+    def answer(self) -> None:
+        while self.answered < len(self.messages):
+            message = self.messages[self.answered]
+            self.answered += 1
+            if message.topic.endswith("/set") and not self.away:
+                super().publish(message.topic.removesuffix("/set"), message.payload, retain=True)
 
 
 @pytest.fixture(autouse=True)
@@ -48,14 +75,17 @@ def edit(old: str, new: str) -> None:
 
 
 def recipe(name: str) -> App:
-    sys.modules.pop(name, None)  # so that it reads the settings again
+    for module in ("home", "house", *RECIPES):  # so that they read the settings again
+        sys.modules.pop(module, None)
     app: App = importlib.import_module(name).app
     return app
 
 
-def start(name: str, **options: Any) -> Sim:
-    sims.append(Sim(recipe(name), **options))
-    return sims[-1]
+def start(name: str, **options: Any) -> House:
+    sim = House(recipe(name), **options)
+    sims.append(sim)
+    sim.answer()
+    return sim
 
 
 @contextmanager
@@ -91,6 +121,65 @@ class TestMotion:
             sim.publish(MOTION, {"occupancy": False})
             assert after(sim, "1m", LAMP) == "ON"
         assert after(sim, "1m", LAMP) == "OFF"
+
+    @pytest.mark.parametrize(("occupancy", "state"), [(False, "ON"), (True, "OFF")])
+    def test_change_by_hand_stands(self, occupancy: bool, state: str) -> None:
+        sim = start("motion")
+        sim.publish(MOTION, {"occupancy": occupancy})
+        sim.advance("1m")
+        before = commands(sim, LAMP)
+
+        sim.publish(LAMP, {"state": state})
+        with downtime(sim):
+            pass
+        sim.publish(MOTION, {"occupancy": not occupancy})
+        sim.advance("59m")
+        assert (commands(sim, LAMP), sent(sim)) == (before, [])
+        assert after(sim, "2m", LAMP) == "OFF"
+
+    def test_button_works_after_a_change_by_hand(self) -> None:
+        sim = start("motion")
+        sim.advance("1m")
+        sim.publish(LAMP, {"state": "ON"})
+        for action in ("off", "on"):
+            sim.publish(BUTTON, {"action": action})
+        assert commands(sim, LAMP) == ["OFF", "OFF", "ON"]
+        assert after(sim, "2h", LAMP) == "OFF"
+
+    @pytest.mark.parametrize("interval", ["50m", "1h"])
+    @pytest.mark.parametrize(("pause", "motion"), [("20m", [True]), ("50m", [True, True]), ("50m", [True, False])])
+    def test_cached_occupancy_is_no_motion(self, interval: str, pause: str, motion: list[bool]) -> None:
+        sim = start("motion")
+        for gap in ("17m", *[interval] * 8, pause):
+            sim.publish(MOTION, {"occupancy": True, "battery": 90, "last_seen": sim.now.isoformat()})
+            sim.advance(gap)
+        assert commands(sim, LAMP) == ["OFF", "ON", "OFF"]
+
+        for occupancy in motion:
+            sim.publish(MOTION, {"occupancy": occupancy, "battery": 90, "last_seen": sim.now.isoformat()})
+            sim.advance("1s")
+        assert commands(sim, LAMP)[-1] == "ON"
+
+    def test_restart_of_zigbee2mqtt_is_no_motion(self) -> None:
+        sim = start("motion")
+        for _ in range(2):
+            sim.publish(MOTION, {"occupancy": True, "last_seen": 1893456000000})
+            sim.advance("2h")
+        assert commands(sim, LAMP) == ["OFF", "ON", "OFF"]
+
+    @pytest.mark.parametrize("field", ["occupancy", "presence"])
+    def test_long_presence_keeps_the_lamp_on(self, field: str) -> None:
+        sim = start("motion")
+        for gap in ("1s", "40m", *["5m"] * 36):
+            sim.publish(MOTION, {field: True})
+            sim.advance(gap)
+        assert commands(sim, LAMP) == ["OFF", "ON"]
+
+    def test_limit_covers_a_sensor_that_reports_only_changes(self) -> None:
+        edit('limit = "1h"', 'limit = "4h"')
+        sim = start("motion")
+        sim.publish(MOTION, {"presence": True})
+        assert (after(sim, "239m", LAMP), after(sim, "1m", LAMP)) == ("ON", "OFF")
 
     def test_button_is_optional(self) -> None:
         edit('button = "Hall/Button"', "")
@@ -146,44 +235,79 @@ class TestMotion:
 
 
 class TestWindow:
-    def test_heating_resumes_when_the_last_window_closes(self) -> None:
+    def start(self, mode: str = "auto") -> House:
         sim = start("window")
+        sim.publish(VALVE, {"system_mode": mode})
+        return sim
+
+    @pytest.mark.parametrize("mode", ["auto", "heat", "off"])
+    def test_valve_is_left_alone_and_returns_to_its_mode(self, mode: str) -> None:
+        sim = self.start(mode)
+        sim.reconnect()
+        sim.publish(LEFT, {"contact": True})
+        sim.advance("1h")
+        assert sim.messages == []
+
+        for contact, command in [(False, "off"), (True, mode)]:
+            sim.publish(LEFT, {"contact": contact})
+            assert after(sim, "1m", VALVE) == command
+
+    def test_change_by_hand_stands(self) -> None:
+        sim = self.start()
+        sim.publish(LEFT, {"contact": False})
+        sim.advance("1m")
+        sim.publish(VALVE, {"system_mode": "heat"})
+        sim.advance("5h")
+        assert commands(sim, VALVE) == ["off"]
+
+    def test_valve_without_a_mode_is_reported_once(self) -> None:
+        sim = start("window")
+        sim.publish(VALVE, {"preset": "schedule"})
+        for _ in range(5):
+            sim.publish(LEFT, {"contact": False})
+            sim.advance("50m")
+        assert sim.messages == [(settings.NOTIFY, "radiator Living Room Radiator was not held at off (unknown_value)")]
+
+    def test_heating_resumes_when_the_last_window_closes(self) -> None:
+        sim = self.start()
         for sensor, contact in [(LEFT, False), (RIGHT, False), (LEFT, True), (LEFT, True), (RIGHT, None)]:
             sim.publish(sensor, {"contact": contact})
             assert after(sim, "2s", VALVE) == "off"
 
         sim.publish(RIGHT, {"contact": True})
         sim.publish(RIGHT, {"battery": 90})
-        assert after(sim, "2s", VALVE) == "heat"
+        assert after(sim, "2s", VALVE) == "auto"
 
     def test_repeated_reports_do_not_extend_the_limit(self) -> None:
-        sim = start("window")
+        sim = self.start()
         sim.publish(LEFT, {"contact": False}, retain=True)
         assert after(sim, "119m", VALVE) == "off"
         sim.reconnect()
-        assert after(sim, "1m", VALVE) == "heat"
+        assert after(sim, "1m", VALVE) == "auto"
 
     def test_retained_report_replaces_a_lost_one(self) -> None:
-        sim = start("window")
+        sim = self.start()
         sim.publish(LEFT, {"contact": False}, retain=True)
+        sim.advance("1m")
         with downtime(sim):
             sim.publish(LEFT, {"contact": True}, retain=True, qos=0)
-        assert after(sim, "2s", VALVE) == "heat"
+        assert after(sim, "2s", VALVE) == "auto"
 
     def test_airing_during_downtime_is_not_replayed(self) -> None:
-        sim = start("window")
+        sim = self.start()
         with downtime(sim):
             sim.publish(LEFT, {"contact": False})
             sim.publish(LEFT, {"contact": True})
         sim.advance("1m")
-        assert set(commands(sim, VALVE)) == {"heat"}
+        assert commands(sim, VALVE) == []
 
     def test_removed_sensor_no_longer_counts(self) -> None:
-        sim = start("window")
+        sim = self.start()
         sim.publish(LEFT, {"contact": False})
+        sim.advance("1m")
         edit('"Left Window", ', "")
         sim.deploy(recipe("window"))
-        assert after(sim, "2s", VALVE) == "heat"
+        assert after(sim, "2s", VALVE) == "auto"
 
 
 class TestWasher:
@@ -252,20 +376,28 @@ class TestSunset:
         sim = start("sunset", now=datetime.fromisoformat("2030-12-21T14:30Z"))
         with downtime(sim, duration):
             pass
-        assert set(commands(sim, PORCH)[1:]) == {state}
+        assert commands(sim, PORCH)[-1] == state
+        assert ("ON" in commands(sim, PORCH)) == (state == "ON")
+
+    def test_change_by_hand_stands(self) -> None:
+        sim = start("sunset", now=datetime.fromisoformat("2030-12-21T14:30Z"))
+        sim.advance("6h")
+        sim.publish(PORCH, {"state": "OFF"})
+        sim.advance("6h")
+        assert (commands(sim, PORCH), sent(sim)) == (["OFF", "ON", "OFF"], [])
 
 
 class TestWatchdog:
     def test_silence_and_return_are_reported_once(self) -> None:
         sim = start("watchdog")
         for _ in range(2):
-            sim.publish(FREEZER, {"temperature": -18})
+            sim.publish(FREEZER, {"last_seen": sim.now.isoformat()})
             sim.advance("179m")
         assert sent(sim) == []
 
         sim.advance("7d")
         for _ in range(2):
-            sim.publish(FREEZER, {"temperature": -18})
+            sim.publish(FREEZER, {"last_seen": sim.now.isoformat()})
         assert sent(sim) == ["Freezer is silent", "Freezer is back"]
 
     def test_device_that_never_reports(self) -> None:
@@ -301,37 +433,57 @@ class TestWatchdog:
 
 
 class TestConfirm:
-    def test_confirmation_ends_the_retries(self) -> None:
+    def test_on_has_a_limit(self) -> None:
         sim = start("confirm")
         sim.publish(REQUESTS, "ON")
-        for state in ("OFF", "ON", "ON", None):
-            sim.publish(PUMP, {"state": state})
-            sim.advance("10s")
-        assert (commands(sim, PUMP), sent(sim)) == (["ON", "ON"], [])
-        assert [event.type for event in sim.events] == ["switch.confirmed"]
+        assert (after(sim, "59m", PUMP), after(sim, "1m", PUMP), sent(sim)) == ("ON", "OFF", [])
 
-    def test_retained_report_confirms_nothing(self) -> None:
-        sim = start("confirm")
-        sim.publish(PUMP, {"state": "ON"}, retain=True)
-        sim.publish(REQUESTS, "ON")
-        sim.reconnect()
-        sim.advance("1h")
-        assert (commands(sim, PUMP), sent(sim)) == (["ON"] * 3, ["Pump did not confirm ON"])
-
-    def test_new_request_replaces_the_previous_one(self) -> None:
+    def test_off_is_repeated_until_the_switch_is_back(self) -> None:
         sim = start("confirm")
         sim.publish(REQUESTS, "ON")
+        sim.away = True
         sim.publish(REQUESTS, "OFF")
-        sim.publish(PUMP, {"state": "ON"})
         sim.advance("1h")
-        assert (commands(sim, PUMP), sent(sim)) == (["ON", "OFF", "OFF", "OFF"], ["Pump did not confirm OFF"])
 
-    def test_pump_does_not_start_after_downtime(self) -> None:
+        sim.away = False
+        sim.advance("5m")
+        assert sent(sim) == ["plug Pump Plug has not confirmed OFF", "plug Pump Plug has now confirmed OFF"]
+
+    def test_cut_off_stands_until_a_request_for_off(self) -> None:
         sim = start("confirm")
         sim.publish(REQUESTS, "ON")
-        with downtime(sim):
-            sim.publish(REQUESTS, "ON", retain=True)
-        assert (commands(sim, PUMP), sent(sim)) == (["ON"], ["Pump did not confirm ON"])
+        sim.advance("1m")
+        sim.publish(PUMP, {"state": "OFF"})
+        sim.publish(REQUESTS, "ON")
+        assert (after(sim, "1m", PUMP), sent(sim)) == ("OFF", ["plug Pump Plug has returned by itself to OFF"])
+
+        sim.publish(REQUESTS, "OFF")
+        sim.publish(REQUESTS, "ON")
+        assert after(sim, "1m", PUMP) == "ON"
+
+    def test_pump_that_powers_up_on_is_stopped(self) -> None:
+        sim = start("confirm")
+        sim.advance("1m")
+        sim.publish(PUMP, {"state": "ON"})
+        assert commands(sim, PUMP) == ["OFF", "OFF"]
+
+    @pytest.mark.parametrize(
+        ("before", "queued", "duration", "state"),
+        [
+            ("OFF", ["ON"], "10m", "OFF"),
+            ("ON", ["OFF"], "10m", "OFF"),
+            ("ON", [], "10m", "ON"),
+            ("ON", ["OFF", "ON"], "10s", "ON"),
+            ("OFF", ["ON", "OFF"], "10s", "OFF"),
+        ],
+    )
+    def test_requests_during_downtime(self, before: str, queued: list[str], duration: str, state: str) -> None:
+        sim = start("confirm")
+        sim.publish(REQUESTS, before)
+        with downtime(sim, duration):
+            for request in queued:
+                sim.publish(REQUESTS, request)
+        assert after(sim, "1s", PUMP) == state
 
 
 class TestDiscovery:
@@ -395,6 +547,28 @@ class TestModbus:
             sim = start("modbus")
         assert (sim.calls, sent(sim, READINGS)) == (["read_sensor"], readings)
 
+    @pytest.mark.parametrize(
+        ("address", "kind", "setting", "readings"),
+        [
+            (107, "int16", "", []),
+            (107, "int32", "", []),
+            (109, "int16", "", []),
+            (109, "int32", "", []),
+            (111, "uint16", "", []),
+            (111, "uint32", "", []),
+            (113, "float32", "", []),
+            (111, "int32", "", [-0.1]),
+            (108, "uint16", "", [0]),
+            (111, "uint16", "sentinels = []", [6553.5]),
+            (102, "uint16", "sentinels = [0xC350]", []),
+        ],
+    )
+    def test_sentinels(self, port: int, address: int, kind: str, setting: str, readings: list[float]) -> None:
+        edit("address = 100", f"{setting}\naddress = {address}")
+        edit("int32", kind)
+        with self.meter(port):
+            assert sent(start("modbus"), READINGS) == readings
+
     def test_poll_outlasts_a_dead_and_a_hanging_server(self, port: int) -> None:
         sim = start("modbus")
         with self.meter(port) as server:
@@ -407,12 +581,55 @@ class TestModbus:
         assert (len(sim.calls), sent(sim, READINGS)) == (3, [-1234.5])
 
 
-@pytest.mark.parametrize(("name", "device"), [("motion", LAMP), ("window", VALVE), ("sunset", PORCH)])
-def test_command_is_repeated_in_case_it_was_missed(name: str, device: str) -> None:
+class TestHome:
+    def test_recipes_without_settings_are_off(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        for library in ("astral", "pymodbus.client"):
+            monkeypatch.setitem(sys.modules, library, None)
+        settings.FILE.write_text("")
+        sim = start("home")
+        sim.advance("1h")
+        assert (sim.messages, sim.calls) == ([], [])
+
+    def test_removing_all_tables_leaves_nothing_on(self) -> None:
+        sim = start("home", now=datetime.fromisoformat("2030-12-21T20:00Z"), read_sensor=lambda sensor: 1)
+        sim.publish(VALVE, {"system_mode": "auto"})
+        sim.publish(LEFT, {"contact": False})
+        sim.publish(MOTION, {"occupancy": True})
+        sim.publish(REQUESTS, "ON")
+        assert [after(sim, "1m", device) for device in (LAMP, PORCH, PUMP, VALVE)] == ["ON", "ON", "ON", "off"]
+
+        sim.publish(RIGHT, {"contact": False})
+        settings.FILE.write_text("")
+        sim.deploy(recipe("home"))
+        assert [after(sim, "2h", device) for device in (LAMP, PORCH, PUMP, VALVE)] == ["OFF", "OFF", "OFF", "auto"]
+        assert sent(sim, CONFIG)[-1] == ""
+
+    def test_recipes_can_be_separate_apps_of_a_node(self) -> None:
+        sims.append(Sim(*map(recipe, RECIPES), read_sensor=lambda sensor: 1))
+
+    def test_timers_of_0_4_0_are_accepted(self) -> None:
+        sim = start("home", read_sensor=lambda sensor: 1)
+        sim.send("motionlight", "motion.Hall", "off", LAMP)
+        sim.send("heating", "window.Living Room", "command")
+        sim.send("switch", "confirm.Pump", "attempt", 2)
+        assert sim.dead_letters == []
+
+
+@pytest.mark.parametrize(
+    ("name", "topic", "report", "expected"),
+    [
+        ("motion", MOTION, {"motion": True}, "occupancy or presence"),
+        ("motion", BUTTON, {"action": "single"}, "the action on or off"),
+        ("window", LEFT, {"opening_state": "open"}, "contact"),
+        ("washer", PLUG, {"power_l1": 2000}, "power"),
+        ("watchdog", FREEZER, {"temperature": -18}, "last_seen"),
+    ],
+)
+def test_missing_field_is_reported_once(name: str, topic: str, report: object, expected: str) -> None:
     sim = start(name)
-    sim.reconnect()
-    sim.advance("5m")
-    assert len(commands(sim, device)) == 3
+    for _ in range(3):
+        sim.publish(topic, report)
+    assert sent(sim) == [f"{topic} has not reported {expected} so far"]
 
 
 @pytest.mark.parametrize(
@@ -424,7 +641,7 @@ def test_malformed_reports_become_dead_letters(name: str, topic: str) -> None:
     before = list(sim.messages)
     for payload in ("", "offline", '{"power": 1', "[]", b"\xff"):
         sim.publish(topic, payload)
-    assert (sim.messages, len(sim.dead_letters)) == (before, 5)
+    assert (sim.messages, len(sim.dead_letters)) == (before, 10 if name == "confirm" else 5)  # it has two agents
 
 
 class TestSettings:
@@ -441,12 +658,13 @@ class TestSettings:
         edit('"Hall/Lamp"', f'"{LAMP}"')
         edit('quiet = "5m"', 'quiet = "1h 30m"')
         hall = settings.load(App(strict=True), settings.Motion)["motion.Hall"]
-        assert (hall.lamp, hall.quiet) == (LAMP, timedelta(minutes=90))
+        assert (hall.lamp, hall.quiet) == ("Hall/Lamp", timedelta(minutes=90))
 
-    def test_recipe_needs_a_table(self) -> None:
-        settings.FILE.write_text("")
-        with pytest.raises(SystemExit, match=r"needs a table \[washer.NAME\]"):
-            recipe("washer")
+    def test_limits_have_defaults(self) -> None:
+        tables = settings.read()
+        for _ in range(2):
+            edit('limit = "1h"', "")
+        assert settings.read() == tables
 
     @pytest.mark.parametrize(
         ("old", "new", "error"),
@@ -455,7 +673,7 @@ class TestSettings:
             ("[motion.", "[moton.", "'moton' is not one of motion, "),
             ("[motion.Hall]", "[motion]", "write each table of motion as"),
             ("[motion.Hall]", '[motion."{1}"]', "must not contain"),
-            ('"Hall/Lamp"', "Hall/Lamp", "at line 7"),
+            ('"Hall/Lamp"', "Hall/Lamp", "at line 8"),
             ("Hall/Lamp", "Hall/#", "motion.Hall.lamp: .* must not contain"),
             ("Hall/Lamp", "Hall/Lamp ", "without a space"),
             ("Porch Lamp", "Hall/Lamp", "sunset.Porch.lamp: motion.Hall already uses"),
@@ -466,6 +684,7 @@ class TestSettings:
             ("Europe/Berlin", "Europe", "sunset.Porch"),
             ("idle_watts = 5", "idle_watts = 500", "must not be below"),
             ('"grid_power"', '"grid power"', "Grid power.id"),
+            ("scale =", "sentinels = [0x80000000]\nscale =", "sentinels: 2147483648 is out of range"),
             ('"power"', '"Power"', "Grid power.device_class"),
         ],
     )

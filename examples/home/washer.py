@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 from datetime import timedelta
 
-from postrider import App, Context, on
+from house import Reader, app
+from postrider import Context, on
 from settings import NOTIFY, Washer, load, on_each
 
-app = App(strict=True)
 WASHERS = load(app, Washer)
 
 
@@ -16,11 +16,12 @@ class Report:
 
 
 @app.agent(pure=True, unattended=True)
-class Laundry:
+class Laundry(Reader):
     phase: str = "idle"  # or running, or quiet
 
     @on_each(WASHERS, "plug", retained=True)
     def report(self, ctx: Context, report: Report) -> None:
+        self.expect(ctx, "power", report.power is not None)
         if report.power is None:
             return
 

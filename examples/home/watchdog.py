@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 from datetime import timedelta
 
-from postrider import App, Context, on
+from house import Reader, app
+from postrider import Context, on
 from settings import NOTIFY, Watchdog, load, on_each
 
-app = App(strict=True)
 DEVICES = load(app, Watchdog)
 
 
@@ -16,7 +16,7 @@ class Report:
 
 
 @app.agent(pure=True, unattended=True)
-class Silence:
+class Silence(Reader):
     phase: str = "new"  # or watching, or silent
     last_seen: str | int | None = None
 
@@ -27,8 +27,9 @@ class Silence:
 
     @on_each(DEVICES, "device", retained=False)  # a retained report is no sign of life
     def report(self, ctx: Context, report: Report) -> None:
+        self.expect(ctx, "last_seen", report.last_seen is not None)
         if report.last_seen and report.last_seen == self.last_seen:
-            return  # neither is one from zigbee2mqtt's cache
+            return  # nor is a report from zigbee2mqtt's cache
         if self.phase == "silent":
             ctx.publish(NOTIFY, f"{DEVICES[ctx.original_name].name} is back")
 

@@ -1,13 +1,16 @@
-"""Turns a room's heating off while any of its windows is open, for a limited time."""
+"""Turns a room's heating off while any of its windows is open, for a limited time, and then restores its mode."""
 
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from postrider import App, Context, on
-from settings import Window, load, on_each
+from house import Reader, app, zigbee_devices
+from postrider import Context, on
+from settings import BY_HAND, Window, load, on_each
 
-app = App(strict=True)
 ROOMS = load(app, Window)
+
+# There is no rest, because no mode suits every valve: "heat" ends a schedule, and forces some models fully open.
+valves = zigbee_devices("radiator", [r.valve for r in ROOMS.values()], "system_mode", by_hand=BY_HAND, retry="10s")
 
 
 @dataclass
@@ -16,24 +19,30 @@ class Report:
 
 
 @app.agent(pure=True, unattended=True)
-class Heating:
+class Heating(Reader):
     opened: dict[str, datetime] = field(default_factory=dict)  # by sensor
 
     @on_each(ROOMS, "sensors", retained=True)
     def window(self, ctx: Context, report: Report) -> None:
+        self.expect(ctx, "contact", report.contact is not None)
         if report.contact:
             self.opened.pop(ctx.topic, None)
         elif report.contact is False:
-            self.opened.setdefault(ctx.topic, ctx.now)
+            self.opened.setdefault(ctx.topic, ctx.now)  # a repeated report does not extend the limit
+        self.settle(ctx)
+
+    @on_each(ROOMS, connect=True)  # applies edited settings
+    def settle(self, ctx: Context) -> None:
         ctx.timer("command", "2s")  # so that the reports queued during downtime cause only one command
 
     @on("command")
-    @on_each(ROOMS, connect=True)
-    @on_each(ROOMS, schedule="@every 5m")  # applies the limit, and repeats a command that the valve has missed
     def command(self, ctx: Context) -> None:
-        room = ROOMS[ctx.original_name]
-        airing = any(sensor in room.sensors and ctx.now - since < room.limit for sensor, since in self.opened.items())
-        ctx.publish(f"{room.valve}/set", {"system_mode": "off" if airing else "heat"}, expires_in="1m")
+        if room := ROOMS.get(ctx.original_name):  # an edit may have removed it
+            ends = [since + room.limit for sensor, since in self.opened.items() if sensor in room.sensors]
+            if ends and max(ends) > ctx.now:
+                valves.hold(ctx, room.valve, "off", max(ends))
+            else:
+                valves.release(ctx, room.valve)
 
 
 if __name__ == "__main__":

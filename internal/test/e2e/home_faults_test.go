@@ -19,12 +19,13 @@ func TestHomeExampleCommands(t *testing.T) {
 	followPage(t, "examples/home/README.md", pathWith(filepath.Dir(binary(t))+":"+pythonTools(t)))
 }
 
-// All recipes run on one node, and are judged by the messages that reach the broker.
+// All recipes run as one app, and are judged by the messages that reach the broker.
 func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
 	t.Parallel()
 	const (
 		lamp   = "zigbee2mqtt/Hall/Lamp/set"
 		valve  = "zigbee2mqtt/Living Room Radiator/set"
+		pump   = "zigbee2mqtt/Pump Plug/set"
 		notify = "home/notify"
 	)
 
@@ -50,10 +51,7 @@ func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
 		testkit.Eventually(t, line, func() bool { return devices.stdout.Count(line) > 0 })
 	}
 
-	args := []string{"serve", "--node", "home"}
-	for _, recipe := range strings.Fields("motion window washer sunset watchdog confirm modbus discovery") {
-		args = append(args, "--app", "'"+python+"' '"+filepath.Join(dir, recipe+".py")+"'")
-	}
+	args := []string{"serve", "--node", "home", "--app", "'" + python + "' '" + filepath.Join(dir, "home.py") + "'"}
 	node := newFleet(t, &contractBroker{url: url}).member(args)
 	start := func() {
 		t.Helper()
@@ -66,17 +64,18 @@ func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
 
 	start()
 	expect(notify, "Freezer is silent")
+	node.publish("zigbee2mqtt/Living Room Radiator", `{"system_mode": "auto"}`)
+	node.publish("zigbee2mqtt/Right Window", `{"contact": false}`)
+	expect(valve, `{"system_mode":"off"}`)
 	backup := filepath.Join(dir, "backup")
 	node.run("backup", backup)
 
 	node.publish("zigbee2mqtt/Washer Plug", `{"power": 2000}`)
 	node.publish("zigbee2mqtt/Hall/Motion", `{"occupancy": true}`)
 	node.publish("zigbee2mqtt/Left Window", `{"contact": false}`)
-	node.publish("zigbee2mqtt/Right Window", `{"contact": false}`)
 	node.publish("home/pump/set", "ON")
 	expect(lamp, `{"state":"ON"}`)
-	expect(valve, `{"system_mode":"off"}`)
-	expect("zigbee2mqtt/Pump Plug/set", `{"state":"ON"}`)
+	expect(pump, `{"state":"ON"}`)
 
 	// Each of these outcomes depends on the state from before the kill.
 	node.proc.stop(syscall.SIGKILL)
@@ -89,17 +88,19 @@ func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
 	expect(notify, "Freezer is back")
 	expect(lamp, `{"state":"ON"}`)
 	expect(valve, `{"system_mode":"off"}`)
-	node.awaitSQLCount(1, "SELECT count(*) FROM outbox WHERE type = 'switch.confirmed'")
-	if devices.stdout.Count(`"heat"`) > 0 {
+	expect(pump, `{"state":"ON"}`)
+	if devices.stdout.Count(`"auto"`) > 0 {
 		t.Error("the heating resumed while a window was open")
 	}
 
-	// The backup knows neither that the lamp is on nor that the heating is off.
+	// The backup has the valve's previous mode, but does not know that the lamp and the pump are on.
 	node.stop()
 	node.run("restore", backup)
 	start()
 	expect(lamp, `{"state":"OFF"}`)
-	expect(valve, `{"system_mode":"heat"}`)
+	expect(pump, `{"state":"OFF"}`)
+	node.publish("zigbee2mqtt/Right Window", `{"contact": true}`)
+	expect(valve, `{"system_mode":"auto"}`)
 }
 
 // copyHomeExample returns a directory with the recipes, the SDK and the edited settings and meter.
