@@ -11,6 +11,7 @@ packages_of() {
 	sdk | sdk-binary | frameworks | guides | schemathesis | models) echo "$interpreters $broker curl" ;;
 	contract | measuring | mosquitto | nats | cloud | gateway | small-disk) echo "python3 $broker curl" ;;
 	faults) echo "$interpreters $broker curl strace e2fsprogs postgresql python3-paho-mqtt python3-zstandard" ;;
+	home) echo "$interpreters $broker iproute2" ;;
 	browser) echo "$interpreters chromium nginx" ;;
 	dist) echo "$interpreters $broker curl systemd man-db qemu-user-static buildah" ;;
 	rabbitmq) echo "python3 $broker rabbitmq-server" ;;
@@ -28,6 +29,7 @@ is_installed() {
 	python3-zstandard) /usr/bin/python3 -c 'import zstandard' ;;
 	postgresql) compgen -G '/usr/lib/postgresql/*/bin/initdb' || command -v initdb ;; # the tests start private servers
 	e2fsprogs) command -v mkfs.ext4 ;;
+	iproute2) command -v ip ;;
 	man-db) command -v man ;;
 	mosquitto-clients) command -v mosquitto_pub ;;
 	nodejs) command -v node ;;

@@ -57,11 +57,12 @@ lint_python() {
 	# Each group has its own libraries, or repeats a module name of another. The SDK's own tests need no types.
 	local mypy=(env MYPYPATH=sdk/python "$tools/mypy" --cache-dir /dev/null)
 	local adapters=(sdk/python/postrider/{,_adapters/}{pydantic,openai}_*.py 'testdata/frameworks/*_app.py' 'testdata/mcp/*.py')
-	local scripts=(testdata/{agents,clients,consumer,openapi,tinymodel}'/*.py' 'internal/test/peerbench/*.py')
-	local feed='examples/feed/*.py' packaging='packaging/*.py'
-	local others=("${adapters[@]}" "${scripts[@]}" "$feed" "$packaging" sdk/python/tests testdata/frameworks)
+	local scripts=(testdata/{agents,clients,consumer,openapi,tinymodel}'/*.py' 'internal/test/peerbench/*.py' testdata/home/run_hass.py)
+	local feed='examples/feed/*.py' home='examples/home/*.py' packaging='packaging/*.py'
+	local others=("${adapters[@]}" "${scripts[@]}" "$feed" "$home" "$packaging" sdk/python/tests testdata/frameworks)
 
 	on_files '*.py' .ci/install "${others[@]/#/:!}" -- "${mypy[@]}" --strict
+	on_files "$home" -- "${mypy[@]}" --strict
 	on_files "${adapters[@]}" -- "${mypy[@]}" --strict --python-executable .ci/types/venv/bin/python
 	on_files "$packaging" -- "${mypy[@]}" --strict --python-executable .ci/site/venv/bin/python
 	on_files "${scripts[@]}" -- "${mypy[@]}" --no-site-packages --ignore-missing-imports

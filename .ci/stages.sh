@@ -30,6 +30,7 @@ nats          release  last   the contract suite, and the kill and hand-over tes
 rabbitmq      release  last   the contract suite on RabbitMQ
 cloud         release  last   the contract suite with the limits of AWS IoT Core and Azure Event Grid
 clients       release  last   real HTTP clients against failing connections
+home          release  last   the home recipes and the guide with the real Home Assistant and zigbee2mqtt
 gateway       release  last   the gateway scenario with SEEDS seeds, and its scripted downtimes
 workflows     release  last   generated workflows with SEEDS seeds
 fleet         release  last   20 nodes, a NATS cluster, two folds and PostgreSQL, killed under load
@@ -265,6 +266,13 @@ stage_cloud() {
 stage_clients() {
 	run .ci/install oldest-clients newest-clients
 	go_test clients ./internal/host/tool -run '^TestRealClients' ${RECORD:+-record}
+}
+
+# The network namespace has only loopback, so these programs can contact nothing else, and their usual ports are free.
+stage_home() {
+	run .ci/install python home
+	build_binary
+	run unshare --map-root-user --net .ci/python/venv/bin/python -m pytest -q -p no:cacheprovider testdata/home
 }
 
 stage_gateway() {
