@@ -17,6 +17,7 @@ WATERING, ENTRY_DELAY = "600ms", "800ms"
 OPENING = "wide"  # the test edits this line
 
 app = App(strict=True)
+valves = app.devices("valve", ["drip"], command="devices/{}", report="{}/state", rest="close", retry="1s")
 
 
 def request(service: str, command: str, number: int) -> int:
@@ -76,7 +77,7 @@ def send_guard(entry: int) -> None:
 
 @app.agent(unattended=UNATTENDED, pure=True)
 class Lawn:
-    """Its valve is an MQTT device."""
+    """Its sprinkler takes plain MQTT messages, and its drip valve is held."""
 
     watering: int = 0
     open: bool = False
@@ -90,6 +91,7 @@ class Lawn:
             self.watering, self.open = report, True
             self.set_valve(ctx)
             ctx.timer("close", WATERING)
+            valves.hold(ctx, "drip", "open", WATERING)
             ctx.emit("lawn.opened", report)
 
     @on("close")

@@ -63,6 +63,7 @@ type mqttDevices struct {
 
 	silent     bool // the sensors send nothing
 	odd        bool // the sensors also send odd payloads
+	dripAway   bool // the drip valve, which confirms its commands, is offline
 	reports    int
 	oddReports int
 
@@ -140,6 +141,12 @@ func (d *mqttDevices) receive(duration time.Duration) {
 		case m := <-messages:
 			action, argument, _ := strings.Cut(string(m.Payload), " ")
 			number, _ := strconv.Atoi(argument) // a status has none
+			if m.Topic == "devices/drip" && d.dripAway {
+				action = "missed " + action
+			} else if m.Topic == "devices/drip" {
+				d.publish("drip/state", action)
+			}
+
 			d.log.add(path.Base(m.Topic), action, number)
 			d.shown[path.Base(m.Topic)] = string(m.Payload)
 			m.Ack()

@@ -27,8 +27,8 @@ type house struct {
 	judged    map[string]int // how many of each device's observations are checked
 }
 
-// startHouse returns a house at rest. With a device broker, the uplink is down throughout.
-func startHouse(t *testing.T, deviceBroker bool) *house {
+// newHouse returns a house with its broker and devices, but no node.
+func newHouse(t *testing.T) *house {
 	binary(t)
 	h := &house{scenario: &scenario{t: t, log: &observationLog{start: time.Now()}}, judged: map[string]int{}}
 	t.Cleanup(func() {
@@ -41,7 +41,12 @@ func startHouse(t *testing.T, deviceBroker bool) *house {
 	h.devices = &mqttDevices{t: t, log: h.log, broker: h.deviceBroker.addr}
 	h.devices.connect()
 	t.Cleanup(h.devices.disconnect)
+	return h
+}
 
+// startHouse returns a house at rest. With a device broker, the uplink is down throughout.
+func startHouse(t *testing.T, deviceBroker bool) *house {
+	h := newHouse(t)
 	broker, args := h.deviceBroker.addr, []string{
 		"serve", "--node", "house", "--app", "python3 ../../../testdata/gateway/house.py",
 		"--subscribe", "orders/+=order/{1}", "--agent-procs", "2",

@@ -70,6 +70,11 @@ var gatewayFaults = []gatewayFault{
 		recovered: allOf(displayUpdates, devicesAreConfigured),
 	},
 	{
+		name: "the drip valve is offline", parts: []string{"drip"}, lasts: time.Second, repeats: 1,
+		begin: func(s *scenario) { s.devices.dripAway = true }, noticed: dripGets("missed close"),
+		end: func(s *scenario) { s.devices.dripAway = false },
+	},
+	{
 		name: "devices send odd payloads", parts: []string{"odd"}, lasts: time.Second, repeats: 1,
 		begin: func(s *scenario) { s.devices.odd = true }, noticed: oddPayloadsSent,
 		end: func(s *scenario) { s.devices.odd = false },

@@ -37,6 +37,7 @@ var gatewayInvariants = []gatewayInvariant{
 
 	{afterFaults, "the lawn is watered", lawnIsWatered, []string{"lawn.dry", "sprinkler"}},
 	{afterFaults, "the orchard is watered", orchardIsWatered, []string{"orchard.dry", "valve"}},
+	{afterFaults, "the drip valve opens", dripGets("open"), []string{"lawn.dry", "drip"}},
 	{afterFaults, "the pond is filled", pondIsFilled, []string{"pond.low", "sluice"}},
 	{afterFaults, "the meter is polled", meterIsPolled, []string{"meter"}},
 	{afterFaults, "a new leak is reported", leakIsReported, []string{"cellar.leak", "notifier"}},
@@ -44,7 +45,7 @@ var gatewayInvariants = []gatewayInvariant{
 	{afterFaults, "an alarm passes a call that awaits approval", intruderIsReported, []string{"siren", "notifier"}},
 	{afterFaults, "the display follows the tank", displayUpdates, []string{"tank.level", "display"}},
 
-	{atRest, "every valve closes", valvesAreClosed, []string{"sprinkler", "valve"}},
+	{atRest, "every valve closes", valvesAreClosed, []string{"sprinkler", "valve", "drip"}},
 	{atRest, "every workflow closes the sluice", sluiceIsClosed, []string{"sluice", operatorSource}},
 	{atRest, "each workflow ends once", fillingsEndOnce, []string{"sluice", operatorSource}},
 	{atRest, "the last level wins", lastLevelWins, []string{"tank.level", "display"}},
@@ -164,6 +165,12 @@ func reacts(sensor, device, action string) func(*evidence) error {
 	}
 }
 
+func dripGets(action string) func(*evidence) error {
+	return func(e *evidence) error {
+		return errorUnless(len(e.recent.of("drip", action)) > 0, "the drip valve has no %q", action)
+	}
+}
+
 func meterIsPolled(e *evidence) error {
 	fetches := e.recent.of("meter", "fetch")
 	for _, register := range meterRegisters {
@@ -176,7 +183,7 @@ func meterIsPolled(e *evidence) error {
 }
 
 func valvesAreClosed(e *evidence) error {
-	for _, valve := range []string{"valve", "sprinkler"} {
+	for _, valve := range []string{"valve", "sprinkler", "drip"} {
 		if last := e.all.of(valve, "open", "close").last(); last.action != "close" {
 			return fmt.Errorf("the %s has been open since %s", valve, last.at)
 		}

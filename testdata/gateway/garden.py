@@ -1,0 +1,28 @@
+"""The app of TestGatewayDevices. garden.mjs is the same."""
+
+import os
+from pathlib import Path
+
+from postrider import App, Workflow
+
+app = App(strict=True)
+
+
+@app.tool(idempotent=True)
+def set_pin(pin: str, level: int) -> None:
+    Path(os.environ["PINS"], pin).write_text(str(level))
+
+
+valves = app.devices("valve", ["drip"], command="devices/{}", report="{}/state", rest="close", retry="500ms")
+pumps = app.devices("pump", ["17"], command=set_pin, rest=0, retry="500ms")
+
+
+@app.workflow(topic="garden/water", max_age="1m", unattended=True)
+async def water(ctx: Workflow) -> None:
+    valves.hold(ctx, "drip", "open", "1h")
+    pumps.hold(ctx, "17", 1, "1h")
+    await ctx.sleep("1h")
+
+
+if __name__ == "__main__":
+    app.main()
