@@ -6,8 +6,8 @@ It checks the sun's elevation, because a polar day has no time of sunset. In a p
 from datetime import datetime, timedelta
 
 from house import app, zigbee_devices
-from postrider import Context, on
-from settings import BY_HAND, Sunset, load
+from postrider import Context
+from settings import BY_HAND, Sunset, load, on_each
 
 PLACES = load(app, Sunset)
 HORIZON = -0.833  # the elevation of the sun's center at sunset, in degrees
@@ -18,27 +18,26 @@ if PLACES:
     from astral.sun import elevation
 
 
-@app.agent(pure=True, unattended=True)
 class EveningLight:
-    @on(connect=True)
-    @on("check")
+    @on_each(PLACES, connect=True)
+    @on_each(PLACES, schedule="*/5 * * * *")
     def command(self, ctx: Context) -> None:
-        for place in PLACES.values():
-            dark = elevation(Observer(place.latitude, place.longitude), ctx.now, with_refraction=False) < HORIZON
+        place = PLACES[ctx.original_name]
+        dark = elevation(Observer(place.latitude, place.longitude), ctx.now, with_refraction=False) < HORIZON
 
-            day = (ctx.now.astimezone(place.zone) - timedelta(hours=12)).date()  # of the last noon
-            off = datetime.combine(day, place.off, place.zone)
-            if off.hour < 12:
-                off += timedelta(days=1)
+        day = (ctx.now.astimezone(place.zone) - timedelta(hours=12)).date()  # of the last noon
+        off = datetime.combine(day, place.off, place.zone)
+        if off.hour < 12:
+            off += timedelta(days=1)
 
-            if dark and ctx.now + timedelta(minutes=1) < off:  # a shorter hold could be reported as missed
-                lamps.hold(ctx, place.lamp, "ON", off)
-            else:
-                lamps.release(ctx, place.lamp)
+        if dark and ctx.now + timedelta(minutes=1) < off:  # a shorter hold could be reported as missed
+            lamps.hold(ctx, place.lamp, "ON", off)
+        else:
+            lamps.release(ctx, place.lamp)
 
-        if PLACES:
-            ctx.timer("check", "5m")
 
+if PLACES:  # an agent needs a handler
+    app.agent(pure=True, unattended=True)(EveningLight)
 
 if __name__ == "__main__":
     app.main()
