@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -158,13 +159,14 @@ func TestUnattendedGuideRunsOnTheBinary(t *testing.T) {
 
 	p := newProject(t, python)
 	p.write("pumphouse.py", string(source))
-	p.edit("pumphouse", `"10s"`, `"10ms"`)
 	p.write("plant.py", guidePlant)
-	p.write("settings.json", `{"watering": "10ms"}`)
+	p.write("settings.json", `{"watering": "1h"}`)
 	devices := &scenario{node: p.dev("pumphouse", "--device-status", "pumphouse/status")}
 
 	testkit.Eventually(t, "the valve is closed at start-up, in the second attempt", func() bool { return len(p.log()) >= 2 })
 	devices.publish("pumphouse/water", []byte("ON"))
+	testkit.Eventually(t, "the valve is opened", func() bool { return slices.Contains(p.log(), "valve 1") })
+	devices.send("output", "output-valve", "hold", map[string]any{"value": 0, "duration": "1h"})
 	testkit.Eventually(t, "the valve is closed", func() bool {
 		return strings.Contains(strings.Join(p.log(), ", "), "valve 1, valve 0")
 	})

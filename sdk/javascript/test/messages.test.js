@@ -16,18 +16,30 @@ async function listening(flow) {
   return sim;
 }
 
-test("the valve of the guide", async () => {
-  const [, code] = /```js\n(.*?)app\.main/s.exec(readFileSync(new URL("../../../docs/devices.md", import.meta.url)));
+async function appOfGuide(name) {
+  const [, code] = /```js\n(.*?)app\.main/s.exec(readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url)));
   const source = code.replace("./postrider/", new URL("..", import.meta.url));
-  const { app } = await import(`data:text/javascript,${encodeURIComponent(source)}`);
+  return (await import(`data:text/javascript,${encodeURIComponent(source)}`)).app;
+}
 
-  for (const [state, last] of Object.entries({ OPEN: "valves/7/set", STUCK: "alarms/valve" })) {
+test("the self-test of the guide", async () => {
+  const app = await appOfGuide("messages");
+  for (const [result, last] of Object.entries({ PASSED: "pumps/7/request", STUCK: "alarms/pump" })) {
     const sim = new Sim(app);
     await sim.advance("6h");
-    await sim.publish("valves/7/state", state);
+    await sim.publish("pumps/7/result", result);
     await sim.advance("10s");
-    assert.deepEqual([sim.messages.at(-1).topic, sim.status(...sim.runs("water"))], [last, "done"]);
+    assert.deepEqual([sim.messages.at(-1).topic, sim.status(...sim.runs("check"))], [last, "done"]);
   }
+});
+
+test("the valve of the guide", async () => {
+  const sim = new Sim(await appOfGuide("devices"));
+  await sim.publish("valves/3/state", "CLOSE");
+  await sim.publish("beds/2/water", 20);
+  await sim.publish("valves/2/state", "OPEN");
+  await sim.advance("20m30s");
+  assert.equal(sim.messages.at(-1).payload, "valve 2 has not confirmed CLOSE");
 });
 
 test("odd payloads are reported, and leave the state and the timeout alone", async (t) => {

@@ -2,10 +2,12 @@
 
 import heapq
 import json
+import re
 from datetime import timedelta
+from unittest.mock import Mock, call
 
 import pytest
-from conftest import TESTDATA
+from conftest import TESTDATA, step as reply_to
 
 from postrider import App, DeviceNotice, Failure, Sim, on
 
@@ -151,16 +153,58 @@ def test_one_step_can_end_the_most_holds():
     assert site.notices() == ["missed:overridden"] * 44 + ["missed:unconfirmed"] * 256
 
 
-def test_a_hold_takes_a_time_and_its_command_expires():
+def steps_of(app, *inputs, **fields):
+    """Returns the replies of the device's run, for what a Sim neither delays nor shows."""
+    replies = [{"state": None}]
+    for number, (type, data) in enumerate(inputs, 1):
+        input = {"type": type, "data": data}
+        replies.append(reply_to(app, "d", replies[-1]["state"], input, original_name="d-Bed 2", step=number, **fields))
+    return replies[1:]
+
+
+@pytest.mark.parametrize(("duration", "expiry"), [("3s", "3000ms"), ("1h", "5000ms")])
+def test_the_command_of_a_hold_expires_soon(duration, expiry):
+    replies = steps_of(Site({}).build(), ("hold", {"value": "ON", "duration": duration}), ("repeat", None))
+    assert [reply["messages"][0]["expires_in"] for reply in replies] == [expiry] * 2
+
+
+def test_a_queued_hold_ages_although_the_clock_was_set_back():
+    hold = {"value": "ON", "duration": "1m", "until": "2031-01-01T00:00:00Z"}
+    [reply] = steps_of(Site({}).build(), ("hold", hold), late_ms=60_000)
+    assert (reply["messages"][0]["text"], reply["events"][0]["data"]["reason"]) == ("OFF", "late")
+
+
+def test_a_replaced_call_is_cancelled_and_confirms_nothing():
+    hold, result = {"value": "ON", "duration": "1m"}, {"id": "command-1", "tool": "write", "status": "ok"}
+    inputs = ("hold", hold), ("release", None), ("postrider.call.result", result)
+    held, released, answered = steps_of(Site({}).build(command="tool"), *inputs)
+    assert released["cancel_calls"] == [held["calls"][0]["id"]] == [result["id"]]
+    assert answered["state"]["awaiting"]
+
+
+def test_another_tenant_cannot_hold():
+    reply = reply_to(Site({}).build(), "holder", None, {"type": "hold", "data": ["ON", "1m"]}, tenant="other")
+    assert "belong to the tenant default" in reply["error"]["detail"]
+
+
+def test_a_hold_takes_a_time():
     site = Site({})
-    app = site.build()
+    app = site.build(payload="timed")
 
     @app.workflow
     async def evening(ctx):
-        site.group.hold(ctx, "Bed 2", "ON", ctx.now + timedelta(seconds=3))
+        site.group.hold(ctx, "Bed 2", "ON", ctx.now.replace(hour=1))
 
-    sim, replies = Sim(app), []
-    commit = sim._node._commit
-    sim._node._commit = lambda run, reply, cause: (replies.append(reply), commit(run, reply, cause))
+    sim = Sim(app)
     sim.send("evening", "e", "start")
-    assert replies[-1]["messages"] == [{"topic": "d/Bed 2/set", "text": "ON", "expires_in": "3000ms"}]
+    assert sim.messages[-1].payload == "ON/3600"
+
+
+def test_the_guide():
+    guide = (TESTDATA.parents[1] / "docs" / "devices.md").read_text()
+    names = {"__name__": __name__, "Sim": Sim, "board": Mock()}
+    exec("".join(re.findall(r"```python\n(.*?)```", guide, re.S)), names)
+
+    assert sorted(names["board"].write.mock_calls) == [call(17, 0), call(27, 0)]
+    assert ("pumps/well/set", {"switch": "off", "timer": 0}) in names["sim"].messages
+    assert names["sim"].dead_letters == []

@@ -19,25 +19,18 @@ class Report:
 
 
 def test_the_guide():
-    guide = (TESTDATA.parents[1] / "docs" / "devices.md").read_text()
-    valve, _, soak, test = re.findall(r"```python\n(.*?)```", guide, re.S)
+    guide = (TESTDATA.parents[1] / "docs" / "messages.md").read_text()
+    check, _, escalate, test = re.findall(r"```python\n(.*?)```", guide, re.S)
     names = {"__name__": __name__, "Sim": Sim}
-    exec(valve + soak + test, names)
+    exec(check + escalate + test, names)
 
     sim = Sim(names["app"])
-    assert sorted(sim.messages) == [("valves/2/set", "CLOSE"), ("valves/3/set", "CLOSE")]  # as after a restore
     sim.advance("6h")
-    sim.publish("valves/7/state", "OPEN")
-    sim.publish("beds/2/water", 5)
-    sim.publish("beds/2/water", 5)
+    sim.publish("pumps/7/result", "PASSED")
+    for topic in ("2/fault", "2/fault", "3/fault", "3/cleared"):
+        sim.publish(f"pumps/{topic}", 5)
     sim.advance("1h")
-    assert sim.messages[2:] == [("valves/7/set", "OPEN"), ("valves/2/set", "OPEN"), ("valves/2/set", "CLOSE")]
-
-    sim.publish("beds/3/water", 5)
-    sim.reconnect()
-    assert sorted(sim.messages[-2:]) == [("valves/2/set", "CLOSE"), ("valves/3/set", "OPEN")]
-    sim.cancel(sim.runs("soak")[-1])
-    assert sim.messages[-1] == ("valves/3/set", "CLOSE")
+    assert sim.messages == [("pumps/7/request", "TEST"), ("alarms/pump", "pump 2 still has fault 5")]
 
 
 def test_odd_payloads_are_reported_and_leave_the_state_and_the_timeout_alone(warnings):

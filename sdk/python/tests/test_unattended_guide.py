@@ -34,7 +34,7 @@ def app(plant, tmp_path, monkeypatch):
 
 
 def test_the_valve_is_closed_until_that_succeeds(app, plant):
-    plant.write.side_effect = [None, TimeoutError, TimeoutError, Failure, None]
+    plant.write.side_effect = [None, None, TimeoutError, Failure, None]
     sim = Sim(app)
     sim.publish("pumphouse/water", "")
     sim.advance("1h")
