@@ -46,7 +46,7 @@ type stepPlan struct {
 	cancellable bool
 
 	setbacks []setback // see planSetbacks
-	untyped  string        // the type of a command that is sent without its types
+	untyped  string    // the type of a command that is sent without its types
 
 	restoreRules restored.CallRules
 }

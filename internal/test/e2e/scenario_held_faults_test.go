@@ -23,7 +23,7 @@ type garden struct {
 func TestGatewayDevices(t *testing.T) {
 	t.Parallel()
 	for language, app := range map[string]string{
-		"python": "python3 ../../../testdata/gateway/garden.py", "javascript": "node ../../../testdata/gateway/garden.mjs",
+		"python": "python3 ../../../testdata/gateway/drip.py", "javascript": "node ../../../testdata/gateway/drip.mjs",
 	} {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()

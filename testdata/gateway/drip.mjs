@@ -1,4 +1,4 @@
-// The app of TestGatewayDevices. garden.py is the same.
+// The app of TestGatewayDevices. drip.py is the same.
 
 import { writeFileSync } from "node:fs";
 import { App } from "../../sdk/javascript/index.js";

@@ -1,4 +1,4 @@
-"""The app of TestGatewayDevices. garden.mjs is the same."""
+"""The app of TestGatewayDevices. drip.mjs is the same."""
 
 import os
 from pathlib import Path
