@@ -6,6 +6,7 @@ export { App } from "./lib/host/app.js";
 export { Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Unavailable } from "./lib/client/client.js";
 export { Cancelled, Failure, Paused, Timeout, Uncertain } from "./lib/base/errors.js";
 export { Agent, Context } from "./lib/agents/handler.js";
+export { Devices } from "./lib/devices/devices.js";
 export { Sim } from "./lib/sim/sim.js";
 export { currentCall } from "./lib/agents/tool.js";
 export { Workflow } from "./lib/workflow/context.js";
@@ -13,6 +14,7 @@ export { Workflow } from "./lib/workflow/context.js";
 export const version = "0.5.0";
 
 /** @typedef {import("./lib/base/scope.js").Call} Call */
+/** @typedef {import("./lib/devices/step.js").DeviceNotice} DeviceNotice */
 /** @typedef {import("./lib/client/client.js").Status} Status */
 /**
  * @template [T=any]

@@ -151,13 +151,31 @@ export function command(agent, run, type, data, reply) {
  * @typedef {{ field: string, item: json.Fields, action?: string, args?: unknown }} Effect
  */
 
+/**
+ * The step behind a ctx.
+ * @typedef {object} Backend
+ * @property {Reply} reply
+ * @property {() => string} now
+ * @property {(build: () => Effect) => void} act
+ * @property {(build: () => Effect) => void} [undoOnce] Only in a workflow.
+ * @property {string} [branch] Only in a handler, as is the step's number.
+ * @property {number} [number]
+ */
+
+/** @type {(ctx: Effects) => Backend} Gives the SDK's other modules access without a public member of ctx. */
+export let backendOf;
+
 /** What a step can do. The node commits the effects together with the state, and then carries them out. */
 export class Effects {
   #step;
 
+  static {
+    backendOf = (ctx) => ctx.#step;
+  }
+
   /**
    * @param {json.Fields} request
-   * @param {{ reply: Reply, now(): string, act(build: () => Effect): void }} step
+   * @param {Backend} step
    */
   constructor(request, step) {
     this.#step = step;

@@ -6,6 +6,7 @@ import { resolve as absolute } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Agent, HandlerAgent } from "../agents/handler.js";
 import { Tool, checkName } from "../agents/tool.js";
+import { DeviceAgent, Devices, readGroup } from "../devices/devices.js";
 import { checkOptions, checkText, isValidator } from "../values/validators.js";
 import { WorkflowAgent } from "../workflow/agent.js";
 import { Program, inProcess, programs } from "./program.js";
@@ -13,6 +14,7 @@ import { serve } from "./server.js";
 
 /** @import { WorkflowOptions } from "../agents/subscription.js" */
 /** @import { AnyFunction, Arguments, Param, ToolOptions } from "../agents/tool.js" */
+/** @import { DeviceOptions } from "../devices/devices.js" */
 /** @import { Validator } from "../values/validators.js" */
 /** @import { Workflow } from "../workflow/context.js" */
 
@@ -178,6 +180,22 @@ export class App {
     this.#program.add(agent);
     ignored.declaration(`the agent ${name}`, undefined, surplus.length);
     return new Agent(agent);
+  }
+
+  /**
+   * Declares devices that are at rest unless they are held. A command is repeated until the device reports it.
+   * @param {string} name
+   * @param {Iterable<string> & object} devices Their names.
+   * @param {DeviceOptions} options
+   * @param {never[]} surplus
+   * @returns {Devices}
+   */
+  devices(name, devices, options, ...surplus) {
+    const { tools, ignored } = this.#program;
+    const group = readGroup(name, devices, options);
+    this.#program.add(new DeviceAgent(group, tools, ignored));
+    ignored.declaration(`the device group ${name}`, undefined, surplus.length);
+    return new Devices(group);
   }
 
   /**

@@ -88,7 +88,12 @@ export class Workflow extends Effects {
       run: request.run,
       original_name: journal.originalName,
     };
-    super(identity, { reply, now: () => journal.entry.now, act: (build) => this.#act(build) });
+    super(identity, {
+      reply,
+      now: () => journal.entry.now,
+      act: (build) => this.#act(build),
+      undoOnce: (build) => this.#undoOnce(build),
+    });
     this.#execution = execution;
     this.#tools = tools;
     this.#listen = listen;
@@ -471,10 +476,23 @@ export class Workflow extends Effects {
     method.apply(new Effects({}, { reply: execution.reply, now: () => execution.journal.entry.now, act }), positional);
   }
 
+  /**
+   * Registers an effect unless it is already on the undo list. It reverses no call.
+   * @param {() => import("../agents/effects.js").Effect} build
+   */
+  #undoOnce(build) {
+    this.#guard(() => {
+      const { field, item, action, args } = build();
+      const undo = { field, effect: item, name: String(action), checksum: json.checksum(args) };
+      if (this.#execution.undo.some(({ name, checksum }) => name === undo.name && checksum === undo.checksum)) return;
+      this.#register(undo, { followsAction: false });
+    });
+  }
+
   /** @param {import("./journal.js").Undo} undo */
-  #register(undo) {
+  #register(undo, { followsAction = true } = {}) {
     const execution = this.#execution;
-    if (execution.unattended && execution.acted.length > 0) undo.after = execution.acted.pop();
+    if (followsAction && execution.unattended && execution.acted.length > 0) undo.after = execution.acted.pop();
     execution.signatures.restoreNotes(undo, execution.undo.length);
     execution.undo.push(undo);
     if (execution.reply.enabled) execution.registered.push(undo);

@@ -85,17 +85,25 @@ export class Reply {
  * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
  * @typedef {{ field: string, item: json.Fields, action?: string, args?: unknown }} Effect
  */
+/**
+ * The step behind a ctx.
+ * @typedef {object} Backend
+ * @property {Reply} reply
+ * @property {() => string} now
+ * @property {(build: () => Effect) => void} act
+ * @property {(build: () => Effect) => void} [undoOnce] Only in a workflow.
+ * @property {string} [branch] Only in a handler, as is the step's number.
+ * @property {number} [number]
+ */
+/** @type {(ctx: Effects) => Backend} Gives the SDK's other modules access without a public member of ctx. */
+export let backendOf: (ctx: Effects) => Backend;
 /** What a step can do. The node commits the effects together with the state, and then carries them out. */
 export class Effects {
     /**
      * @param {json.Fields} request
-     * @param {{ reply: Reply, now(): string, act(build: () => Effect): void }} step
+     * @param {Backend} step
      */
-    constructor(request: json.Fields, step: {
-        reply: Reply;
-        now(): string;
-        act(build: () => Effect): void;
-    });
+    constructor(request: json.Fields, step: Backend);
     /** @readonly @type {string} */
     readonly tenant: string;
     /** @readonly @type {string} */
@@ -156,6 +164,23 @@ export type Effect = {
     item: json.Fields;
     action?: string;
     args?: unknown;
+};
+/**
+ * The step behind a ctx.
+ */
+export type Backend = {
+    reply: Reply;
+    now: () => string;
+    act: (build: () => Effect) => void;
+    /**
+     * Only in a workflow.
+     */
+    undoOnce?: ((build: () => Effect) => void) | undefined;
+    /**
+     * Only in a handler, as is the step's number.
+     */
+    branch?: string | undefined;
+    number?: number | undefined;
 };
 import * as json from "../base/json.js";
 import { ValueRules } from "./rules.js";

@@ -1,5 +1,6 @@
 /** @import { WorkflowOptions } from "../agents/subscription.js" */
 /** @import { AnyFunction, Arguments, Param, ToolOptions } from "../agents/tool.js" */
+/** @import { DeviceOptions } from "../devices/devices.js" */
 /** @import { Validator } from "../values/validators.js" */
 /** @import { Workflow } from "../workflow/context.js" */
 /**
@@ -130,6 +131,15 @@ export class App {
         unattended?: boolean;
     }, ...surplus: never[]): Agent<S extends Validator<infer T> ? T : S>;
     /**
+     * Declares devices that are at rest unless they are held. A command is repeated until the device reports it.
+     * @param {string} name
+     * @param {Iterable<string> & object} devices Their names.
+     * @param {DeviceOptions} options
+     * @param {never[]} surplus
+     * @returns {Devices}
+     */
+    devices(name: string, devices: Iterable<string> & object, options: DeviceOptions, ...surplus: never[]): Devices;
+    /**
      * Declares a settings file that the program reads at import, and returns path. The node treats it as code.
      * @template {string | { href: string }} P
      * @param {P} path A path, or a file URL.
@@ -165,3 +175,5 @@ import type { ToolOptions } from "../agents/tool.js";
 import type { Workflow } from "../workflow/context.js";
 import type { WorkflowOptions } from "../agents/subscription.js";
 import { Agent } from "../agents/handler.js";
+import type { DeviceOptions } from "../devices/devices.js";
+import { Devices } from "../devices/devices.js";

@@ -1,0 +1,131 @@
+// One device of app.devices in a Sim, and the agents that hold it.
+
+import assert from "node:assert/strict";
+import { App, Failure, Sim } from "../index.js";
+import { SimNode } from "../lib/sim/node.js";
+import { programs } from "../lib/host/program.js";
+
+/** For each Sim, its node and the timers that have not fired. A Sim has no way to set its clock. */
+const clocks = new WeakMap();
+
+const schedule = SimNode.prototype.at;
+SimNode.prototype.at = function (at, action, input) {
+  if (!clocks.has(this.sim)) clocks.set(this.sim, { node: this, timers: new Set() });
+
+  const [{ timers }, timer] = [clocks.get(this.sim), { at, action, input }];
+  timers.add(timer);
+  schedule.call(this, at, () => timers.delete(timer) && action(), input);
+};
+
+function timed(value, seconds) {
+  assert.notEqual(value, "BUG");
+  return `${value}/${seconds}`;
+}
+
+export class Site {
+  #called = [];
+  #works = true;
+  #branch = 0;
+
+  constructor(options, strict = true) {
+    this.options = options;
+    this.strict = strict;
+  }
+
+  build(edits = {}) {
+    const { devices = ["Bed 2"], flow_duration = "10m", by_hand: byHand, ...given } = { ...this.options, ...edits };
+    const app = new App({ strict: this.strict });
+
+    const write = app.tool("write", { idempotent: given.command !== "unsafe" }, (device, value) => {
+      assert.equal(device, "Bed 2");
+      this.#called.push(value);
+      if (!this.#works) throw new Failure("no answer", { retry: false });
+    });
+
+    const functions = { tool: write, unsafe: write, timed, nested: (report) => report.relay.state };
+    const options = { command: "d/{}/set", report: "d/{}", rest: "OFF", notify: "alarms", byHand };
+    for (const [key, value] of Object.entries(given)) {
+      options[key] = Object.hasOwn(functions, value) ? functions[value] : value;
+    }
+    const group = (this.group = app.devices("d", devices, options));
+
+    app
+      .agent("holder", { unattended: true })
+      .on("hold", (state, ctx, args) => group.hold(ctx, "Bed 2", ...args))
+      .on("release", (state, ctx) => group.release(ctx, "Bed 2"));
+
+    app.agent("alarms").on("device.unconfirmed", (state, ctx, notice) => {
+      assert.equal(notice.text, `d Bed 2 has not confirmed ${notice.value}`);
+      ctx.emit("told");
+    });
+
+    app.workflow("flow", { unattended: true }, async (ctx, end) => {
+      for (let i = 0; i < 2; i++) group.hold(ctx, "Bed 2", "ON", flow_duration);
+      if (end === "wait") end = await ctx.receive("resume");
+      if (end !== "return") throw end === "fail" ? new Failure("dry") : new RangeError();
+    });
+
+    const agent = programs.get(app).agents.get("d");
+    const step = agent.step.bind(agent);
+    agent.step = (request) => (this.lastReply = step({ ...request, branch: String(this.#branch) }));
+    return app;
+  }
+
+  async act(line) {
+    const [action, ...words] = line.split(" ");
+    const [text, { sim }] = [words.join(" "), this];
+    const actions = {
+      boot: () => this.boot(),
+      report: () => sim.publish("d/Bed 2", text),
+      retained: () => sim.publish("d/Bed 2", text, { retain: true, qos: 0 }),
+      hold: () => sim.send("holder", words[0], "hold", words.slice(1)),
+      release: () => sim.send("holder", text, "release"),
+      send: () => sim.send("d", "d-Bed 2", words[0], JSON.parse(words[1])),
+      flow: () => sim.send("flow", "f", "start", text),
+      resume: () => sim.send("flow", "f", "resume", text),
+      cancel: () => sim.cancel("f"),
+      force: () => sim.cancel("f", "", { force: true }),
+      deploy: () => sim.deploy(this.build(JSON.parse(text)), { force: false }),
+      tool: () => (this.#works = text === "works"),
+      releases: () => assert.equal(sim.commands.filter(({ type }) => type === "release").length, Number(text)),
+      clock: () => this.#shiftClock(Number(text) * 1000),
+      branch: () => this.#branch++,
+    };
+    await (action in actions ? actions[action]() : sim[action](...words));
+  }
+
+  async boot(now) {
+    this.sim = new Sim(this.build(), {}, { now });
+    await this.sim.settle();
+  }
+
+  commands() {
+    const payloads = [...this.#called.splice(0), ...this.sim.messages.splice(0).map(({ payload }) => payload)];
+    return payloads.map((payload) => (typeof payload === "string" ? payload : JSON.stringify(payload)));
+  }
+
+  notices() {
+    const words = [];
+    for (const { type, data } of this.sim.events.splice(0)) {
+      if (type === "told") words[words.indexOf("reminder")] = "unconfirmed";
+      else if (type === "device.unconfirmed") words.push("reminder");
+      else if (type === "device.hold_missed") words.push(`missed:${data.reason}`);
+      else if (type.startsWith("device.")) words.push(type.slice("device.".length));
+    }
+    return [...words, ...this.sim.deadLetters.splice(0).map(() => "dead")];
+  }
+
+  /** Sets the wall clock, which only the timers with a time follow. */
+  #shiftClock(shift) {
+    const { node, timers } = clocks.get(this.sim);
+    const [now, pending] = [node.now + shift, [...timers]];
+    timers.clear();
+    while (node.fireTimer(Infinity)); // empties the node's queue, without any action
+
+    node.now = now;
+    for (const { at, action, input } of pending) {
+      const follows = input?.fields.from.id.startsWith("end at");
+      node.at(follows ? Math.max(at, now) : at + shift, action, input);
+    }
+  }
+}

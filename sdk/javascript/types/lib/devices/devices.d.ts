@@ -1,0 +1,67 @@
+/**
+ * @param {string} name
+ * @param {Iterable<string>} names
+ * @param {DeviceOptions} options
+ * @returns {Group}
+ */
+export function readGroup(name: string, names: Iterable<string>, options: DeviceOptions): Group;
+/** Devices that are at rest unless they are held. app.devices declares them. */
+export class Devices {
+    /** @param {Group} group */
+    constructor(group: Group);
+    /**
+     * Keeps a device at a value for a duration or until a time. It replaces this run's hold on the device.
+     *
+     * The newest hold of all runs decides. A workflow that fails or is cancelled releases its holds.
+     * @param {Context | Workflow} ctx
+     * @param {string} device
+     * @param {Value} value
+     * @param {time.Duration | Date} duration
+     */
+    hold(ctx: Context | Workflow, device: string, value: Value, duration: time.Duration | Date): void;
+    /**
+     * Ends this run's hold on a device, if it has one.
+     * @param {Context | Workflow} ctx
+     * @param {string} device
+     */
+    release(ctx: Context | Workflow, device: string): void;
+    #private;
+}
+export class DeviceAgent extends HandlerAgent {
+    /**
+     * @param {Group} group
+     * @param {Tools} tools
+     * @param {Linter} ignored
+     */
+    constructor(group: Group, tools: Tools, ignored: Linter);
+    #private;
+}
+export type GroupOptions = {
+    /**
+     * The value outside a hold. Without it, a device returns to what it reported before.
+     */
+    rest?: Value | null | undefined;
+    /**
+     * Lets an uncommanded change stand for that long. It is for lamps, and never
+     * for valves or pumps.
+     */
+    byHand?: string | null | undefined;
+    /**
+     * The delay before the first repeat, 5s by default.
+     */
+    retry?: string | undefined;
+    /**
+     * Names an agent that handles device.unconfirmed, for example.
+     */
+    notify?: string | null | undefined;
+};
+export type DeviceOptions = DriverOptions & GroupOptions;
+import type { Group } from "./state.js";
+import type { Context } from "../agents/handler.js";
+import type { Workflow } from "../workflow/context.js";
+import type { Value } from "./driver.js";
+import * as time from "../base/time.js";
+import { HandlerAgent } from "../agents/handler.js";
+import type { Tools } from "../agents/tool.js";
+import type { Linter } from "../agents/handler.js";
+import type { DriverOptions } from "./driver.js";
