@@ -21,6 +21,8 @@ from .._values import hints as _hints, pydantic as _pydantic
 if TYPE_CHECKING:
     from .program import Program
 
+_DECLARATIONS = ("agent", "devices", "tool", "workflow", "watch")  # the methods of App
+
 
 def of_program(program: Program) -> Iterator[str]:
     for agent in program.agents.values():
@@ -120,13 +122,7 @@ def _after_main(caller: FrameType) -> Iterator[str]:
     file, lines = caller.f_code.co_filename, linecache.getlines(caller.f_code.co_filename)
     with contextlib.suppress(SyntaxError, ValueError):
         for node in ast.walk(ast.parse("".join(lines))) if lines[caller.f_lineno :] else ():
-            declares = isinstance(node, ast.Attribute) and node.attr in (
-                "agent",
-                "devices",
-                "tool",
-                "workflow",
-                "watch",
-            )
+            declares = isinstance(node, ast.Attribute) and node.attr in _DECLARATIONS
             declares = declares and hasattr(caller.f_globals.get(ast.unparse(node).partition(".")[0]), "_program")
             imports = isinstance(node, (ast.Import, ast.ImportFrom)) and node.col_offset == 0
             if (declares or imports) and (line := getattr(node, "lineno", 0)) > caller.f_lineno:
