@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Sim } from "../index.js";
 import { Site } from "./site.js";
-import { read, warningsOf } from "./support.js";
+import { read, step as replyTo, warningsOf } from "./support.js";
 
 const TOPICS = { command: "d/{}/set", report: "d/{}", rest: "OFF" };
 
@@ -68,6 +68,43 @@ test("one step can end the most holds", async () => {
 
   assert.equal(site.commands().at(-1), "OFF");
   assert.deepEqual(site.notices(), [...Array(44).fill("missed:overridden"), ...Array(256).fill("missed:unconfirmed")]);
+});
+
+/** Returns the replies of the device's run, for what a Sim neither delays nor shows. */
+async function stepsOf(app, inputs, fields = {}) {
+  const replies = [];
+  for (const [i, [type, data]] of inputs.entries()) {
+    const request = { state: replies.at(-1)?.state ?? null, input: { type, data }, original_name: "d-Bed 2", step: i + 1 };
+    replies.push(await replyTo(app, "d", { ...request, ...fields }));
+  }
+  return replies;
+}
+
+test("the command of a long hold expires soon", async () => {
+  const [reply] = await stepsOf(new Site({}).build(), [["hold", { value: "ON", duration: "1h" }]]);
+  assert.equal(reply.messages[0].expires_in, "5000ms");
+});
+
+test("a queued hold ages although the clock was set back", async () => {
+  const hold = { value: "ON", duration: "1m", until: "2031-01-01T00:00:00Z" };
+  const [reply] = await stepsOf(new Site({}).build(), [["hold", hold]], { late_ms: 60_000 });
+  assert.deepEqual([reply.messages[0].text, reply.events[0].data.reason], ["OFF", "late"]);
+});
+
+test("a replaced call is cancelled and confirms nothing", async () => {
+  const [held, released, answered] = await stepsOf(new Site({ command: "tool" }).build(), [
+    ["hold", { value: "ON", duration: "1m" }],
+    ["release", null],
+    ["postrider.call.result", { id: "command-1", tool: "write", status: "ok" }],
+  ]);
+  assert.deepEqual([held.calls[0].id, released.cancel_calls], ["command-1", ["command-1"]]);
+  assert.equal(answered.state.awaiting, true);
+});
+
+test("another tenant cannot hold", async () => {
+  const input = { type: "hold", data: ["ON", "1m"] };
+  const reply = await replyTo(new Site({}).build(), "holder", { input, tenant: "other" });
+  assert.match(reply.error.detail, /belong to the tenant default/);
 });
 
 test("a hold takes a time, and its command expires", async () => {
