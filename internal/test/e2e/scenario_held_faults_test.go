@@ -71,6 +71,10 @@ func (g *garden) scripts() []gardenScript {
 		// To the deadline, this downtime looks like a clock that was set back.
 		{"a kill for longer than the hold", func() { g.killNode(); g.pass(2 * time.Hour); g.startNode() }},
 		{"the valve is away", func() { g.whileAway(cancel) }},
+		{"the devices' own runs are cancelled", func() {
+			g.node.run("runs", "cancel", "valve-drip")
+			g.node.run("runs", "cancel", "pump-17")
+		}},
 		{"an empty broker", func() { g.wipeDeviceBroker(); cancel(); g.startDeviceBroker() }},
 		{"the valve is away, and then the broker is empty", func() { g.whileAway(cancel, emptyBroker) }},
 		{"a restore from before the hold", restore},

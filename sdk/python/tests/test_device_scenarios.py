@@ -79,8 +79,8 @@ class Site:
             "send": lambda: self.sim.send("d", "d-Bed 2", words[0], json.loads(words[1])),
             "flow": lambda: self.sim.send("flow", "f", "start", text),
             "resume": lambda: self.sim.send("flow", "f", "resume", text),
-            "cancel": lambda: self.sim.cancel("f"),
-            "force": lambda: self.sim.cancel("f", force=True),
+            "cancel": lambda: self.sim.cancel(text or "f"),
+            "force": lambda: self.sim.cancel(text or "f", force=True),
             "deploy": lambda: self.sim.deploy(self.build(**self.options, **json.loads(text)), force=False),
         }
         if action in actions:

@@ -126,6 +126,15 @@ export class DeviceAgent extends HandlerAgent {
     }
   }
 
+  /**
+   * @param {json.Fields} request
+   * @returns {json.Fields}
+   */
+  step(request) {
+    // Otherwise runs cancel would suggest --force, which ends the run and leaves the device on.
+    return { ...super.step(request), cancellable: true };
+  }
+
   /** Also checks what the program may define after the devices. */
   check() {
     super.check();

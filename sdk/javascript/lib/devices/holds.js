@@ -62,6 +62,10 @@ export class Holds {
     state.cut_off &&= state.holds.length > 0;
   }
 
+  releaseAll() {
+    for (const hold of this.#all()) this.end(hold.holder, "released");
+  }
+
   /**
    * Ends holds ahead of their timers, which may be queued behind other inputs.
    * @param {string} until

@@ -14,7 +14,8 @@ import { addSeconds, durationOf } from "./step.js";
 /** @import { Hold } from "./state.js" */
 /** @import { Step } from "./step.js" */
 
-export const TYPES = ["hold", "release", "end", "repeat", "overdue"];
+const CANCEL = "postrider.run.cancel";
+export const TYPES = ["hold", "release", "end", "repeat", "overdue", CANCEL];
 
 const ZONED_TIME = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
@@ -62,6 +63,8 @@ export class Inputs {
         return holds.add(this.#readHold(data, sender));
       case "release":
         return holds.end(sender, "released");
+      case CANCEL:
+        return holds.releaseAll();
       case "end":
         return holds.end(data);
       case "repeat":

@@ -84,7 +84,7 @@ export class Run {
 
   /** @returns {Fields | undefined} The sender of the question that has started a workflow. */
   get asker() {
-    const entries = this.cancellable ? [...this.state.journal, this.state.next] : [];
+    const entries = this.cancellable ? [...(this.state.journal ?? []), this.state.next] : [];
     return entries.find((entry) => entry?.asker)?.asker;
   }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, Callable
 
 from .._agents import effects as _effects
 from .._agents.effects import Effects
@@ -88,6 +88,10 @@ class DeviceAgent(HandlerAgent):
                 on(topic=topic_of(driver.report, device), run=run, retained=group.rest is None)(Device.take)
 
         super().__init__(Device, group.name, tools, pure=True, unattended=True)
+
+    def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
+        # Otherwise runs cancel would suggest --force, which ends the run and leaves the device on.
+        return {**super().step(request, heartbeat), "cancellable": True}
 
     def hints(self) -> list[Any]:
         """Also checks what the program may define after the devices."""

@@ -58,6 +58,10 @@ class Holds:
         state.holds.remove(hold)
         state.cut_off = state.cut_off and bool(state.holds)
 
+    def release_all(self) -> None:
+        for hold in self._all():
+            self.end(hold.holder, "released")
+
     def expire(self, until: datetime) -> None:
         """Ends holds ahead of their timers, which may be queued behind other inputs."""
         for hold in self._all():

@@ -15,7 +15,8 @@ from .holds import Holds
 from .state import Hold
 from .step import Step
 
-TYPES = ("hold", "release", "end", "repeat", "overdue")
+_CANCEL = "postrider.run.cancel"
+TYPES = ("hold", "release", "end", "repeat", "overdue", _CANCEL)
 
 
 class Inputs:
@@ -47,6 +48,8 @@ class Inputs:
             holds.add(self._read_hold(data, sender))
         elif type == "release":
             holds.end(sender, "released")
+        elif type == _CANCEL:
+            holds.release_all()
         elif type == "end":
             holds.end(data)
         elif type == "repeat":

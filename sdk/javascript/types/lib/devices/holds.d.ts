@@ -5,6 +5,7 @@ export class Holds {
     add(hold: Hold): void;
     /** @param {string} holder */
     end(holder: string, reason?: string): void;
+    releaseAll(): void;
     /**
      * Ends holds ahead of their timers, which may be queued behind other inputs.
      * @param {string} until

@@ -1,7 +1,3 @@
-/** @import { Fields } from "../base/json.js" */
-/** @import { Value } from "./driver.js" */
-/** @import { Hold } from "./state.js" */
-/** @import { Step } from "./step.js" */
 export const TYPES: string[];
 export class Inputs {
     /** @param {Step} step */
