@@ -5,7 +5,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -93,15 +93,17 @@ def test_change_by_hand_stands_until_the_button_is_pressed(home: Peers) -> None:
 
 
 def test_cached_occupancy_does_not_light_the_lamp(home: Peers) -> None:
-    edit(home, 'limit = "1h"', 'limit = "5s"')
     edit(home, "minutes=45", "seconds=4", "motion.py")  # in place of waiting for the hourly report
     home.start_node(HOME)
     home.act("Hall/Motion", *MOTION)
     home.act("Hall/Uncached", *MOTION)
-    home.await_frame(LAMP, "on")
+    home.await_confirmed(f"lamp-{LAMP}", "ON")
+    home.run("postrider", "runs", "cancel", f"lamp-{LAMP}")  # in place of waiting for the limit
     home.await_confirmed(f"lamp-{LAMP}", "OFF")
 
     home.stop("zigbee")  # it loses the timer that ends the motion
+    heard = datetime.fromisoformat(home.state("motion.Hall")["heard"])
+    eventually(lambda: datetime.now(UTC) - heard > timedelta(seconds=4))
     before = home.frames(LAMP).count("on")
     home.start_zigbee()
     home.act("Hall/Uncached", "battery")
@@ -118,9 +120,11 @@ def test_cached_occupancy_does_not_light_the_lamp(home: Peers) -> None:
     assert [hold["value"] for hold in home.state(f"lamp-{LAMP}")["holds"]] == ["OFF"]
     assert home.frames(LAMP).count("on") == before
 
-    home.act("Hall/Motion", "report", "msIlluminanceMeasurement", 0, "UINT16", 3)
-    home.act("Hall/Motion", *MOTION)
-    home.await_frame(LAMP, "on")
+    def motion_gives_light() -> bool:  # a report counts unless it follows a pause
+        home.act("Hall/Motion", *MOTION)
+        return home.frames(LAMP)[-1] == "on"
+
+    eventually(motion_gives_light)
 
 
 def test_presence_lights_the_lamp(home: Peers) -> None:
