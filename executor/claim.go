@@ -99,6 +99,7 @@ type claimedInput struct {
 	expiresUS                int64 // 0: never
 	correlation, traceID     string
 	attributes               string // see ingress.Attributes
+	topic                    string // see inbox.Upcoming
 }
 
 // inputColumns are the columns of table inbox that claimedInput.dest scans.
@@ -114,12 +115,13 @@ const inputColumns = `id,
 		COALESCE(trace, ''),
 		COALESCE(attributes, ''),
 		COALESCE(replay_us, 0),
-		COALESCE(received_us, 0)`
+		COALESCE(received_us, 0),
+		COALESCE(topic, '')`
 
 func (c *claimedInput) dest() []any {
 	return []any{
 		&c.row, &c.dueUS, &c.expiresUS, &c.ID, &c.Type, (*[]byte)(&c.Data), &c.Source, &c.atUS, &c.correlation,
-		&c.traceID, &c.attributes, &c.restoreMark, &c.receivedUS,
+		&c.traceID, &c.attributes, &c.restoreMark, &c.receivedUS, &c.topic,
 	}
 }
 
@@ -131,7 +133,7 @@ func (c *claimedInput) equal(d *claimedInput) bool {
 	return c.row == d.row && c.dueUS == d.dueUS && c.expiresUS == d.expiresUS && c.ID == d.ID && c.Type == d.Type &&
 		bytes.Equal(c.Data, d.Data) && c.Source == d.Source && c.atUS == d.atUS && c.correlation == d.correlation &&
 		c.traceID == d.traceID && c.attributes == d.attributes && c.restoreMark == d.restoreMark &&
-		c.receivedUS == d.receivedUS
+		c.receivedUS == d.receivedUS && c.topic == d.topic
 }
 
 func (c *claimedInput) expired(steadyUS int64) bool {
@@ -283,7 +285,8 @@ func (e *Executor) nextWork(
 	ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next,
 ) (status string, wakeUS int64, err error) {
 	c.startedUS = tx.NowUS
-	c.grouped = c.attempt == 1 && !c.isolated && !c.cancelled && e.isPure(c.agent) && !e.suspects.has(c.run)
+	c.grouped = c.attempt == 1 && !c.isolated && !c.cancelled && e.isPure(c.agent) && !e.suspects.has(c.run) &&
+		e.timeouts.of(c.run) == nil
 	c.alone = !c.grouped && e.hasOneWorker()
 	if c.cancelled || next == agent.Continue && c.deferral == nil {
 		return runstate.Running, 0, nil // c.input and c.cause stay the same

@@ -45,6 +45,7 @@
 //	start.go        starts and removes workers; pool.go limits them per agent
 //	traits.go       says whether an agent is pure, unattended, strict or a workflow
 //	outage.go       holds the runs of an unavailable agent
+//	timeouts.go     keeps messages that time out from holding up a timer; stall.go limits the steps that may time out
 //	reserve.go      chooses the runs that may use the last disk space
 //	register.go     stores the agents, routes and limits at startup
 //	recovery.go     retries steps after a crash

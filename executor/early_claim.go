@@ -136,7 +136,7 @@ func (e *Executor) reserveWorker(run int64, p *pool) *worker {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	if e.earlyGroup == nil || e.active[run] != nil || !e.hasCapacity(p) {
+	if e.earlyGroup == nil || e.active[run] != nil || e.timeouts.of(run) != nil || !e.hasCapacity(p) {
 		return nil
 	}
 

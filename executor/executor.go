@@ -130,6 +130,7 @@ type Executor struct {
 	reserve   diskReserve
 	failures  retry.Tally // of unattended agents
 	suspects  suspectRuns
+	timeouts  timeoutLog
 	states    stateCache
 	deferrals deferrals
 	m         *metrics
@@ -220,6 +221,7 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	for name, a := range agents {
 		e.pools[name] = newPool(a, o.Workers, len(agents))
 	}
+	e.shareSlowLanes()
 	return e
 }
 

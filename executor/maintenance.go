@@ -65,7 +65,8 @@ func (e *Executor) tick(ctx context.Context) (more bool, err error) {
 
 const expiryInterval = time.Minute
 
-// expireIDs removes one batch of expired input IDs. After the last batch it does nothing for expiryInterval.
+// expireIDs removes one batch of expired input IDs. After the last batch it also forgets old timeouts, and then does
+// nothing for expiryInterval.
 func (e *Executor) expireIDs(ctx context.Context) (more bool, err error) {
 	if time.Since(e.idsExpired) < expiryInterval {
 		return false, nil
@@ -73,6 +74,7 @@ func (e *Executor) expireIDs(ctx context.Context) (more bool, err error) {
 	more, err = inbox.ExpireIDs(ctx, e.store, e.o.DedupWindow)
 	if !more {
 		e.idsExpired = time.Now()
+		e.timeouts.expire()
 	}
 	return more, err
 }

@@ -43,13 +43,15 @@ type pool struct {
 	active    int64        // runs in flight; guarded by Executor.mu
 	saturated atomic.Bool  // more runs are ready than fit, so workers release their run after each step
 	quick     atomic.Bool  // the last step with an input was fast enough to hold a transaction for
+	waitingUS atomic.Int64 // wake time of the first due run that the last scan could not start; 0: none
 	outage    outage
+	slow      *slowLane
 }
 
 // newPool returns the pool for an agent, given the total numbers of workers and agents. An agent can limit its
 // concurrency with a Slots method.
 func newPool(a agent.Agent, workers, agents int) *pool {
-	p := &pool{free: make(chan struct{}, workers)}
+	p := &pool{free: make(chan struct{}, workers), slow: &slowLane{}}
 	p.elastic, _ = a.(elastic)
 	p.resizable, _ = a.(resizable)
 

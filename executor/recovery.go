@@ -219,7 +219,7 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 			p = e.unhosted
 		}
 		e.isolation.deadline = now.Add(e.o.Alone)
-		e.start(steps, run, p, wg)
+		e.start(steps, &worker{run: run, pool: p}, wg)
 		return min(e.o.Poll, e.o.Alone), nil
 	}
 

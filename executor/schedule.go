@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
-	"math"
 	"sync"
 	"time"
 
@@ -18,7 +17,7 @@ const (
 	readyQuery  = `SELECT id, wake_us
 		FROM run
 		WHERE agent = ? AND status IN ('ready', 'waiting')
-		ORDER BY wake_us, id LIMIT ?`
+		ORDER BY wake_us, id`
 )
 
 // schedule starts a worker for each ready run while there is capacity, rotating through the agents. It returns how long
@@ -69,44 +68,82 @@ func (e *Executor) scheduleAgent(
 	ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup,
 ) (time.Duration, error) {
 	p.adapt()
-
-	delay := sqlite.Forever
-	now := e.store.SteadyUS()
-	saturated := false
-	limit, low := 2*p.capacity()+1, e.reserve.low()
-	if low {
-		limit = math.MaxInt64 // any number of runs may be waiting for space
+	due, delay, err := e.dueRuns(ctx, name, p)
+	if err != nil {
+		return 0, err
 	}
 
-	err := sqlite.EachRow(ctx, e.store, "", readyQuery, []any{name, limit}, func(rows *sql.Rows) error {
-		var id, wakeUS int64
-		if err := rows.Scan(&id, &wakeUS); err != nil {
+	var slow, refused []dueRun
+	for i, r := range due {
+		next, err := e.assess(ctx, r.id, name)
+		if err != nil && e.throttle.Allow("assess") { // the run's worker deals with damage
+			e.log.Error("cannot check the queue of a run whose steps time out", "run_id", r.id, "err", err)
+		}
+		if next == undecided || e.reserve.low() && !e.mayUseReserve(ctx, r.id, name) {
+			continue
+		}
+		if next == mayTimeOut {
+			slow = append(slow, r)
+			continue
+		}
+
+		if r.wakeUS > p.slow.freedUS.Load() {
+			slow = e.startSlow(steps, slow, p, wg)
+		}
+		if !e.start(steps, &worker{run: r.id, pool: p}, wg) {
+			refused = due[i:]
+			break
+		}
+	}
+
+	saturated := len(refused) > 0
+	if !saturated {
+		slow = e.startSlow(steps, slow, p, wg)
+	}
+	p.saturated.Store(saturated)
+
+	var first dueRun
+	if waiting := append(slow, refused...); len(waiting) > 0 {
+		first = waiting[0]
+	}
+	p.waitingUS.Store(first.wakeUS)
+
+	if saturated && p.mayGrow() && p.outage.current() == "" {
+		delay = min(delay, growthPoll)
+	}
+	return delay, nil
+}
+
+// dueRuns returns the first due runs of an agent, enough to fill its pool, and how long the next scan can wait.
+func (e *Executor) dueRuns(ctx context.Context, name string, p *pool) (due []dueRun, delay time.Duration, err error) {
+	delay = sqlite.Forever
+	now, low := e.store.SteadyUS(), e.reserve.low()
+	wanted := 2*p.capacity() + 1
+
+	err = sqlite.EachRow(ctx, e.store, "", readyQuery, []any{name}, func(rows *sql.Rows) error {
+		var r dueRun
+		if err := rows.Scan(&r.id, &r.wakeUS); err != nil {
 			return err
 		}
-		if wakeUS > now {
-			delay = min(delay, e.store.Until(wakeUS))
+		if r.wakeUS > now {
+			delay = min(delay, e.store.Until(r.wakeUS))
 			return sqlite.SkipRest
 		}
 
 		delay = e.o.Poll // no commit announces the end of an outage, or that a worker has released its run
-		if low && !e.mayUseReserve(ctx, id, name) {
-			return nil
+		due = append(due, r)
+		if !low && e.timeouts.of(r.id) == nil { // any number of runs may be waiting for space, or for the slow lane
+			wanted--
 		}
-		if !e.start(steps, id, p, wg) {
-			saturated = true
+		if wanted == 0 {
 			return sqlite.SkipRest
 		}
 		return nil
 	})
 	if err != nil {
-		return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
+		return nil, 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
 	}
-
-	p.saturated.Store(saturated)
-	if saturated && p.mayGrow() && p.outage.current() == "" {
-		delay = min(delay, growthPoll)
-	}
-	return delay, nil
+	return due, delay, nil
 }
 
 // cancelFenced cancels the steps in flight whose branch was abandoned or whose input was withdrawn, by any process.

@@ -12,25 +12,32 @@ type workerGroup struct {
 	wg    *sync.WaitGroup
 }
 
-// start starts a worker for a run, unless the run has one. It returns false if there is no capacity, or if an outage
+// start starts a new worker, unless its run has one. It returns false if there is no capacity, or if an outage
 // holds the agent's runs. It never holds an isolated retry, because all other agents wait for that.
-func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.WaitGroup) bool {
+func (e *Executor) start(steps context.Context, w *worker, wg *sync.WaitGroup) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	if e.active[run] != nil {
+	if e.active[w.run] != nil {
 		return true
 	}
 
-	w := &worker{run: run, pool: p, isolated: e.isolation.active}
-	if !e.hasCapacity(p) || !p.outage.admit(w) && !w.isolated {
+	p := w.pool
+	w.isolated = e.isolation.active
+	if !e.hasCapacity(p) || w.slow && !e.admitsSlowStep(p) || !p.outage.admit(w) && !w.isolated {
 		e.refused = true
 		return false
 	}
 
 	e.addWorker(w, workerGroup{steps, wg})
-	go e.runWorker(w, func() { e.work(w.ctx, run, w) })
+	go e.runWorker(w, func() { e.work(w.ctx, w.run, w) })
 	return true
+}
+
+func (e *Executor) isActive(run int64) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.active[run] != nil
 }
 
 // addWorker makes w active. The caller holds e.mu, and must later call runWorker or removeWorker.
@@ -40,6 +47,9 @@ func (e *Executor) addWorker(w *worker, g workerGroup) {
 	w.wg.Add(1)
 	e.active[w.run] = w
 	w.pool.active++
+	if w.slow {
+		w.pool.slow.active++
+	}
 }
 
 // runWorker calls work and then removes the worker. If work does not return normally, the run is released.
@@ -79,19 +89,22 @@ func (e *Executor) deactivate(w *worker, idle bool) {
 
 	delete(e.active, w.run)
 	w.pool.active--
+	if w.slow {
+		w.pool.slow.active--
+		w.pool.slow.freedUS.Store(e.store.SteadyUS())
+	}
 	if !idle || e.refused {
 		e.refused = false
 		e.wakeScheduler.Signal()
 	}
 }
 
-// hasCapacity reports whether one more run fits into a pool. One worker is reserved for each agent that has no run in
-// flight. A pool that grows beyond its allowance must leave every other agent its guaranteed workers.
-func (e *Executor) hasCapacity(p *pool) bool {
-	if p.active >= p.capacity() {
-		return false
-	}
+// hasCapacity reports whether one more run fits into a pool.
+func (e *Executor) hasCapacity(p *pool) bool { return p.active < p.capacity() && e.spareWorkers(p) > 0 }
 
+// spareWorkers returns how many more workers a pool may have. One worker is reserved for each agent that has no run in
+// flight. A pool that grows beyond its allowance must leave every other agent its guaranteed workers.
+func (e *Executor) spareWorkers(p *pool) int {
 	reserved := 0
 	for _, other := range e.pools {
 		switch {
@@ -106,5 +119,5 @@ func (e *Executor) hasCapacity(p *pool) bool {
 		reserved = 0 // too few workers to reserve any
 	}
 
-	return len(e.active)+reserved < e.o.Workers
+	return e.o.Workers - len(e.active) - reserved
 }

@@ -23,6 +23,7 @@ type worker struct {
 	branch   atomic.Int64 // the branch of all its steps; 0: no claim yet
 	claim    atomic.Int64 // claim token of the current invocation; 0: none in progress
 	isolated bool         // it takes a single step, as an isolated retry
+	slow     bool         // its first step may time out, so it counts toward the pool's slow lane
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	pool     *pool
@@ -179,7 +180,8 @@ func (e *Executor) holdsSteps(p *pool) bool {
 
 // mustYield reports whether a worker must release its run instead of claiming the step after c.
 func (e *Executor) mustYield(w *worker, c *claim) bool {
-	return w.isolated || w.pool.saturated.Load() || e.holdsSteps(w.pool) || e.reserve.endsTurn(c)
+	return w.isolated || w.slow || e.timeouts.of(w.run) != nil || w.pool.saturated.Load() || e.holdsSteps(w.pool) ||
+		e.reserve.endsTurn(c)
 }
 
 // finishStep commits the result of an attempt.
@@ -197,6 +199,9 @@ func (e *Executor) finishStep(ctx context.Context, a *attempt) (*claim, error) {
 	}
 
 	outageDelay, isOutage := e.observeOutage(ctx, c, w, stepErr)
+	if !isOutage && ctx.Err() == nil {
+		e.observeTimeout(a)
+	}
 
 	var next *claim
 	var err error

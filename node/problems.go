@@ -35,7 +35,7 @@ var summaries = map[string]string{
 	"device_status": "the device status is not published",
 	"failures":      "steps or calls of an unattended agent have failed recently, or a device does not confirm",
 	"inbound":       "MQTT messages are not received or not stored",
-	"lag":           "an input has been due for over a minute",
+	"lag":           "an input has been due for over a minute, or waits behind steps that time out",
 	"relay":         "the relay has stalled, or failed for a local reason",
 	"stranded":      "an app cannot continue an unfinished run",
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"postrider/internal/ops"
@@ -127,5 +128,7 @@ func (n *Node) checkLag(ctx context.Context) (degraded string, err error) {
 	if err != nil { // a damaged run must not make the whole node fail; the check "store" covers an unreadable database
 		return err.Error(), nil //nolint:nilerr // reported as degraded
 	}
-	return ops.DescribeLag(behind), nil
+
+	problems := []string{ops.DescribeLag(behind), n.executor.Stalls()}
+	return strings.Join(slices.DeleteFunc(problems, func(p string) bool { return p == "" }), "; "), nil
 }

@@ -24,6 +24,9 @@ var (
 	ErrInvalidReply   = errors.New("invalid reply")
 )
 
+// ErrNoReply starts the error of a step that has timed out.
+var ErrNoReply = errors.New("no reply")
+
 // ErrNoStep follows the name of a run.
 var ErrNoStep = errors.New("has not completed a step yet")
 

@@ -101,6 +101,9 @@ func (h hostedAgent) Slots() int { return h.app.pool.Slots() }
 // ExtraSlots is kind.Exec.ExtraSlots.
 func (h hostedAgent) ExtraSlots() int { return h.app.pool.ExtraSlots() }
 
+// SharedPool identifies the processes that the app's agents share.
+func (h hostedAgent) SharedPool() any { return h.app }
+
 // InStrictApp reports whether the app declares itself strict.
 func (h hostedAgent) InStrictApp() bool {
 	strict := h.app.Declaration().Strict

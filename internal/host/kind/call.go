@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 )
 
 // call is one step in flight. Its channels are buffered, so that the stdout reader never blocks.
@@ -165,8 +166,8 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 					"print it with json.dumps or JSON.stringify", errProtocol, notJSON)}
 			}
 		case <-timer.C:
-			return result{fault: c.timedOut(fmt.Errorf("no reply or heartbeat for %v (log lines do not count)",
-				timeout))}
+			return result{fault: c.timedOut(fmt.Errorf("%w or heartbeat for %v (log lines do not count)",
+				errcode.ErrNoReply, timeout))}
 		case <-ctx.Done():
 			err := fmt.Errorf("wait for reply: %w", context.Cause(ctx))
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) && !sawHeartbeat {

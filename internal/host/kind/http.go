@@ -83,7 +83,7 @@ func (h *HTTP) post(ctx context.Context, s agent.Step) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, h.timeout, fmt.Errorf("no reply within %v", h.timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, h.timeout, fmt.Errorf("%w within %v", errcode.ErrNoReply, h.timeout))
 	defer cancel()
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})

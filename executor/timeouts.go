@@ -1,0 +1,191 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"sync"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
+	"postrider/internal/errcode"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+// The executor remembers which steps of a run have timed out. While it does, the run takes one step at a time, and only
+// the scheduler starts it. The scheduler first clears a stalled topic out of the way of the run's timer, and then limits
+// the steps that may time out again; see stall.go.
+
+const (
+	stalledAfter   = 2              // timeouts in a row on one topic
+	forgetTimeouts = 24 * time.Hour // after a run's last one
+
+	// timerOverlap is how far a search for a due timer repeats the previous one, because a tick is stored after its due
+	// time.
+	timerOverlap = time.Minute
+
+	stalledCause  = "messages that keep timing out were holding up a timer"
+	stalledReason = "not handled, because steps on its topic keep timing out and it was holding up a due timer"
+)
+
+// stepKind groups the steps that probably run the same code: by their topic, or else by their input's type.
+type stepKind struct{ topic, inputType string }
+
+func stepKindOf(topic, inputType string) stepKind {
+	if topic != "" {
+		return stepKind{topic: topic}
+	}
+	return stepKind{inputType: inputType}
+}
+
+// runTimeouts is the record of one run. Only the run's worker and, while there is none, the scheduler use it.
+type runTimeouts struct {
+	inARow      map[stepKind]int
+	lastStep    bool  // has timed out
+	timerFromUS int64 // no timer is due before this steady time, so a long queue is searched only once
+	at          time.Time
+}
+
+// timeoutLog has the records by run.
+type timeoutLog struct{ runs sync.Map }
+
+func (l *timeoutLog) of(run int64) *runTimeouts {
+	stored, _ := l.runs.Load(run)
+	r, _ := stored.(*runTimeouts)
+	return r
+}
+
+// note records how a step has ended.
+func (l *timeoutLog) note(run int64, kind stepKind, timedOut bool) {
+	old := l.of(run)
+	if old == nil && !timedOut {
+		return
+	}
+
+	r := &runTimeouts{inARow: map[stepKind]int{}, lastStep: timedOut, timerFromUS: math.MinInt64}
+	if old != nil {
+		r.inARow, r.at = maps.Clone(old.inARow), old.at
+	}
+	if timedOut {
+		r.inARow[kind]++
+		r.at = time.Now()
+	} else {
+		delete(r.inARow, kind)
+	}
+
+	if len(r.inARow) == 0 {
+		l.runs.Delete(run)
+	} else {
+		l.runs.Store(run, r)
+	}
+}
+
+// expire drops the old records, such as those of runs that have ended.
+func (l *timeoutLog) expire() {
+	l.runs.Range(func(run, r any) bool {
+		if time.Since(r.(*runTimeouts).at) > forgetTimeouts {
+			l.runs.CompareAndDelete(run, r)
+		}
+		return true
+	})
+}
+
+// observeTimeout records whether an attempt has timed out.
+func (e *Executor) observeTimeout(a *attempt) {
+	var kind stepKind
+	if in := a.claim.input; in != nil {
+		kind = stepKindOf(in.topic, in.Type)
+	}
+
+	took := time.Since(a.begin)
+	timedOut := a.err != nil && (errors.Is(a.err, errcode.ErrNoReply) || took >= e.o.StepDeadline || failedSlowly(a, took))
+	e.timeouts.note(a.claim.run, kind, timedOut)
+	if timedOut {
+		a.worker.pool.slow.noteTimeout(took)
+	}
+}
+
+// failedSlowly reports whether a failure has held up an unattended run as a timeout does, for example because a driver
+// has a timeout of its own.
+func failedSlowly(a *attempt, took time.Duration) bool {
+	reported, ok := errors.AsType[*agent.Error](a.err)
+	if ok && (reported.Code == agent.Busy || reported.Code == agent.Broken) { // the input is not to blame
+		return false
+	}
+	return a.traits.unattended && took >= slowAttempt
+}
+
+// outlook is what the scheduler expects of a due run's next step.
+type outlook int
+
+const (
+	ordinaryStep outlook = iota
+	mayTimeOut
+	undecided // the run's worker or queue is changing, and another scan follows
+)
+
+// assess returns the outlook of a due run, after refusing the messages that would hold up its timer.
+func (e *Executor) assess(ctx context.Context, run int64, agentName string) (outlook, error) {
+	r := e.timeouts.of(run)
+	if r == nil {
+		return ordinaryStep, nil
+	}
+	if e.isActive(run) {
+		return undecided, nil
+	}
+
+	next, err := inbox.ReadUpcoming(ctx, e.store, run)
+	if err != nil {
+		return ordinaryStep, err
+	}
+	inARow := r.inARow[stepKindOf(next.Topic, next.Type)]
+
+	if t := e.traitsOf(agentName); next.Topic != "" && inARow >= stalledAfter && t.unattended && !t.workflow {
+		nowUS := e.store.SteadyUS()
+		timer, err := inbox.FirstDueTimer(ctx, e.store, run, r.timerFromUS)
+		if err != nil {
+			return ordinaryStep, err
+		}
+		if timer != 0 {
+			return e.refuseStalled(ctx, run, agentName, timer, next.Topic)
+		}
+		r.timerFromUS = nowUS - timerOverlap.Microseconds()
+	}
+
+	if inARow > 0 || r.lastStep && !next.Urgent {
+		return mayTimeOut, nil
+	}
+	return ordinaryStep, nil
+}
+
+// refuseStalled makes dead letters of the messages on a topic that are ahead of a timer, and reports that as a failure.
+func (e *Executor) refuseStalled(
+	ctx context.Context, run int64, agentName string, timer int64, topic string,
+) (outlook, error) {
+	cause, id := retry.Cause{Subject: "agent " + agentName, Text: stalledCause}, fmt.Sprint(run, e.store.SteadyUS())
+
+	var refused int
+	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		if refused, err = inbox.RefuseAhead(ctx, tx, run, timer, topic, stalledReason); err != nil || refused == 0 {
+			return err
+		}
+		if count, report := e.failures.Peek(cause, id); report {
+			return runstate.ReportFailure(ctx, tx, run, cause.Text, count, runstate.Cause{})
+		}
+		return nil
+	})
+	if err != nil || refused == 0 {
+		return mayTimeOut, err
+	}
+
+	if _, report := e.failures.Add(cause, id); report {
+		e.o.Notify()
+	}
+	e.wakeScheduler.Signal()
+	return undecided, nil
+}
