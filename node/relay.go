@@ -151,10 +151,12 @@ func newRelay(
 	self := relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}
 	self.URL, _ = parsePublicURL(o.PublicURL) // validateRelay has reported any error
 	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"), self, o.Messaging.Public, log)
-	receiver := relay.NewReceiver(box, o.countedIngress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
+	decoder := o.countedIngress(db.id.Name)
+	receiver := relay.NewReceiver(box, decoder, client(o.Broker.ForInbound(), "-in"), receive,
 		relay.ReceiverOptions{
 			Session: o.Broker.ClientID, Logger: log, Metrics: metrics, Birth: birth,
-			MaxAge: setup.ShortestMaxAge(o.skips()), ReadMaxAge: o.Agents == nil, // a separate relay has no agents
+			MaxAge:     setup.ShortestMaxAge(o.skips(), decoder.RuleFilters()),
+			ReadMaxAge: o.Agents == nil, // a separate relay has no agents
 		})
 
 	dial := publisherDialer(client(o.Broker, ""), birth, log)

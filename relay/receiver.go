@@ -220,7 +220,7 @@ func (v *Receiver) run(ctx context.Context) {
 	v.reception.load()
 
 	reconnect(ctx, &v.health.loop, v.runSession, func(end sessionResult, failures int) time.Duration {
-		delay := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
+		delay := v.limitDelay(end, retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures))
 		v.health.ended(end.err, end.stable(), delay)
 		v.reportDown(end.err)
 		if isRefusal(end.err) { // the queue has been read, and nothing more will come

@@ -44,6 +44,9 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 				v.health.loop.Beat()
 				v.reception.turn(conn.BytesRead())
 				v.saveReception(ctx, conn, false)
+				if v.needsPing() {
+					conn.Ping()
+				}
 				interval, _ := v.reception.interval()
 				tick.Reset(retry.UntilTick(interval))
 				continue

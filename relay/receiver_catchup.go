@@ -42,7 +42,7 @@ func (v *Receiver) catchUp(ctx context.Context, conn *mqtt.Subscriber) error {
 		return context.Cause(ctx)
 	}
 
-	if v.hasNewRecipients() || v.ingress.HasStates() && (v.forDevices || v.other == nil) {
+	if v.hasNewRecipients() || v.ingress.HasStates() && v.hasRules() {
 		if err := conn.AwaitQueue(ctx); err != nil {
 			return err
 		}

@@ -266,6 +266,21 @@ func TestFailingCommitsCauseAGap(t *testing.T) {
 	testkit.Eventually(t, "messages are live again", func() bool { return h.take()[0].Gap == 0 })
 }
 
+func TestIdleReceiverWithAMaxAgePings(t *testing.T) {
+	h := newHousehold(t)
+	h.maxAge = 2500 * time.Millisecond
+	h.boot("button=door")
+
+	// Within the test's timeout, the keep-alive alone would send at most a few.
+	for range 6 {
+		before := h.proxy.Counts().Pings
+		testkit.Eventually(t, "a ping", func() bool {
+			h.uptime.Add(int64(10 * time.Millisecond))
+			return h.proxy.Counts().Pings > before
+		})
+	}
+}
+
 func TestNodeWithoutMaxAgeSavesNoReception(t *testing.T) {
 	h := newHousehold(t)
 	h.boot()

@@ -17,6 +17,9 @@ const (
 	marksPerMaxAge  = 10 // how often the time of reception is saved within the shortest maximum age
 	minMarkInterval = 250 * time.Millisecond
 	minPause        = time.Second // a consumer that stops for less causes no gap
+
+	pingsPerMaxAge  = 6
+	minPingInterval = time.Second
 )
 
 // reception measures the gaps in a receiver's reception. MQTT 3.1.1 gives a message no time, so the gap is the only limit
@@ -25,6 +28,9 @@ const (
 // A gap starts when the broker was last heard, because a connection can be dead long before it ends. It applies to all
 // messages up to the end of the queue, however many connections and processes that takes. A consumer that pauses on an
 // open connection, because it is suspended or cannot store, causes a gap too.
+//
+// A fresh message counts as old as the gap, so the gap must not be much longer than the outage. The receiver that has
+// the rules therefore pings an idle broker, and reconnects without a long backoff while the gap is still short.
 type reception struct {
 	sessions      setup.Sessions
 	role, session string
@@ -35,6 +41,7 @@ type reception struct {
 	heard     setup.Instant // every message from before this time has been taken
 	turned    setup.Instant // when the consumer was last ready for messages
 	saved     setup.Instant // when heard was last saved
+	pingedFor setup.Instant // heard, at the last ping
 	bytesRead int64         // by the connection, at turned
 
 	gap      time.Duration // 0 while messages are live
@@ -134,6 +141,44 @@ func (r *reception) interval() (d time.Duration, tracked bool) {
 	return min(max(r.maxAge/marksPerMaxAge, minMarkInterval), idleBeatInterval), true
 }
 
+// needsPing reports whether the broker has been silent for too long. It does so once for each silence, because further
+// pings would delay the timeout of the first.
+func (r *reception) needsPing() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if r.maxAge == 0 || r.gap > 0 || r.pingedFor == r.heard ||
+		r.sessions.Since(r.heard) < max(r.maxAge/pingsPerMaxAge, minPingInterval) {
+		return false
+	}
+	r.pingedFor = r.heard
+	return true
+}
+
+// limitDelay shortens the delay before a new connection while messages that are queued would still count as fresh.
+func (r *reception) limitDelay(delay time.Duration) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if r.sessions.Since(r.heard) >= r.maxAge {
+		return delay
+	}
+	return min(delay, max(r.maxAge/marksPerMaxAge, minMarkInterval))
+}
+
+// hasRules reports whether the messages of subscription rules arrive at this receiver.
+func (v *Receiver) hasRules() bool { return v.forDevices || v.other == nil }
+
+func (v *Receiver) needsPing() bool { return v.hasRules() && v.reception.needsPing() }
+
+// limitDelay is reception.limitDelay for a session of this receiver, or of the publisher that it waits for. v may be nil.
+func (v *Receiver) limitDelay(end sessionResult, delay time.Duration) time.Duration {
+	if v == nil || !v.hasRules() || v.conn.Load() != nil || end.age > 0 { // flapping connections keep their backoff
+		return delay
+	}
+	return v.reception.limitDelay(delay)
+}
+
 // save stores the start of the next process's gap, if that is due or the connection has ended. An open connection on the
 // loopback interface has no link that could fail silently, so it counts as heard.
 func (r *reception) save(local, ended bool) error {
@@ -155,7 +200,8 @@ func (r *reception) save(local, ended bool) error {
 // saveReception saves the time of reception, for the maximum ages that the node has now.
 func (v *Receiver) saveReception(ctx context.Context, conn *mqtt.Subscriber, ended bool) {
 	if v.o.ReadMaxAge {
-		if age, err := v.stored.sessions.ShortestMaxAge(ctx); err == nil { // otherwise the last value stays
+		age, err := v.stored.sessions.ShortestMaxAge(ctx, v.ingress.RuleFilters())
+		if err == nil { // otherwise the last value stays
 			v.reception.update(func() { v.reception.maxAge = age })
 		}
 	}

@@ -61,3 +61,58 @@ func TestGapAcrossRestarts(t *testing.T) {
 		})
 	}
 }
+
+// A receiver is idle for a while, and its broker answers each ping. The link is then down for a third of the maximum age,
+// and each attempt to connect would be followed by the longest backoff.
+func TestBriefOutageKeepsTheGapBelowTheMaxAge(t *testing.T) {
+	t.Parallel()
+	var now atomic.Int64
+	store := testkit.OpenStore(t, filepath.Join(t.TempDir(), "node.db"), "n1", sqlite.Options{Clocks: sqlite.Clocks{
+		Boot: "one", Uptime: func() time.Duration { return time.Duration(now.Load()) },
+	}})
+	idle := func(v *Receiver, maxAge time.Duration, turns int) (pings int64) {
+		v.reception = newReception(newStoredSession(outbox.New(store, "n1"), "b:1883", ""), setup.Uplink, "", maxAge)
+		v.reception.connected(false)
+		interval, _ := v.reception.interval()
+		for range turns {
+			now.Add(int64(interval))
+			if v.reception.turn(pings); v.needsPing() {
+				pings++
+			}
+		}
+		return pings
+	}
+
+	for _, maxAge := range []time.Duration{10 * time.Second, time.Minute, 5 * time.Minute} {
+		for turns := 100; turns < 115; turns++ {
+			v := &Receiver{}
+			idle(v, maxAge, turns)
+			for back := now.Load() + int64(maxAge/3); now.Load() < back; {
+				now.Add(int64(v.limitDelay(sessionResult{}, 30*time.Second)))
+			}
+
+			v.reception.connected(true)
+			if gap, _ := v.reception.current(); gap > maxAge {
+				t.Errorf("with a maximum age of %s, the gap is %s after %d turns", maxAge, gap, turns)
+			}
+		}
+	}
+
+	for name, c := range map[string]struct {
+		v      *Receiver
+		maxAge time.Duration
+	}{"no maximum age": {&Receiver{}, 0}, "the uplink beside a device broker": {&Receiver{other: &Receiver{}}, time.Minute}} {
+		pings := idle(c.v, c.maxAge, 5)
+		if delay := c.v.limitDelay(sessionResult{}, time.Hour); pings > 0 || delay != time.Hour {
+			t.Errorf("%s: %d pings, and a backoff of %s", name, pings, delay)
+		}
+	}
+}
+
+func TestMaxAgeWithoutARuleDoesNotCount(t *testing.T) {
+	t.Parallel()
+	skips := setup.Skips(map[string]time.Duration{"a/+": time.Second, "b/#": time.Minute}, nil)
+	if got := setup.ShortestMaxAge(skips, []string{"b/1", "c"}); got != time.Minute {
+		t.Errorf("got %s", got)
+	}
+}

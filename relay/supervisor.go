@@ -135,7 +135,7 @@ func (r *Relay) prepareRestart(ctx context.Context, end sessionResult, failures 
 	case "name_in_use": // the other database may go offline at any time
 		limit = min(limit, nameInUseInterval)
 	}
-	delay := retry.Backoff{Min: r.o.BackoffMin, Max: limit}.Delay(failures)
+	delay := r.o.Receiver.limitDelay(end, retry.Backoff{Min: r.o.BackoffMin, Max: limit}.Delay(failures))
 
 	switch {
 	case end.progress:

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -75,17 +77,18 @@ func (s Sessions) Granted(ctx context.Context, key string) (filters []string, er
 	return filters, err
 }
 
-// ShortestMaxAge returns the shortest maximum age in the node's last report, or 0 if there is none.
-func (s Sessions) ShortestMaxAge(ctx context.Context) (shortest time.Duration, err error) {
+// ShortestMaxAge is the function of that name, for the skips in the node's last report.
+func (s Sessions) ShortestMaxAge(ctx context.Context, filters []string) (shortest time.Duration, err error) {
 	var n Node
 	_, _, err = readRow(ctx, s.store, processNode, &n)
-	return ShortestMaxAge(n.Skips), err
+	return ShortestMaxAge(n.Skips, filters), err
 }
 
-// ShortestMaxAge returns the shortest maximum age of the skips, or 0 if there is none.
-func ShortestMaxAge(skips []Skip) (shortest time.Duration) {
+// ShortestMaxAge returns the shortest maximum age that applies to a topic of the filters, or 0 if there is none.
+func ShortestMaxAge(skips []Skip, filters []string) (shortest time.Duration) {
 	for _, skip := range skips {
-		if age := skip.MaxAge; age > 0 && (shortest == 0 || age < shortest) {
+		applies := slices.ContainsFunc(filters, func(f string) bool { return record.FiltersOverlap(f, skip.Filter) })
+		if age := skip.MaxAge; applies && age > 0 && (shortest == 0 || age < shortest) {
 			shortest = age
 		}
 	}
