@@ -235,6 +235,10 @@ type Error struct {
 	Message    string
 	RetryAfter time.Duration // only for Busy; clamped to between 10 ms and 24 hours; 0 lets the executor choose
 	Detail     string        // a traceback for the operator; unlike Message, it is never published
+
+	// Exhausted says that the agent's process has run out of memory or file descriptors, so the node replaces it. It
+	// has no effect for a Go or an HTTP agent.
+	Exhausted bool
 }
 
 // Error returns the code and the message.

@@ -125,6 +125,7 @@ func decodeError(path string, raw json.RawMessage) (*Error, error) {
 		"code":        text(&code),
 		"message":     text(&e.Message),
 		"detail":      text(&e.Detail),
+		"exhausted":   boolean(&e.Exhausted),
 		"retry_after": duration(&e.RetryAfter, 0),
 	})
 	if err != nil {

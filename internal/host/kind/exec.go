@@ -15,6 +15,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/host/endpoint"
+	"postrider/internal/retry"
 )
 
 // maxFrame is the maximum size in bytes of one request or reply line, excluding the line feed.
@@ -77,6 +78,7 @@ type Exec struct {
 
 	changingStarts changingStarts
 	crashes        crashLog
+	replacements   retry.Throttle            // of exhausted processes
 	hints          sync.Map                  // the lines with costlyReplays that have been logged
 	failingSince   atomic.Pointer[time.Time] // the first failed start since the last reply
 }
@@ -181,6 +183,10 @@ func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire
 		if err != nil {
 			return result{err: e.failedStart(s, err)}
 		}
+		if e.retireIfExhausted(p) {
+			continue
+		}
+
 		a := e.confirm(ctx, p, true)
 		if a.fault == nil {
 			a = p.invoke(ctx, &s, frame, e.o.StepTimeout)
@@ -193,6 +199,7 @@ func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire
 		if a.fault != nil && p.served && p.resident.Load() {
 			e.residentFailed.Store(new(time.Now()))
 		}
+		p.noteFailure(a.err)
 		p.kept = keptAfter(runKey{s.Tenant, s.Run}, a.effects)
 		e.release(p, a.fault == nil)
 		if s.Unattended && a.fault != nil && !errors.Is(a.fault, errRetired) && e.crashes.add() {

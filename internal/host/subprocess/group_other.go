@@ -20,6 +20,8 @@ func (Group) inspect() []member { return []member{{}} }
 
 func descendantGroups(int) []int { return nil }
 
+func lacksDescriptors(int) bool { return false }
+
 func processClock() int64 { return 0 }
 
 func hasVariable(int, string) bool { return false }

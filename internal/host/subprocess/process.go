@@ -50,11 +50,13 @@ type Process struct {
 	o              Options
 	stdout, stderr *os.File
 	stdin          *os.File // the child's end; closed unless o.CountUnread
+	exhaustion     exhaustion
 }
 
 // Start starts cmd, which must have ProcAttr. The caller must wait for Done or call Kill.
 func Start(cmd *exec.Cmd, o Options) (*Process, error) {
 	p := &Process{o: o, Exited: make(chan struct{}), Done: make(chan struct{})}
+	p.exhaustion.started, p.exhaustion.countedAt = time.Now(), time.Now()
 	started := make(chan error)
 	go func() {
 		defer close(p.Done)

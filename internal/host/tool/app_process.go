@@ -192,8 +192,11 @@ func agentReplyID(line []byte) string {
 // Usable reports whether the process takes calls.
 func (p *AppProcess) Usable() bool { return !closed(p.session.ended) && !p.session.child.HasExited() }
 
-// Hold keeps a usable process from being stopped until Release, and reports whether it is usable.
+// Hold keeps a usable process from being stopped until Release, and reports whether it is usable. It retires a process
+// that has run out of descriptors or memory.
 func (p *AppProcess) Hold() bool {
+	p.session.retireIfExhausted()
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.Usable() {
@@ -259,7 +262,9 @@ func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int
 // result is callResult, except that a function whose result is unusable has not failed. Only a failure has structured
 // content, which describes it to the SDK. The failure of SERVER.TOOL comes from an MCP server, and may be a lost answer.
 func (p *AppProcess) result(tool string, raw []byte) (result, structured json.RawMessage, err error) {
-	result, err = callResult(raw, p.server.maxResult)
+	if result, err = callResult(raw, p.server.maxResult); err != nil {
+		p.session.noteFailure(raw)
+	}
 	if failure, ok := errors.AsType[*reportedError](err); ok {
 		if strings.Contains(tool, ".") {
 			if lost, ok := errors.AsType[*agent.UncertainError](reportedOutcome(err)); ok {

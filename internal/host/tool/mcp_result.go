@@ -15,6 +15,7 @@ const (
 	metaJSON      = "postrider/json"      // the text is the result's JSON
 	metaUncertain = "postrider/uncertain" // the error leaves the outcome unknown
 	metaFinal     = "postrider/final"     // the error holds for all attempts of the call
+	metaExhausted = "postrider/exhausted" // the process has run out of memory or file descriptors
 )
 
 // inputRequired is the type of a result that asks for the call again, with more parameters.

@@ -87,6 +87,9 @@ func (s *server) Ready(ctx context.Context) error {
 		if fresh {
 			return nil
 		}
+		if c.retireIfExhausted() {
+			return errRetired
+		}
 		return c.checkAlive(ctx)
 	})
 }
@@ -175,11 +178,15 @@ func (s *server) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, lo
 		s.forget(r.Key)
 	}
 	if err != nil {
+		c.noteFailure(nil)
 		c.suspectSchema(err)
 		return 0, nil, err
 	}
 	return result.deferredStructured(func(raw []byte) (_, _ json.RawMessage, _ error) {
 		result, err := callResult(raw, s.maxResult)
+		if err != nil {
+			c.noteFailure(raw)
+		}
 		c.suspectSchema(err)
 		if _, reported := errors.AsType[*reportedError](err); err != nil && !reported {
 			return nil, nil, err

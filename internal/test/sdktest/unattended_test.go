@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -196,4 +197,27 @@ func TestRetainedValueGoesOnlyToTheHandlerOfAState(t *testing.T) {
 		n.start()
 		n.awaitField("seen", "old press new")
 	})
+}
+
+func TestExhaustedProcessIsReplaced(t *testing.T) {
+	for _, c := range []struct{ role, leak, results string }{
+		{"call", "descriptors", "error ok"},
+		{"call", "memory", "uncertain ok"},
+		{"step", "descriptors", "ok"},
+		{"step", "memory", "ok"},
+	} {
+		t.Run(c.role+" without "+c.leak, func(t *testing.T) {
+			if c.leak == "descriptors" && runtime.GOOS != "linux" {
+				t.Skip("only Linux shows the descriptors of another process")
+			}
+
+			inBothLanguages(t, func(_ *testing.T, p *project) {
+				n := p.serve("--app", "ulimit -n 256; "+p.program("leaks"), "--max-attempts", "1", "--agent-procs", "1")
+				n.send("valve", "r", c.role, c.leak)
+				n.send("valve", "r", c.role, "close")
+				n.awaitField("results", c.results)
+				p.wantLog(0, "close")
+			})
+		})
+	}
 }

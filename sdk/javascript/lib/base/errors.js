@@ -9,6 +9,9 @@ const TRANSIENT_CODE =
   /^(ENOTFOUND|EAI_AGAIN|ERR_NETWORK|ERR_MEMORY_|UND_ERR_(SOCKET|\w+_TIMEOUT)|SQLITE_(BUSY|LOCKED|IOERR|FULL))/;
 const TRANSIENT_SQLITE = [5, 6, 10, 13]; // the same four in node:sqlite
 
+const EXHAUSTED = ["EMFILE", "ENFILE", "ENOMEM", "ERR_MEMORY_ALLOCATION_FAILED"];
+const ALLOCATION_FAILED = "Array buffer allocation failed"; // V8's RangeError has no code
+
 /**
  * The failures that were read from JSON. JavaScript cannot find a class by its name, so instanceof compares the names.
  * @type {WeakMap<object, { names: string[], is: (name: string) => boolean }>}
@@ -155,16 +158,34 @@ export function isExpected(error) {
  * @param {unknown} error
  */
 export function isTransient(error) {
-  const chain = new Set([error]);
-  for (const link of chain) {
-    const { name, code, errcode, cause, errors } = Object(link);
+  for (const { name, code, errcode } of chain(error)) {
     if (name === "TimeoutError") return true;
     if (typeof code === "string" && (Object.hasOwn(constants.errno, code) || TRANSIENT_CODE.test(code))) return true;
     if (code === "ERR_SQLITE_ERROR" && TRANSIENT_SQLITE.includes(errcode & 0xff)) return true;
-
-    for (const inner of [cause, errors].flat()) chain.add(inner);
   }
   return false;
+}
+
+/**
+ * Reports whether an error, or one that has led to it, shows that the process lacks memory or descriptors.
+ * @param {unknown} error
+ */
+export function isExhaustion(error) {
+  return chain(error).some(({ code, message }) => EXHAUSTED.includes(code) || message === ALLOCATION_FAILED);
+}
+
+/**
+ * Returns an error and those that have led to it, as objects.
+ * @param {unknown} error
+ * @returns {Record<string, any>[]}
+ */
+function chain(error) {
+  const links = new Set([error]);
+  for (const link of links) {
+    const { cause, errors } = Object(link);
+    for (const inner of [cause, errors].flat()) links.add(inner);
+  }
+  return [...links].map(Object);
 }
 
 /**

@@ -10,6 +10,7 @@ import {
   StepError,
   Stuck,
   detail,
+  isExhaustion,
   isTransient,
   lastLine,
   log,
@@ -105,8 +106,10 @@ export class Program {
 
     // A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
     const unattended = request.unattended && agent?.kind !== "workflow";
-    const fail = (/** @type {unknown} */ error) =>
-      answer({ error: unattended ? unattendedError(error) : attendedError(error, agent) });
+    const fail = (/** @type {unknown} */ error) => {
+      const exhausted = (request.features.includes("exhausted") && isExhaustion(error)) || undefined;
+      return answer({ error: { ...(unattended ? unattendedError(error) : attendedError(error, agent)), exhausted } });
+    };
 
     const problem = this.#unsupported(request.features ?? []);
     if (problem) return answer({ error: { code: "retryable", message: problem } });

@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 import { relative } from "node:path";
 import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
-import { detail, log } from "../base/errors.js";
+import { detail, isExhaustion, log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { inApplication } from "../base/stack.js";
 import * as failure from "../values/failure.js";
@@ -163,14 +163,16 @@ class Server {
 
     const content = [{ type: "text", text }];
     if (status === "ok") return { content, _meta: { "postrider/json": true } };
-    if (status === "uncertain") return { content, isError: true, _meta: { "postrider/uncertain": true } };
+
+    const exhausted = isExhaustion(error) ? { "postrider/exhausted": true } : undefined;
+    if (status === "uncertain") return { content, isError: true, _meta: { "postrider/uncertain": true, ...exhausted } };
 
     const described = error instanceof Error ? failure.describe(error) : {};
     return {
       content,
       isError: true,
       structuredContent: Object.keys(described).length > 0 ? { [failure.KEY]: described } : undefined,
-      _meta: described.retry === false ? { "postrider/final": true } : undefined,
+      _meta: described.retry === false ? { "postrider/final": true, ...exhausted } : exhausted,
     };
   }
 }

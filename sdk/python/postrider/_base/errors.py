@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import re
 import traceback
 from collections.abc import Iterator
@@ -36,6 +37,7 @@ _BROKEN_RESPONSE = {
     "zlib.error",
 }
 _GATEWAY_STATUSES = (408, 499, 502, 504, 520, 522, 524)
+_EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 
 
 class Failure(Exception):
@@ -127,6 +129,14 @@ def is_transient(error: BaseException) -> bool:
         if "sqlite3.OperationalError" in names and re.search("is locked|disk is full|disk I/O", str(link)):
             return True
     return False
+
+
+def is_exhaustion(error: BaseException | None) -> bool:
+    """Reports whether an exception, or one that has led to it, shows that the process lacks memory or descriptors."""
+    return error is not None and any(
+        isinstance(link, MemoryError) or isinstance(link, OSError) and link.errno in _EXHAUSTED
+        for link, _ in _chain(error)
+    )
 
 
 def may_be_lost_answer(error: BaseException) -> bool:

@@ -129,7 +129,9 @@ class Program:
         except BaseException as failure:
             # A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
             unattended = request.get("unattended") and not isinstance(agent, WorkflowAgent)
-            error = _unattended_error(failure) if unattended else _attended_error(failure, agent)
+            error: Object = _unattended_error(failure) if unattended else _attended_error(failure, agent)
+            if "exhausted" in request["features"] and _errors.is_exhaustion(failure):
+                error["exhausted"] = True
             return _encode(request, {"error": error})
         finally:
             in_step.reset(token)

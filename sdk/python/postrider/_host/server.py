@@ -17,7 +17,7 @@ from types import FrameType
 from typing import Any, BinaryIO, Callable
 
 from .._agents.tool import Call, Outcome, on_loop
-from .._base import json as _json, stack as _stack
+from .._base import errors as _errors, json as _json, stack as _stack
 from .._base.json import Object
 from .._values import failure as _failure
 from .._workflow._cache import cache as _cache
@@ -229,6 +229,8 @@ class _Server:
         elif failure := _failure.describe(outcome.error):
             result["structuredContent"] = {_failure.KEY: failure}
             result["_meta"] = {"postrider/final": "retry" in failure}
+        if _errors.is_exhaustion(outcome.error):
+            result.setdefault("_meta", {})["postrider/exhausted"] = True
         return {**result, "isError": True}
 
     def _respond(self, request: Object, result: Any) -> None:

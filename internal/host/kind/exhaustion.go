@@ -1,0 +1,29 @@
+package kind
+
+import (
+	"errors"
+
+	"postrider/agent"
+)
+
+// noteFailure tells the process's supervisor of an error that the agent has reported.
+func (p *process) noteFailure(err error) {
+	if reported, ok := errors.AsType[*agent.Error](err); ok && reported.Code != agent.Busy {
+		p.child.NoteFailure(reported.Exhausted)
+	}
+}
+
+// retireIfExhausted stops an acquired process that has run out of descriptors or memory, and reports whether it did.
+func (e *Exec) retireIfExhausted(p *process) bool {
+	reason := p.child.NeedsReplacing(&e.replacements, e.name)
+	if reason == "" {
+		return false
+	}
+
+	e.log.Warn("replacing an agent process", "pid", p.child.PID, "reason", reason)
+	e.mu.Lock()
+	p.outdated = true
+	e.mu.Unlock()
+	e.release(p, true)
+	return true
+}
