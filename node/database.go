@@ -75,6 +75,10 @@ func openLockedDatabase(
 		return nil, errors.Join(err, db.close())
 	}
 
+	if problem, remedy := sqlite.LossReport.Describe(path); problem != "" {
+		o.Logger.Error("the earlier database was lost", "err", problem, "hint", remedy)
+	}
+
 	db.crashed = crashed
 	if db.lock, err = takeLock(path, "node"); err != nil {
 		return nil, errors.Join(err, db.close())

@@ -10,6 +10,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
 
@@ -35,6 +36,16 @@ func damageCheck(db *database) func(context.Context) (degraded string, err error
 			lines = append(lines, fmt.Sprintf("and %d more", more))
 		}
 		return strings.Join(lines, "; ") + "; run postrider doctor for the steps to recover", nil
+	}
+}
+
+// reportCheck returns the readiness check for a problem that a side file of the database describes.
+func reportCheck(db *database, r sqlite.Report) func(context.Context) (degraded string, err error) {
+	return func(context.Context) (string, error) {
+		if problem, remedy := r.Describe(db.store.Path()); problem != "" {
+			return problem + "; " + remedy, nil
+		}
+		return "", nil
 	}
 }
 

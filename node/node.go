@@ -17,6 +17,7 @@ import (
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record/control"
 	"postrider/internal/setup"
+	"postrider/internal/sqlite"
 	"postrider/internal/web/httpapi"
 	"postrider/internal/wiring"
 	"postrider/outbox"
@@ -178,6 +179,8 @@ func (n *Node) wire() {
 	n.http.watch("blocked", n.checkBlocked)
 	n.http.watch("failures", n.checkFailures)
 	n.http.watch("damage", damageCheck(n.db))
+	n.http.watch("backup", reportCheck(n.db, sqlite.BackupError))
+	n.http.watch("data_loss", reportCheck(n.db, sqlite.LossReport))
 	if n.o.brokerOff() {
 		n.http.watch("backlog", n.checkEarlierBacklog)
 	}

@@ -28,9 +28,11 @@ var publicDetails = []string{"store", "inputs", "disk", "executor", "retention"}
 // summaries replace the details of the other checks.
 var summaries = map[string]string{
 	"agents":        "an agent's service or app is unavailable, or a reload has failed",
+	"backup":        "the last backup has failed",
 	"blocked":       "a failed step or call holds up a timer or a later call",
 	"calls":         "tool calls cannot be performed",
 	"damage":        "the database is damaged or unreadable",
+	"data_loss":     "the database was lost, and the node has started with an empty one",
 	"device":        "messages to or from the device broker are held up",
 	"device_status": "the device status is not published",
 	"failures":      "steps or calls of an unattended agent have failed recently, or a device does not confirm",

@@ -134,6 +134,9 @@ func TestDistDeb(t *testing.T) {
 		s.run("systemd-analyze security --offline=true --threshold=20 " + unit) // an exposure of at most 2.0 of 10
 	}
 
+	if out := s.run("systemd-analyze verify /lib/systemd/system/postrider-backup.* 2>&1"); strings.Contains(out, "postrider") {
+		t.Errorf("systemd-analyze verify: %s", out)
+	}
 	checkSandboxOverrides(t, s)
 
 	const db = " --db /var/lib/postrider/postrider.db"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path"
 	"regexp"
@@ -85,6 +86,9 @@ func TestEnvironmentFilesSuggestValidFlags(t *testing.T) {
 			if m[1] == "" {
 				t.Errorf("%s: %s is not commented out", file, m[2])
 			}
+			if strings.HasPrefix(m[2], "BACKUP_") { // see TestBackupUnitHasTheSettingsOfTheNode
+				continue
+			}
 			for value := range strings.SplitSeq(strings.Trim(m[3], `"`), "\n#") {
 				if err := c.Flags().Set(strings.ToLower(strings.ReplaceAll(m[2], "_", "-")), value); err != nil {
 					t.Errorf("%s: %v", file, err)
@@ -94,6 +98,30 @@ func TestEnvironmentFilesSuggestValidFlags(t *testing.T) {
 		if !c.Flags().Changed("keep-for") {
 			t.Errorf("%s recommends no retention", file)
 		}
+	}
+}
+
+func TestBackupUnitHasTheSettingsOfTheNode(t *testing.T) {
+	unit, err := os.ReadFile("systemd/postrider-backup.service")
+	settings, settingsErr := os.ReadFile("systemd/node.env")
+	if err = errors.Join(err, settingsErr); err != nil {
+		t.Fatal(err)
+	}
+
+	values := map[string]string{}
+	for _, m := range setting.FindAllStringSubmatch(string(settings), -1) {
+		values["POSTRIDER_"+m[2]] = m[3]
+	}
+	for _, m := range regexp.MustCompile(`(?m)^Environment=(POSTRIDER_BACKUP_\w+)=(.*)$`).FindAllStringSubmatch(string(unit), -1) {
+		if values[m[1]] != m[2] {
+			t.Errorf("%s is %s by default, but node.env says %s", m[1], m[2], values[m[1]])
+		}
+	}
+
+	line := regexp.MustCompile(`(?m)^ExecStart=postrider (.*)$`).FindStringSubmatch(string(unit))[1]
+	c, flags, err := cli.Commands().Find(strings.Fields(os.Expand(line, func(name string) string { return values[name] })))
+	if err != nil || c.Name() != "backup" || c.ParseFlags(flags) != nil || c.Flags().Arg(0) != values["POSTRIDER_BACKUP_DIR"] {
+		t.Errorf("%s is not a valid backup command", line)
 	}
 }
 
@@ -135,13 +163,15 @@ func TestUnitFollowsMosquittoAndOnlyReadsTheClock(t *testing.T) {
 	}
 
 	for line, want := range map[string]bool{
-		`After=.*mosquitto\.service`:                 true,
-		`(Wants|Requires|Requisite|BindsTo|PartOf)=`: false,
-		`SystemCallFilter=adjtimex`:                  true,
-		`SystemCallFilter=.*(@clock|settime)`:        false,
-		`ProtectClock=`:                              false,
-		`CapabilityBoundingSet=$`:                    true,
-		`\w+=.*CAP_SYS_TIME`:                         false,
+		`After=.*mosquitto\.service`:           true,
+		`(Requires|Requisite|BindsTo|PartOf)=`: false,
+		`Wants=.*(\.service|\.target)`:         false,
+		`Wants=postrider-backup\.timer$`:       true,
+		`SystemCallFilter=adjtimex`:            true,
+		`SystemCallFilter=.*(@clock|settime)`:  false,
+		`ProtectClock=`:                        false,
+		`CapabilityBoundingSet=$`:              true,
+		`\w+=.*CAP_SYS_TIME`:                   false,
 	} {
 		if got := regexp.MustCompile("(?m)^" + line).Match(unit); got != want {
 			t.Errorf("a line matches %s: %t, want %t", line, got, want)

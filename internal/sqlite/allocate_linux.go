@@ -14,3 +14,6 @@ func allocate(fd int, offset, length int64) error {
 		}
 	}
 }
+
+// dropCache makes the next reads of a synced file reach the disk. It is only advice to the kernel.
+func dropCache(fd int) { _ = unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED) }

@@ -5,3 +5,5 @@ package sqlite
 import "errors"
 
 func allocate(int, int64, int64) error { return errors.ErrUnsupported }
+
+func dropCache(int) {}

@@ -25,7 +25,7 @@ var ErrSideFile = errors.New("reserved file name")
 // checkNotSideFile fails with ErrSideFile if path is an existing file's name plus a suffix that SQLite or Postrider uses.
 func checkNotSideFile(path string) error {
 	for _, suffix := range []string{"-wal", "-shm", "-journal", ".epoch", ".node", ".relay", ".fold",
-		ReceptionSuffix, spareSuffix, workDirSuffix} {
+		ReceptionSuffix, spareSuffix, workDirSuffix, string(BackupError), string(LossReport)} {
 		if db, ok := strings.CutSuffix(path, suffix); ok {
 			if fi, err := os.Stat(db); err == nil && fi.Mode().IsRegular() {
 				return fmt.Errorf("%w: %s would be mistaken for a file that belongs to the database %s", ErrSideFile, path, db)
@@ -99,6 +99,7 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 		err = d.sync(part)
 	}
 	if err == nil {
+		dropCache(int(f.Fd())) // so that the check reads what the drive has stored
 		c, err = verifyCopy(ctx, part, schema)
 	}
 	if err == nil {
@@ -118,16 +119,32 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	return c, nil
 }
 
+const partialSuffix = ".partial"
+
 // createPartialFile creates a hidden file with mode 0600 in dir, to which the backup called name is written. The file is
-// locked while it is open. Unlocked partial files for the same name were left by a killed process, and are removed.
+// locked while it is open.
 func createPartialFile(dir, name string) (*os.File, error) {
-	const suffix = ".partial"
-	list, err := os.ReadDir(dir)
+	if err := RemovePartialBackups(dir, name+"."); err != nil {
+		return nil, err
+	}
+
+	f, err := os.CreateTemp(dir, "."+name+".*"+partialSuffix)
 	if err != nil {
 		return nil, err
 	}
+	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // may be unsupported; only the cleanup checks it
+	return f, nil
+}
+
+// RemovePartialBackups removes what killed processes have left in dir of the backups whose names start with prefix.
+func RemovePartialBackups(dir, prefix string) error {
+	list, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+
 	for _, entry := range list {
-		if !strings.HasPrefix(entry.Name(), "."+name+".") || !strings.HasSuffix(entry.Name(), suffix) {
+		if !strings.HasPrefix(entry.Name(), "."+prefix) || !strings.HasSuffix(entry.Name(), partialSuffix) {
 			continue
 		}
 		leftover := filepath.Join(dir, entry.Name())
@@ -140,12 +157,18 @@ func createPartialFile(dir, name string) (*os.File, error) {
 		}
 		f.Close()
 	}
-	f, err := os.CreateTemp(dir, "."+name+".*"+suffix)
+	return nil
+}
+
+// BackupNeeds returns the estimated size of a backup, and the free space below which the node last refused inputs.
+func BackupNeeds(ctx context.Context, s *Store) (size, minFree int64, err error) {
+	err = s.read.QueryRowContext(ctx, `SELECT min_free, (SELECT page_size FROM pragma_page_size)
+			* ((SELECT page_count FROM pragma_page_count) - (SELECT freelist_count FROM pragma_freelist_count))
+		FROM meta WHERE id = 1`).Scan(&minFree, &size)
 	if err != nil {
-		return nil, err
+		return 0, 0, fmt.Errorf("measure %s: %w", s.path, err)
 	}
-	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // may be unsupported; only the cleanup above checks it
-	return f, nil
+	return size, minFree, nil
 }
 
 // publishFile makes the file part available under its final name. It never replaces an existing file.
@@ -165,9 +188,7 @@ func (s *Store) reportProgress(ctx context.Context, part string, progress func(d
 	if progress == nil {
 		return func() {}
 	}
-	var total int64
-	err := s.read.QueryRowContext(ctx, `SELECT (SELECT page_size FROM pragma_page_size) * ((SELECT page_count FROM pragma_page_count)
-		- (SELECT freelist_count FROM pragma_freelist_count))`).Scan(&total)
+	total, _, err := BackupNeeds(ctx, s)
 	if err != nil {
 		return func() {}
 	}

@@ -68,6 +68,9 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 		}
 	case found == fileCurrent:
 	case o.Create && !o.ReadOnly:
+		if err := reportLoss(abs, found, o.Logger); err != nil {
+			return nil, openError(path, err)
+		}
 		if err := create(ctx, abs, schema, o); err != nil {
 			return nil, openError(path, err)
 		}

@@ -212,7 +212,8 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 	}
 	r.done = true
 	// If the epoch file is not written here, detectCopy writes it.
-	return out, errors.Join(syncFile(filepath.Dir(r.abs)), r.fault("replaced"), sidecar.write(r.abs), cleanup(false))
+	return out, errors.Join(syncFile(filepath.Dir(r.abs)), r.fault("replaced"), sidecar.write(r.abs), cleanup(false),
+		LossReport.Remove(r.abs), BackupError.Remove(r.abs))
 }
 
 // prepare builds the complete new database at next from the backup.

@@ -26,6 +26,8 @@ contents:
   - {src: doc/packaging/grafana/dashboard.json, dst: /usr/share/postrider/grafana/dashboard.json}
   - {src: doc/packaging/systemd/postrider.service, dst: /lib/systemd/system/postrider.service}
   - {src: doc/packaging/systemd/postrider-fold.service, dst: /lib/systemd/system/postrider-fold.service}
+  - {src: doc/packaging/systemd/postrider-backup.service, dst: /lib/systemd/system/postrider-backup.service}
+  - {src: doc/packaging/systemd/postrider-backup.timer, dst: /lib/systemd/system/postrider-backup.timer}
   # postinst copies these to /etc/postrider. As conffiles, they would stop an upgrade with a question once edited.
   - {src: doc/packaging/systemd/node.env, dst: /usr/share/postrider/systemd/node.env}
   - {src: doc/packaging/systemd/fold.env, dst: /usr/share/postrider/systemd/fold.env}

@@ -99,6 +99,9 @@ func checkEnvironment(c *cobra.Command, log *slog.Logger) error {
 	warnOfDoubtfulValues(c.Flags(), log)
 
 	known := map[string]bool{subprocess.SDKCacheVariable: true}
+	for _, name := range []string{"DIR", "KEEP", "SAME_DISK"} { // the packaged backup unit shares the node's settings
+		known[envPrefix+"BACKUP_"+name] = true
+	}
 	for queue := []*cobra.Command{c.Root()}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
 		queue[0].LocalFlags().VisitAll(func(f *pflag.Flag) { known[variableFor(f)] = true })
 	}

@@ -85,6 +85,17 @@ func checkDamage(ctx context.Context, store *sqlite.Store) (all []Finding) {
 	return []Finding{{"damage", StateOK, "no damaged record or state", ""}}
 }
 
+// checkReports returns a finding for a failed backup, and one for a lost database.
+func checkReports(db string) (all []Finding) {
+	if problem, remedy := sqlite.BackupError.Describe(db); problem != "" {
+		all = append(all, Finding{"backup", StateWarn, problem, remedy})
+	}
+	if problem, remedy := sqlite.LossReport.Describe(db); problem != "" {
+		all = append(all, Finding{"data_loss", StateWarn, problem, remedy})
+	}
+	return all
+}
+
 func rewindHint(r query.DamagedRun) string {
 	if r.Readable < 0 {
 		return SalvageHint

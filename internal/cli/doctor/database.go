@@ -88,7 +88,7 @@ func (ch *checker) checkStore(ctx context.Context) storeChecks {
 
 	c.findings = slices.Concat([]Finding{checkFile(ch.db, c.node, x), checkSchema(x), checkPragmas(x),
 		checkInputs(ctx, store)},
-		checkStuck(ctx, store), checkDamage(ctx, store), checkFolds(ctx, store))
+		checkStuck(ctx, store), checkDamage(ctx, store), checkReports(ch.db), checkFolds(ctx, store))
 	c.wallUS = x.WallUS
 	return c
 }

@@ -137,7 +137,9 @@ var arrows = map[string][]string{
 		"internal/mqtt", "internal/record", "internal/record/control", "internal/runsearch", "internal/series",
 		"internal/sqlite", "internal/sqlite/idempotency",
 	},
+	"internal/backups": {"executor", "internal/record", "internal/sqlite"},
 	"internal/cli": {
+		"internal/backups",
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/cli/bench", "internal/cli/chat",
 		"internal/cli/cmdkit", "internal/cli/config", "internal/cli/demo", "internal/cli/doctor",
 		"internal/cli/starter", "internal/host/app", "internal/host/kind", "internal/host/llm",

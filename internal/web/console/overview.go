@@ -63,7 +63,7 @@ var checkSubjects = map[string]string{
 	"store": "the database", "executor": "the executor", "inputs": "accepting inputs", "relay": "publishing", "inbound": "receiving over MQTT",
 	"agents": "an agent's service", "calls": "a tool", "damage": "the database's integrity", "retention": "retention", "fold": "the fold",
 	"postgres": "writing to PostgreSQL", "delivery": "delivery to the folds", "device": "the device broker",
-	"lag": "input lag", "disk": "the disk budget",
+	"lag": "input lag", "disk": "the disk budget", "backup": "the last backup", "data_loss": "a lost database",
 }
 
 func checkSubject(name string) string {
