@@ -1,4 +1,4 @@
-"""An unattended app whose tool and handler run out of descriptors or memory. Each logs how it has ended."""
+"""An unattended app whose tool and handler run out of descriptors or memory."""
 
 from __future__ import annotations
 

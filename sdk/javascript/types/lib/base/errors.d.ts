@@ -14,6 +14,11 @@ export function isExpected(error: unknown): error is Failure | Uncertain | Cance
  */
 export function isTransient(error: unknown): boolean;
 /**
+ * Reports whether an error, or one that has led to it, shows that the process lacks memory or descriptors.
+ * @param {unknown} error
+ */
+export function isExhaustion(error: unknown): boolean;
+/**
  * Returns an error's type and location. Its text is left out, because a summary may be published.
  * @param {unknown} error
  */
