@@ -335,7 +335,7 @@ func TestSalvageTakesAFixedNumberOfStatementsPerLostRecord(t *testing.T) {
 	statements := 0
 	n.before = func(string) error { statements++; return nil }
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := salvage.Repair(ctx, tx)
+		_, err := salvage.Repair(ctx, tx, &sqlite.LeftOut{})
 		return err
 	})
 	if records := n.value("SELECT count(*) FROM outbox"); records != fmt.Sprint(runs) || statements > 20*runs {

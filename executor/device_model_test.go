@@ -15,7 +15,9 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/admin"
+	"postrider/executor/internal/salvage"
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
@@ -50,6 +52,7 @@ type queueModel struct {
 	machine  *testkit.Clock
 	boxes    []*outbox.Outbox // the uplink's, and the device broker's if there is one
 	messages []*queuedMessage
+	switched bool // the device broker was added or removed
 }
 
 func newQueueModel(t *testing.T, failures tester, deviceBroker bool) *queueModel {
@@ -234,6 +237,26 @@ func (m *queueModel) rewindTo(run string, to int64) {
 	m.settle()
 }
 
+// rebuildDeviceMessages does what a salvage does with a damaged table device_message.
+func (m *queueModel) rebuildDeviceMessages() {
+	m.exec("DELETE FROM device_message")
+	m.write(func(ctx context.Context, tx *sqlite.Tx) error {
+		_, err := salvage.Repair(ctx, tx, &sqlite.LeftOut{Tables: map[string]bool{"device_message": true}})
+		return err
+	})
+
+	// The salvage clears the links to deleted records, which checkStructure expects to dangle.
+	m.exec("UPDATE outbox SET prev_id = -1 WHERE prev_id IS NULL AND lsn > (SELECT fork_lsn + 1 FROM branch WHERE id = branch)")
+	m.exec("UPDATE branch SET tail_id = -1 WHERE tail_id = 0 AND head_lsn > fork_lsn")
+
+	// Nothing else tells which broker an abandoned message was for. It is not sent in either case.
+	for _, l := range m.list(outbox.States...) {
+		if i, err := strconv.Atoi(l.Destination); err == nil && m.messages[i].abandoned && m.switched {
+			m.messages[i].state = l.State
+		}
+	}
+}
+
 func (m *queueModel) age() {
 	for range 3 {
 		m.machine.Advance(2 * time.Hour)
@@ -339,8 +362,9 @@ func TestBothQueuesAgreeWithTheirModel(t *testing.T) {
 				}
 			},
 			"restore":       func(*rapid.T) { m.renewAfterRollback() },
+			"salvage":       func(*rapid.T) { m.rebuildDeviceMessages() },
 			"retention":     func(*rapid.T) { m.age() },
-			"switch broker": func(*rapid.T) { m.route(len(m.boxes) == 1) },
+			"switch broker": func(*rapid.T) { m.switched = true; m.route(len(m.boxes) == 1) },
 		}
 
 		// Each round does every action once, so that few cases cover their combinations.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // zeroLeaf zeroes a leaf page in the middle of a table, in a closed database.
@@ -99,7 +100,7 @@ func TestSalvageUpgradesItsCopy(t *testing.T) {
 	withSQL(tenPagesOfRecords)(t, path)
 	zeroLeaf(t, path, "outbox")
 	var records int64
-	_, err := Salvage(t.Context(), path, filepath.Join(dir, "salvaged.db"), func(ctx context.Context, tx *Tx) error {
+	_, err := Salvage(t.Context(), path, filepath.Join(dir, "salvaged.db"), func(ctx context.Context, tx *Tx, _ *LeftOut) error {
 		return tx.Get(ctx, "SELECT count(*) FROM outbox WHERE branch = 99 AND id <= (SELECT unchecked_id FROM meta)", nil, &records)
 	}, nil)
 	if err != nil || records != 9 {
@@ -118,7 +119,7 @@ func TestSalvageKeepsEveryResponseOrFails(t *testing.T) {
 	withSQL(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10)
 		INSERT INTO response SELECT i, randomblob(32), 0, 200, zeroblob(3000) FROM n`)(t, path)
 
-	if _, err := Salvage(t.Context(), path, salvaged, func(context.Context, *Tx) error { return nil }, nil); err != nil {
+	if _, err := Salvage(t.Context(), path, salvaged, func(context.Context, *Tx, *LeftOut) error { return nil }, nil); err != nil {
 		t.Fatal(err)
 	}
 	if _, rows := dumpDatabase(t, salvaged); len(strings.Fields(rows["response.id"])) != 10 {
@@ -126,7 +127,7 @@ func TestSalvageKeepsEveryResponseOrFails(t *testing.T) {
 	}
 
 	zeroLeaf(t, path, "response")
-	_, err := Salvage(t.Context(), path, newPath(t), func(context.Context, *Tx) error { return nil }, nil)
+	_, err := Salvage(t.Context(), path, newPath(t), func(context.Context, *Tx, *LeftOut) error { return nil }, nil)
 	if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "table response") {
 		t.Errorf("got %v, want an error that names the damaged table", err)
 	}
@@ -146,7 +147,7 @@ func TestSalvageLeavesOutADamagedSetup(t *testing.T) {
 		zeroLeaf(t, path, table)
 
 		var rows int64
-		_, err := Salvage(t.Context(), path, newPath(t), func(ctx context.Context, tx *Tx) error {
+		_, err := Salvage(t.Context(), path, newPath(t), func(ctx context.Context, tx *Tx, _ *LeftOut) error {
 			return tx.Get(ctx, "SELECT count(*) FROM "+table, nil, &rows)
 		}, nil)
 		if err != nil || rows != 0 {
@@ -170,5 +171,26 @@ func TestRevisionOfADamagedInboxBlocksNoWrite(t *testing.T) {
 	defer s.Close()
 	if got := s.Downtime().RecordExpiryUS(1, 3*day); got != 2*day {
 		t.Errorf("a record expires at %d, want %d", got, 2*day)
+	}
+}
+
+// On an old node, millions of IDs that retention has deleted can lead to one page.
+func TestSalvageSkipsDeletedIDsAtADamagedPage(t *testing.T) {
+	t.Parallel()
+	path := newPath(t)
+	oldFile(t, path, "node", 13, false)
+	withSQL(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10)
+		INSERT INTO audit (id, at_us, action, subject)
+		SELECT iif(i < 3, i, 5000000 + i), 0, 'a', hex(zeroblob((SELECT page_size / 3 FROM pragma_page_size))) FROM n`)(t, path)
+	zeroLeaf(t, path, "audit")
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var rows int64
+	_, err := Salvage(ctx, path, newPath(t), func(ctx context.Context, tx *Tx, _ *LeftOut) error {
+		return tx.Get(ctx, "SELECT count(*) FROM audit", nil, &rows)
+	}, nil)
+	if err != nil || rows != 9 {
+		t.Errorf("the copy has %d rows, want 9; error %v", rows, err)
 	}
 }

@@ -6,44 +6,39 @@ import (
 	"errors"
 	"fmt"
 	"os"
-
-	lib "modernc.org/sqlite/lib"
+	"slices"
+	"strings"
 )
 
-// Salvage is like Backup, for a damaged node database. It leaves out the rows of the tables outbox and checkpoint that cannot
-// be read, and rebuilds all indexes. It then upgrades the copy if necessary, and runs repair on it, which must replace the
-// missing rows. The tables setup and rule_count, which only postrider status needs, become empty if they are damaged.
-// Damage in any other table is an error.
+// LeftOut describes the rows that Salvage could not read.
+type LeftOut struct {
+	Tables map[string]bool // the tables that may have lost rows
+	IDs    [][]any         // the keys of the lost rows of table seen, as far as its index has them
+	Old    Querier         // the damaged database, whose indexes may still list the lost rows
+}
+
+// Repair makes a salvaged copy consistent again.
+type Repair func(ctx context.Context, tx *Tx, left *LeftOut) error
+
+// Salvage is like Backup, for a damaged node database. It leaves out the unreadable rows of the tables that copyTable
+// names, and rebuilds all indexes. It then upgrades the copy if necessary, and runs repair on it. Damage in any other table
+// is an error.
 //
 // The database is not modified. Salvage cannot read it in one snapshot, so it fails with ErrLocked while a node or relay
 // is running, and with ErrBusy if another process writes meanwhile.
-func Salvage(ctx context.Context, path, to string, repair Unit, progress func(done, total int64)) (BackupInfo, error) {
-	return backup(ctx, path, to, progress, fileOps{sync: syncFile, link: os.Link, copy: func(ctx context.Context, from, to string) (err error) {
-		schema := NodeSchema("", to)
-		unlock, err := takeLocks(from, schema.Locks, "salvaging the database")
-		defer func() { err = errors.Join(err, unlock()) }()
-		if err != nil {
-			return err
-		}
-		if err := copyReadable(ctx, from, to, schema); err != nil {
-			return err
-		}
-		schema.Begin, schema.Locks = nil, nil // a backup has no epoch file and no lock files
-		s, err := Open(ctx, to, schema, Options{})
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(s.Write(ctx, repair), s.Close()); err != nil {
-			return err
-		}
-		db := openPool(dsn(to, "rw", ""), 1)
-		_, err = db.ExecContext(ctx, "PRAGMA journal_mode = DELETE") // see copyDatabase
-		return errors.Join(err, db.Close())
-	}})
+func Salvage(ctx context.Context, path, to string, repair Repair, progress func(done, total int64)) (BackupInfo, error) {
+	salvage := func(ctx context.Context, from, to string) error { return salvageDatabase(ctx, from, to, repair) }
+	return backup(ctx, path, to, progress, fileOps{sync: syncFile, link: os.Link, copy: salvage})
 }
 
-// copyReadable copies the schema and the readable rows of a database into an empty file.
-func copyReadable(ctx context.Context, from, to string, schema Schema) error {
+func salvageDatabase(ctx context.Context, from, to string, repair Repair) (err error) {
+	schema := NodeSchema("", to)
+	unlock, err := takeLocks(from, schema.Locks, "salvaging the database")
+	defer func() { err = errors.Join(err, unlock()) }()
+	if err != nil {
+		return err
+	}
+
 	source := openPool(dsn(from, "ro", "&_busy_timeout=5000"), 1)
 	defer source.Close()
 	old, err := source.Conn(ctx)
@@ -51,9 +46,35 @@ func copyReadable(ctx context.Context, from, to string, schema Schema) error {
 		return err
 	}
 	defer old.Close()
+
+	left := &LeftOut{Tables: map[string]bool{}, Old: old}
+	if err := copyReadable(ctx, old, from, to, schema, left); err != nil {
+		return err
+	}
+
+	schema.Begin, schema.Locks = nil, nil // a backup has no epoch file and no lock files
+	s, err := Open(ctx, to, schema, Options{})
+	if err != nil {
+		return err
+	}
+	err = s.Write(ctx, func(ctx context.Context, tx *Tx) error { return repair(ctx, tx, left) })
+	if err := errors.Join(err, s.Close()); err != nil {
+		return err
+	}
+
+	db := openPool(dsn(to, "rw", ""), 1)
+	_, err = db.ExecContext(ctx, "PRAGMA journal_mode = DELETE") // see copyDatabase
+	return errors.Join(err, db.Close())
+}
+
+// copyReadable copies the schema and the readable rows of a database into an empty file.
+func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Schema, left *LeftOut) error {
 	objects, err := readObjects(ctx, old)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(objects, func(o schemaObject) bool { return strings.Contains(o.sql, "\x00") }) {
+		return fmt.Errorf("%w: the schema is incomplete", ErrDamaged) // the rest of a view may still be valid SQL
 	}
 	var version int
 	if err := old.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
@@ -82,18 +103,14 @@ func copyReadable(ctx context.Context, from, to string, schema Schema) error {
 	}
 	exec("ATTACH ? AS old", dsn(from, "ro", ""))
 	exec("INSERT INTO main.meta SELECT * FROM old.meta")
+	exec("SELECT count(*) FROM old.sqlite_sequence") // or copyByID would blame its own table
+	c := rowCopier{conn: conn, left: left}
 	for _, o := range objects {
-		switch {
-		case err != nil || o.kind != "table" || o.name == "meta":
-		case o.name == "outbox" || o.name == "checkpoint":
-			err = copyByID(ctx, conn, o.name)
-		default: // the WHERE clause keeps SQLite from copying the old indexes
-			exec("INSERT INTO main." + o.quoted() + " SELECT * FROM old." + o.quoted() + " NOT INDEXED WHERE true")
-			if isBadRow(err) && (o.name == "setup" || o.name == "rule_count") {
-				err = nil // the failed statement has left the table empty
-			} else if isBadRow(err) {
-				return fmt.Errorf("%w: table %s cannot be salvaged: %w", ErrDamaged, o.name, err)
-			}
+		if err != nil || o.kind != "table" || o.name == "meta" {
+			continue
+		}
+		if err = c.copyTable(ctx, o); isBadRow(err) {
+			return fmt.Errorf("%w: table %s cannot be salvaged: %w", ErrDamaged, o.name, err)
 		}
 	}
 	exec("DELETE FROM main.sqlite_sequence; INSERT INTO main.sqlite_sequence SELECT * FROM old.sqlite_sequence")
@@ -109,54 +126,10 @@ func copyReadable(ctx context.Context, from, to string, schema Schema) error {
 	switch {
 	case IsDiskFull(err):
 		return fmt.Errorf("%w: %w", ErrFull, err)
+	case isBadRow(err) && !IsDamage(err):
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	case err == nil && !unchanged:
 		return fmt.Errorf("%w: it was written during the salvage", ErrBusy)
 	}
 	return err
-}
-
-// isBadRow reports whether a copy failed because a row is unreadable, or has values that its table does not allow.
-func isBadRow(err error) bool {
-	return IsDamage(err) || IsConstraint(err) || resultCode(err)&0xff == lib.SQLITE_TOOBIG
-}
-
-// salvageChunk is the number of IDs that copyByID tries at once.
-const salvageChunk = 4096
-
-// copyByID copies the readable rows of an AUTOINCREMENT table. It looks up each ID, because a scan ends at a damaged page, and
-// may end early without an error at a damaged ID.
-func copyByID(ctx context.Context, conn *sql.Conn, table string) error {
-	var last int64
-	if err := conn.QueryRowContext(ctx, "SELECT COALESCE((SELECT seq FROM old.sqlite_sequence WHERE name = ?), 0)", table).Scan(&last); err != nil {
-		return err
-	}
-	for lo := int64(1); lo <= last; lo += salvageChunk {
-		// Skip the IDs that retention has deleted, if the next row is found both by a search and by its own ID.
-		var next int64
-		err := conn.QueryRowContext(ctx, "SELECT id FROM old."+table+" WHERE id = (SELECT min(id) FROM old."+table+" WHERE id >= ?)", lo).Scan(&next)
-		if err == nil && next > lo && next <= last {
-			lo = next
-		}
-		if err := copyIDs(ctx, conn, table, lo, min(lo+salvageChunk-1, last)); err != nil {
-			return fmt.Errorf("copy table %s: %w", table, err)
-		}
-	}
-	return nil
-}
-
-// copyIDs copies the rows with IDs from lo to hi. If one is bad, it halves the range until only that row is left out.
-func copyIDs(ctx context.Context, conn *sql.Conn, table string, lo, hi int64) error {
-	_, err := conn.ExecContext(ctx, `WITH RECURSIVE ids (n) AS (SELECT ?1 UNION ALL SELECT n + 1 FROM ids WHERE n < ?2)
-		INSERT INTO main.`+table+" SELECT t.* FROM ids CROSS JOIN old."+table+" t ON t.id = n", lo, hi)
-	if !isBadRow(err) {
-		return err
-	}
-	if lo == hi {
-		return nil
-	}
-	middle := lo + (hi-lo)/2
-	if err := copyIDs(ctx, conn, table, lo, middle); err != nil {
-		return err
-	}
-	return copyIDs(ctx, conn, table, middle+1, hi)
 }

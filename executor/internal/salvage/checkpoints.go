@@ -3,6 +3,7 @@ package salvage
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/runstate"
@@ -88,37 +89,48 @@ func replaceCheckpoints(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 	return gaps, execAll(ctx, tx, chain.Steps.Relink(), relinkHeads)
 }
 
-// openRun is a run that is neither done nor failed.
-type openRun struct {
-	name                     string
-	id, step, oldest, branch int64
+// liveHead is the last step of a run.
+type liveHead struct {
+	Loss
+	id, oldest, branch int64
+	open               bool // the run is neither done nor failed
 }
 
-// endStatelessRuns ends each run as failed that has no readable state to continue from or rewind to. It could otherwise
-// neither take a step nor be removed.
-func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err error) {
-	runs, err := sqlite.All(ctx, tx, "list runs", `SELECT r.tenant || '/' || r.name, r.id, b.head_step, r.oldest, b.id
+// checkStates adds the runs to the report whose last state is unreadable, if it does not list their steps yet. It
+// ends each run as failed that has no readable state to continue from or rewind to. That run could otherwise neither take a
+// step nor be removed.
+func (report *Report) checkStates(ctx context.Context, tx *sqlite.Tx) error {
+	runs, err := sqlite.All(ctx, tx, "list runs",
+		`SELECT r.tenant, r.name, b.ulid, b.head_step, r.id, r.oldest, b.id, r.status NOT IN ('done', 'failed')
 		FROM run r
 		JOIN branch b ON b.id = r.live
-		WHERE r.name <> ? AND r.status NOT IN ('done', 'failed')`,
-		[]any{record.NodeRun}, func(r *openRun) []any { return []any{&r.name, &r.id, &r.step, &r.oldest, &r.branch} })
+		WHERE r.name <> ?`,
+		[]any{record.NodeRun}, func(r *liveHead) []any {
+			return []any{&r.Tenant, &r.Run, &r.Branch, &r.To, &r.id, &r.oldest, &r.branch, &r.open}
+		})
 	if err != nil {
-		return nil, err
+		return err
 	}
 
 	for _, r := range runs {
-		readable, err := history.LastReadable(ctx, tx, r.branch, r.step, r.oldest)
+		readable, err := history.LastReadable(ctx, tx, r.branch, r.To, r.oldest)
 		if err != nil {
-			return nil, fmt.Errorf("check states of run %s: %w", r.name, err)
+			return fmt.Errorf("check states of run %s: %w", r.Run, err)
 		}
-		if readable >= 0 {
+
+		r.What, r.From = "steps", max(readable+1, r.oldest)
+		isNamed := func(l Loss) bool { return l.What == r.What && l.Tenant == r.Tenant && l.Run == r.Run }
+		if readable < r.To && !slices.ContainsFunc(report.Lost, isNamed) {
+			report.Lost = append(report.Lost, r.Loss)
+		}
+		if readable >= 0 || !r.open {
 			continue
 		}
 
 		if err := runstate.Abandon(ctx, tx, r.id, "every state of the run was lost in a damaged database"); err != nil {
-			return nil, fmt.Errorf("check states of run %s: %w", r.name, err)
+			return fmt.Errorf("check states of run %s: %w", r.Run, err)
 		}
-		ended = append(ended, r.name)
+		report.Ended = append(report.Ended, r.Tenant+"/"+r.Run)
 	}
-	return ended, nil
+	return nil
 }

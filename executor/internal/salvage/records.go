@@ -35,7 +35,7 @@ var wantedRecords = `SELECT id, max(fork_lsn, gone_lsn), head_lsn
 	WHERE p.lsn <= b.gone_lsn
 	GROUP BY b.id, ` + chain.CeilSQL("p.lsn")
 
-func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
+func replaceRecords(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) ([]gap, error) {
 	gaps, err := findGaps(ctx, tx, "outbox", "lsn", wantedRecords)
 	if err != nil {
 		return nil, err
@@ -44,8 +44,19 @@ func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 	for i := range gaps {
 		g := &gaps[i]
 		g.What = "records"
-		if err := fillRecordGap(ctx, tx, g); err != nil {
-			return nil, fmt.Errorf("replace records %d to %d of branch %s: %w", g.From, g.To, g.Branch, err)
+		for n, id := range g.ids {
+			if err := replaceRecord(ctx, tx, g.branch, g.From+int64(n), id); err != nil {
+				return nil, fmt.Errorf("replace records %d to %d of branch %s: %w", g.From, g.To, g.Branch, err)
+			}
+		}
+	}
+
+	if err := rebuildDelivery(ctx, tx, left); err != nil {
+		return nil, err
+	}
+	for i := range gaps {
+		if err := countUnshipped(ctx, tx, &gaps[i]); err != nil {
+			return nil, fmt.Errorf("count lost pending records: %w", err)
 		}
 	}
 
@@ -56,9 +67,9 @@ func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 				)`)
 }
 
-// fillRecordGap stores the placeholders of a gap, and sets g.Unshipped.
-func fillRecordGap(ctx context.Context, tx *sqlite.Tx, g *gap) error {
-	err := tx.Get(ctx, `SELECT max(0, min(?3, b.exportable) - max(?2 - 1, b.shipped)) + (
+// countUnshipped sets g.Unshipped.
+func countUnshipped(ctx context.Context, tx *sqlite.Tx, g *gap) error {
+	return tx.Get(ctx, `SELECT max(0, min(?3, b.exportable) - max(?2 - 1, b.shipped)) + (
 			SELECT COALESCE(sum((m.lsn > q.shipped) - (m.lsn > b.shipped)), 0)
 			FROM device_message m
 			JOIN device_queue q ON q.id = m.branch
@@ -67,16 +78,6 @@ func fillRecordGap(ctx context.Context, tx *sqlite.Tx, g *gap) error {
 		FROM branch b
 		WHERE b.id = ?1`,
 		[]any{g.branch, g.From, g.To}, &g.Unshipped)
-	if err != nil {
-		return err
-	}
-
-	for n, id := range g.ids {
-		if err := replaceRecord(ctx, tx, g.branch, g.From+int64(n), id); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // neighborsQuery derives what it can about the lost record ?2 of branch ?1 from the rows around it. c is the checkpoint

@@ -1,13 +1,24 @@
-// Package salvage makes a salvaged copy of a node database consistent again. sqlite.Salvage has left out the records
-// and checkpoints that were unreadable. This package puts a placeholder at each of their positions, so that LSNs and
-// steps have no gaps, and reports the losses.
+// Package salvage makes a salvaged copy of a node database consistent again, and reports the losses. sqlite.Salvage has
+// left out the rows that were unreadable.
+//
+//	Lost                            Repair                                              File
+//	records, checkpoints            placeholders, so that LSNs and steps have no gaps   records.go, checkpoints.go
+//	pending inputs, calls           their runs are named, and stop waiting for them     work.go
+//	input IDs                       rebuilt from the inputs that are left               ids.go
+//	device_message, ship_log        rebuilt from the records and branches               delivery.go
+//	consumed inputs, ended calls    none
+//
+// The last row cannot make the node repeat a call. Package restored reads such rows only to recognize what has happened since
+// the last restore, and a salvaged copy is restored before it is used.
 package salvage
 
 import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
@@ -33,11 +44,52 @@ type gap struct {
 	ids    []int64 // the IDs of the placeholders
 }
 
-// Repair replaces the missing and changed rows. It returns the losses, and the runs that it ended because none of their
-// states is left, as tenant/run.
-func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, err error) {
+// Report lists the losses.
+type Report struct {
+	Lost   []Loss
+	Work   []Work
+	Ended  []string // the runs that were ended because none of their states is left, as tenant/run
+	Tables []string // the tables that were damaged
+}
+
+// Repair replaces the missing and changed rows.
+func Repair(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) (report Report, err error) {
+	if err := deleteZeroed(ctx, tx, left); err != nil {
+		return Report{}, err
+	}
+	lost, err := findLostWork(ctx, tx, left)
+	if err != nil {
+		return Report{}, err
+	}
+	if err := rememberIDs(ctx, tx, left.IDs); err != nil {
+		return Report{}, err
+	}
+	if err := freeIDs(ctx, tx, lost); err != nil {
+		return Report{}, err
+	}
+
+	// A change of a run's state may append an event, so the history must be complete first.
+	if report.Lost, err = repairHistory(ctx, tx, left); err != nil {
+		return Report{}, err
+	}
+	if report.Work, err = releaseRuns(ctx, tx, lost); err != nil {
+		return Report{}, err
+	}
+	if err := report.checkStates(ctx, tx); err != nil {
+		return Report{}, err
+	}
+	if err := runstate.WakePostponed(ctx, tx); err != nil {
+		return Report{}, err
+	}
+
+	report.Tables = slices.Sorted(maps.Keys(left.Tables))
+	return report, report.audit(ctx, tx)
+}
+
+// repairHistory replaces the missing records and checkpoints.
+func repairHistory(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) (lost []Loss, err error) {
 	if err := outbox.DeleteChanged(ctx, tx); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	err = execAll(ctx, tx,
@@ -54,40 +106,51 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 			WHERE base_id NOT IN (SELECT id FROM checkpoint)`,
 		"DELETE FROM damage WHERE lsn <> 0")
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
-	records, err := replaceRecords(ctx, tx)
+	records, err := replaceRecords(ctx, tx, left)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	steps, err := replaceCheckpoints(ctx, tx)
 	if err != nil {
-		return nil, nil, err
-	}
-
-	if ended, err = endStatelessRuns(ctx, tx); err != nil {
-		return nil, nil, err
-	}
-	if err := runstate.WakePostponed(ctx, tx); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	for _, g := range append(records, steps...) {
 		lost = append(lost, g.Loss)
-		_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, 'salvage', ?, ?)",
-			tx.NowUS, g.Tenant+"/"+g.Run, fmt.Sprintf("lost %s %d to %d of branch %s", g.What, g.From, g.To, g.Branch))
-		if err != nil {
-			return nil, nil, fmt.Errorf("audit salvage: %w", err)
-		}
 	}
-
-	return lost, ended, execAll(ctx, tx,
+	return lost, execAll(ctx, tx,
 		"DROP INDEX salvage_record",
 		"DROP INDEX salvage_record_step",
 		"DROP INDEX salvage_step",
 		"DROP INDEX salvage_step_lsn",
 		"DROP INDEX salvage_input")
+}
+
+// audit adds the losses to the audit log.
+func (report *Report) audit(ctx context.Context, tx *sqlite.Tx) error {
+	var entries [][2]string
+	for _, l := range report.Lost {
+		detail := fmt.Sprintf("lost %s %d to %d of branch %s", l.What, l.From, l.To, l.Branch)
+		entries = append(entries, [2]string{l.Tenant + "/" + l.Run, detail})
+	}
+	for _, w := range report.Work {
+		entries = append(entries, [2]string{w.Tenant + "/" + w.Run, fmt.Sprintf("lost pending work: %s (%d)", w.What, w.Count)})
+	}
+	if len(report.Tables) > 0 {
+		entries = append(entries, [2]string{"database", "damaged tables: " + strings.Join(report.Tables, ", ")})
+	}
+
+	for _, e := range entries {
+		_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, 'salvage', ?, ?)",
+			tx.NowUS, e[0], e[1])
+		if err != nil {
+			return fmt.Errorf("audit salvage: %w", err)
+		}
+	}
+	return nil
 }
 
 func execAll(ctx context.Context, tx *sqlite.Tx, statements ...string) error {

@@ -114,7 +114,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/salvage": {
 		"executor/internal/history", "executor/internal/runstate", "internal/record", "internal/sqlite",
-		"internal/sqlite/chain", "outbox",
+		"internal/sqlite/chain", "outbox", "executor/internal/callorder", "executor/internal/inbox",
 	},
 	"executor/internal/ticker": {
 		"executor/internal/inbox", "internal/record", "internal/schedule", "internal/setup", "internal/sqlite",

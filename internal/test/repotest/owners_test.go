@@ -85,12 +85,13 @@ func TestOnlyInputstateWritesTheInbox(t *testing.T) {
 		"executor/admin/rewind.go": "due_us", // an injected input goes first
 
 		// Deletion.
-		inbox + "order_release.go":       "DELETE",                         // a released command arrives anew
-		inbox + "skip.go":                "DELETE UPDATE",                  // the newer input inherits waited_us
-		retention + "inputs.go":          "DELETE",                         // ended inputs
-		retention + "dead_letters.go":    "DELETE reason",                  // the first one counts its deleted repeats
-		retention + "sweep.go":           "DELETE ended_us outcome reason", // withdrawn defers the deletion
-		"executor/admin/rewind_inbox.go": "DELETE",                         // inputs of abandoned steps
+		inbox + "order_release.go":          "DELETE",                         // a released command arrives anew
+		inbox + "skip.go":                   "DELETE UPDATE",                  // the newer input inherits waited_us
+		retention + "inputs.go":             "DELETE",                         // ended inputs
+		retention + "dead_letters.go":       "DELETE reason",                  // the first one counts its deleted repeats
+		retention + "sweep.go":              "DELETE ended_us outcome reason", // withdrawn defers the deletion
+		"executor/admin/rewind_inbox.go":    "DELETE",                         // inputs of abandoned steps
+		"executor/internal/salvage/work.go": "DELETE",                         // inputs with zeroed data
 
 		// Clock correction moves only times.
 		inbox + "timers.go":           "UPDATE",
