@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -84,6 +85,10 @@ func (e *Executor) scheduleAgent(
 		}
 		if next == mayTimeOut {
 			slow = append(slow, r)
+			continue
+		}
+		if next == precedesTimer {
+			slow = slices.Insert(slow, 0, r)
 			continue
 		}
 

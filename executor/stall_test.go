@@ -308,3 +308,22 @@ func TestTimersAndCancellationsOfHangingRunsDoNotWaitForEachOther(t *testing.T) 
 		n.wantValue("SELECT count(*) FROM inbox WHERE source = 'cancel' AND consumed_step IS NOT NULL", "1")
 	})
 }
+
+// The result of the call that has opened a valve arrives behind the reports, and ahead of the timer.
+func TestInputBetweenStalledMessagesAndATimerDoesNotWaitForAllHangingRuns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const runs = 8
+		d := &driver{slots: 2}
+		n, _ := startDriver(t, d, unattendedDrivers())
+		due := time.Now().Add(20 * time.Minute)
+		n.openValve("a", "r", "20m")
+		n.report("a", "r", append(hangingReports(12), "level=1")...)
+		for i := range runs {
+			n.report("a", fmt.Sprint("other", i), hangingReports(12)...)
+		}
+
+		advance(23 * time.Minute)
+		d.mustFinish(t, "r close", due, 2)
+	})
+}

@@ -47,6 +47,7 @@ func stepKindOf(topic, inputType string) stepKind {
 type runTimeouts struct {
 	inARow      map[stepKind]int
 	lastStep    bool  // has timed out
+	cleared     bool  // since that step, messages were refused for the sake of a timer
 	timerFromUS int64 // no timer is due before this steady time, so a long queue is searched only once
 	at          time.Time
 }
@@ -126,6 +127,7 @@ type outlook int
 const (
 	ordinaryStep outlook = iota
 	mayTimeOut
+	precedesTimer // may time out too, but goes first because the run has a due timer
 	undecided // the run's worker or queue is changing, and another scan follows
 )
 
@@ -152,15 +154,21 @@ func (e *Executor) assess(ctx context.Context, run int64, agentName string) (out
 			return ordinaryStep, err
 		}
 		if timer != 0 {
+			r.cleared = true
 			return e.refuseStalled(ctx, run, agentName, timer, next.Topic)
 		}
 		r.timerFromUS = nowUS - timerOverlap.Microseconds()
 	}
 
-	if inARow > 0 || r.lastStep && !next.Urgent {
+	switch {
+	case inARow > 0:
 		return mayTimeOut, nil
+	case !r.lastStep || next.Urgent:
+		return ordinaryStep, nil
+	case r.cleared:
+		return precedesTimer, nil
 	}
-	return ordinaryStep, nil
+	return mayTimeOut, nil
 }
 
 // refuseStalled makes dead letters of the messages on a topic that are ahead of a timer, and reports that as a failure.

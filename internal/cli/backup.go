@@ -33,7 +33,7 @@ Do not copy the database in any other way while a process has it open. Do not st
 postrider restore first.
 
 A backup fails if the database is damaged. With --salvage, it keeps everything that is readable instead, and lists the
-records and steps that are lost. A lost event becomes a mark. The node must be stopped for this (exit code 4).`,
+records, steps and pending work that are lost. A lost event becomes a mark. The node must be stopped for this (exit code 4).`,
 		Example: "  postrider backup /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n" +
 			"  postrider backup /mnt/usb/postrider --keep 7 --same-disk=false",
 		Args: a.rejectFlags(a.args(1, "FILE"), "tenant"),
