@@ -45,7 +45,9 @@ type pool struct {
 	quick     atomic.Bool  // the last step with an input was fast enough to hold a transaction for
 	waitingUS atomic.Int64 // wake time of the first due run that the last scan could not start; 0: none
 	outage    outage
-	slow      *slowLane
+
+	slow       *slowLane
+	overtaking int64 // the part of active that startNewest has started; guarded likewise
 }
 
 // newPool returns the pool for an agent, given the total numbers of workers and agents. An agent can limit its

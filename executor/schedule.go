@@ -69,6 +69,9 @@ func (e *Executor) scheduleAgent(
 	ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup,
 ) (time.Duration, error) {
 	p.adapt()
+	if err := e.startNewest(ctx, steps, name, p, wg); err != nil {
+		return 0, err
+	}
 	due, delay, err := e.dueRuns(ctx, name, p)
 	if err != nil {
 		return 0, err

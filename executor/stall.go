@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"postrider/internal/sqlite"
 )
 
 // slowLane limits the steps that may time out again, so that they leave a process for the others. The agents of an app
@@ -20,7 +23,9 @@ type slowLane struct {
 	// single process, those runs would otherwise wait for a timeout of every hanging run.
 	freedUS atomic.Int64
 
-	stalledUntil atomic.Pointer[time.Time] // a further timeout is expected by then; nil: there has been none
+	stalled   window // a step has timed out recently
+	oneRun    window // so has a run for its first time
+	spreading window // so have several runs
 }
 
 // sharing is an agent whose processes also serve the other agents that return the same value.
@@ -38,19 +43,45 @@ func (e *Executor) shareSlowLanes() {
 	}
 }
 
-func (l *slowLane) noteTimeout(took time.Duration) {
-	l.stalledUntil.Store(new(time.Now().Add(2 * took)))
+// window is a period that ends at a given time. The zero value has ended.
+type window struct{ end atomic.Pointer[time.Time] }
+
+func (w *window) extend(d time.Duration) { w.end.Store(new(time.Now().Add(d))) }
+
+func (w *window) isOpen() bool {
+	end := w.end.Load()
+	return end != nil && time.Now().Before(*end)
 }
 
-func (l *slowLane) stalled() bool {
-	until := l.stalledUntil.Load()
-	return until != nil && time.Now().Before(*until)
+// noteTimeout records a timeout. If the cause lasts, another will follow within twice its duration. first says that the
+// run had none before.
+func (l *slowLane) noteTimeout(took time.Duration, first bool) {
+	l.stalled.extend(2 * took)
+	if !first {
+		return
+	}
+
+	if l.oneRun.isOpen() {
+		l.spreading.extend(2 * took)
+	}
+	l.oneRun.extend(2 * took)
 }
 
-// admitsSlowStep reports whether a slot and a worker stay free beside one more step that may time out. One such step
-// is always admitted. The caller holds e.mu.
-func (e *Executor) admitsSlowStep(p *pool) bool {
-	return p.slow.active == 0 || p.slow.active+1 < p.slots.Load() && e.spareWorkers(p) > 1
+// keepsSlotForNewest reports whether one slot belongs to startNewest.
+func (p *pool) keepsSlotForNewest() bool { return p.slow.spreading.isOpen() && p.slots.Load() > 1 }
+
+// admitsInStall reports whether a worker leaves the slots free that timeouts call for. The caller holds e.mu.
+func (e *Executor) admitsInStall(w *worker) bool {
+	p := w.pool
+	if w.overtakes {
+		return p.overtaking == 0
+	}
+	if p.keepsSlotForNewest() && p.active-p.overtaking+1 >= p.slots.Load() {
+		return false
+	}
+
+	// One step that may time out is always admitted. Beside any further one, a slot and a worker must stay free.
+	return !w.slow || p.slow.active == 0 || p.slow.active+1 < p.slots.Load() && e.spareWorkers(p) > 1
 }
 
 // dueRun is a run that the scheduler has found.
@@ -64,11 +95,35 @@ func (e *Executor) startSlow(steps context.Context, runs []dueRun, p *pool, wg *
 	return runs
 }
 
+const newestQuery = `SELECT id
+	FROM run
+	WHERE agent = ? AND status IN ('ready', 'waiting') AND wake_us <= ?
+	ORDER BY wake_us DESC, id DESC`
+
+// startNewest gives one slot to the run that became due last, while one run after another starts to hang. Nothing limits
+// those runs before their first timeouts, so a later run would wait for all of them. The other slots keep the order, so
+// that no run starves.
+func (e *Executor) startNewest(ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup) error {
+	if !p.keepsSlotForNewest() || e.reserve.low() {
+		return nil
+	}
+
+	return sqlite.EachRow(ctx, e.store, "find the newest due run of agent "+name, newestQuery,
+		[]any{name, e.store.SteadyUS()}, func(rows *sql.Rows) error {
+			var run int64
+			if err := rows.Scan(&run); err != nil || e.timeouts.of(run) != nil {
+				return err
+			}
+			e.start(steps, &worker{run: run, pool: p, overtakes: true}, wg)
+			return sqlite.SkipRest
+		})
+}
+
 // Stalls describes the agents whose due runs wait behind steps that time out. It returns "" if there are none.
 func (e *Executor) Stalls() string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(e.pools)) {
-		if p := e.pools[name]; p.slow.stalled() && p.waitingUS.Load() != 0 {
+		if p := e.pools[name]; p.slow.stalled.isOpen() && p.waitingUS.Load() != 0 {
 			waited := time.Duration(e.store.SteadyUS()-p.waitingUS.Load()) * time.Microsecond
 			all = append(all, fmt.Sprintf("agent %s: steps are timing out, and a due run has waited %s for its turn",
 				name, waited.Round(time.Second)))

@@ -327,3 +327,29 @@ func TestInputBetweenStalledMessagesAndATimerDoesNotWaitForAllHangingRuns(t *tes
 		d.mustFinish(t, "r close", due, 2)
 	})
 }
+
+func TestLaterRunsDoNotWaitForTheFirstTimeoutOfEveryHangingRun(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := &driver{slots: 2}
+		n, _ := startDriver(t, d, unattendedDrivers())
+		first := time.Now()
+		for i := range 20 {
+			n.report("a", fmt.Sprint("r", i), hangingReports(2)...)
+			if advance(10 * time.Millisecond); i == 3 {
+				n.report("a", "early", "lamp=on")
+			}
+		}
+
+		for round := range 3 {
+			begin := time.Now()
+			n.report("a", "hall", fmt.Sprint("lamp=", round))
+			n.report("a", "porch", fmt.Sprint("lamp=", round))
+			advance(stepTimeout + 7*time.Second)
+			d.mustFinish(t, fmt.Sprint("hall ", round), begin, 1)
+			d.mustFinish(t, fmt.Sprint("porch ", round), begin, 1)
+		}
+		advance(stepTimeout)
+		d.mustFinish(t, "early on", first, 3)
+	})
+}

@@ -24,7 +24,7 @@ func (e *Executor) start(steps context.Context, w *worker, wg *sync.WaitGroup) b
 
 	p := w.pool
 	w.isolated = e.isolation.active
-	if !e.hasCapacity(p) || w.slow && !e.admitsSlowStep(p) || !p.outage.admit(w) && !w.isolated {
+	if !e.hasCapacity(p) || !e.admitsInStall(w) || !p.outage.admit(w) && !w.isolated {
 		e.refused = true
 		return false
 	}
@@ -49,6 +49,9 @@ func (e *Executor) addWorker(w *worker, g workerGroup) {
 	w.pool.active++
 	if w.slow {
 		w.pool.slow.active++
+	}
+	if w.overtakes {
+		w.pool.overtaking++
 	}
 }
 
@@ -92,6 +95,9 @@ func (e *Executor) deactivate(w *worker, idle bool) {
 	if w.slow {
 		w.pool.slow.active--
 		w.pool.slow.freedUS.Store(e.store.SteadyUS())
+	}
+	if w.overtakes {
+		w.pool.overtaking--
 	}
 	if !idle || e.refused {
 		e.refused = false

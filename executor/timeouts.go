@@ -105,10 +105,10 @@ func (e *Executor) observeTimeout(a *attempt) {
 
 	took := time.Since(a.begin)
 	timedOut := a.err != nil && (errors.Is(a.err, errcode.ErrNoReply) || took >= e.o.StepDeadline || failedSlowly(a, took))
-	e.timeouts.note(a.claim.run, kind, timedOut)
 	if timedOut {
-		a.worker.pool.slow.noteTimeout(took)
+		a.worker.pool.slow.noteTimeout(took, e.timeouts.of(a.claim.run) == nil)
 	}
+	e.timeouts.note(a.claim.run, kind, timedOut)
 }
 
 // failedSlowly reports whether a failure has held up an unattended run as a timeout does, for example because a driver
@@ -128,7 +128,7 @@ const (
 	ordinaryStep outlook = iota
 	mayTimeOut
 	precedesTimer // may time out too, but goes first because the run has a due timer
-	undecided // the run's worker or queue is changing, and another scan follows
+	undecided     // the run's worker or queue is changing, and another scan follows
 )
 
 // assess returns the outlook of a due run, after refusing the messages that would hold up its timer.

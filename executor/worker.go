@@ -19,16 +19,17 @@ import (
 
 // worker executes the steps of one run.
 type worker struct {
-	run      int64
-	branch   atomic.Int64 // the branch of all its steps; 0: no claim yet
-	claim    atomic.Int64 // claim token of the current invocation; 0: none in progress
-	isolated bool         // it takes a single step, as an isolated retry
-	slow     bool         // its first step may time out, so it counts toward the pool's slow lane
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	pool     *pool
-	wg       *sync.WaitGroup
-	early    *sqlite.Hold // of its first claim, if that step has started early; set before branch
+	run       int64
+	branch    atomic.Int64 // the branch of all its steps; 0: no claim yet
+	claim     atomic.Int64 // claim token of the current invocation; 0: none in progress
+	isolated  bool         // it takes a single step, as an isolated retry
+	slow      bool         // its first step may time out, so it counts toward the pool's slow lane
+	overtakes bool         // see startNewest
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	pool      *pool
+	wg        *sync.WaitGroup
+	early     *sqlite.Hold // of its first claim, if that step has started early; set before branch
 
 	looksAhead  bool // a lookahead is running
 	singleSteps int  // steps to take before the next lookahead; see backOff

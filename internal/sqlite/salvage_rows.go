@@ -117,12 +117,8 @@ func (c rowCopier) copyIDs(ctx context.Context, table string, lo, hi int64) (cop
 // page, so the next one is tried until one is complete.
 func (c rowCopier) copyByKey(ctx context.Context, table, key string, scans ...string) (lost [][]any, err error) {
 	commas := strings.Count(key, ",")
-	insert, err := c.conn.PrepareContext(ctx, fmt.Sprintf(
-		"INSERT OR IGNORE INTO main.%[1]s SELECT * FROM old.%[1]s WHERE (%s) = (?%s)", table, key, strings.Repeat(", ?", commas)))
-	if err != nil {
-		return nil, err
-	}
-	defer insert.Close()
+	insert := fmt.Sprintf("INSERT OR IGNORE INTO main.%[1]s SELECT * FROM old.%[1]s WHERE (%s) = (?%s)",
+		table, key, strings.Repeat(", ?", commas))
 
 	copyRow := func(rows *sql.Rows) error {
 		values, dest := make([]any, commas+1), make([]any, commas+1)
@@ -133,7 +129,7 @@ func (c rowCopier) copyByKey(ctx context.Context, table, key string, scans ...st
 			return err
 		}
 
-		_, err := insert.ExecContext(ctx, values...)
+		_, err := c.conn.ExecContext(ctx, insert, values...)
 		if isBadRow(err) {
 			lost = append(lost, values)
 			return nil

@@ -134,7 +134,7 @@ def is_transient(error: BaseException) -> bool:
 def is_exhaustion(error: BaseException | None) -> bool:
     """Reports whether an exception, or one that has led to it, shows that the process lacks memory or descriptors."""
     return error is not None and any(
-        isinstance(link, MemoryError) or isinstance(link, OSError) and link.errno in _EXHAUSTED
+        isinstance(link, MemoryError) or (isinstance(link, OSError) and link.errno in _EXHAUSTED)
         for link, _ in _chain(error)
     )
 
