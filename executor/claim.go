@@ -65,6 +65,11 @@ func (c *claim) inputRow() int64 {
 	return c.input.row
 }
 
+// isOwnWork reports whether the run itself has caused the step: by a timer, by a call or by continuing.
+func (c *claim) isOwnWork() bool {
+	return c.input == nil || c.input.Source == "timer" || c.input.Source == inbox.SourceCall
+}
+
 func (c *claim) fence() runstate.Token {
 	return runstate.Token{Run: c.run, Branch: c.head.Branch, Number: c.token}
 }

@@ -30,6 +30,9 @@ type failure struct {
 	cause      retry.Cause // set if the failure of an unattended agent counts, which a mere retry does not
 }
 
+// exhaustedDelay spreads the later attempts of a timer over the minute for which an exhausted process may stay.
+const exhaustedDelay = 20 * time.Second
+
 // failureOf applies classify to the error of an attempt, and words the result.
 func (e *Executor) failureOf(a *attempt, stepErr error) failure {
 	c, now := a.claim, e.store.SteadyUS()
@@ -54,6 +57,9 @@ func (e *Executor) failureOf(a *attempt, stepErr error) failure {
 	if reported, ok := errors.AsType[*agent.Error](stepErr); ok {
 		failed.code, failed.retryAfter = reported.Code, reported.RetryAfter
 		f.public = record.Truncate(publicReason(reported, failed.mayDropInput()), 1024)
+		if reported.Exhausted && c.attempt > 1 && c.isOwnWork() {
+			failed.backoff = max(failed.backoff, exhaustedDelay)
+		}
 	}
 
 	d := classify(failed, &e.o)

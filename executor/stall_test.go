@@ -192,6 +192,22 @@ func TestOnlyTimeoutsInARowStallATopic(t *testing.T) {
 	})
 }
 
+func TestSharedCommitEndsASeriesOfTimeouts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d, o := &driver{slots: 2}, unattendedDrivers()
+		o.Pure = o.Unattended
+		n, _ := startDriver(t, d, o)
+		n.report("a", "r", "flow=hang", "flow=1", "flow=2", "flow=3")
+		advance(3 * stepTimeout)
+
+		n.openValve("a", "r", "30s")
+		n.report("a", "r", "level=hang", "flow=4")
+		advance(2 * stepTimeout)
+		d.mustHaveTaken(t, "1 2 3 4 close")
+	})
+}
+
 func TestOnlyUnattendedHandlersLoseMessagesToATimer(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

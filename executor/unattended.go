@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/errcode"
 	"postrider/internal/record"
@@ -52,7 +51,7 @@ func (e *Executor) retryMayHelp(a *attempt, stepErr error) bool {
 	switch {
 	case !awaitsCalls && (refused || plainBug.MatchString(stepErr.Error())):
 		return false
-	case errors.Is(stepErr, errCrashed), c.input == nil, c.input.Source == "timer", c.input.Source == inbox.SourceCall:
+	case errors.Is(stepErr, errCrashed), c.isOwnWork():
 		return true // a run's own work has no successor that could make up for it
 	case c.attempt > 1 && time.Since(a.begin) >= slowAttempt:
 		return false

@@ -140,6 +140,26 @@ func TestUnattendedTimerKeepsItsRetries(t *testing.T) {
 	})
 }
 
+func TestTimerOutlastsAnExhaustedProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts int
+		replaced := time.Now().Add(time.Minute)
+		n := newNode(t, failsOnOdd(&attempts, func() (agent.Effects, error) {
+			if time.Now().Before(replaced) {
+				return agent.Effects{}, &agent.Error{Code: agent.Retryable, Exhausted: true}
+			}
+			return agent.Effects{State: []byte(`"closed"`)}, nil
+		}), unattendedOptions())
+
+		n.send("a", "r", "1", `{"commands":[{"type":"close","in":"1s","data":"odd"}]}`)
+		for range 70 {
+			n.settle()
+			<-time.After(time.Second)
+		}
+		n.mustBe("r", "idle", `"closed"`)
+	})
+}
+
 func TestBrokenCodeUsesUpNoInput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts int

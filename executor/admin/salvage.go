@@ -12,7 +12,7 @@ import (
 type Loss = salvage.Loss
 
 // LostWork is pending work that a run has lost. Its fields are Tenant, Run, What ("inputs", "timers", "cancellation",
-// "calls" or "dead letters") and Count.
+// "calls", "dead letters" or "state") and Count.
 type LostWork = salvage.Work
 
 // Salvaged is the result of Salvage.

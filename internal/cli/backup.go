@@ -78,14 +78,14 @@ func isFoldDatabase(ctx context.Context, path string) bool {
 
 func (a *app) backup(ctx context.Context, file string) error {
 	c, err := a.writeBackup(ctx, file)
-	if sqlite.IsDamage(err) { // the node finds damage only in the rows that it reads
+	if err = a.explainBackupError(ctx, err); sqlite.IsDamage(err) { // the node finds damage only in the rows that it reads
 		a.reportBackupError(err)
 	}
 	if info, statErr := os.Stat(file); errors.Is(err, sqlite.ErrExists) && statErr == nil && info.IsDir() {
 		return cmdkit.WithHint(err, "to write a dated file into this directory, add --keep N")
 	}
 	if err != nil {
-		return a.explainBackupError(ctx, err)
+		return err
 	}
 
 	if a.output != "table" {

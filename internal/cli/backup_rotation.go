@@ -45,8 +45,10 @@ const mountHint = "mount the drive, and create the directory on it"
 // rotate is backup --keep. Nobody may see its output, so it leaves a failure for the node's health.
 func (a *app) rotate(ctx context.Context, r rotation) error {
 	out, err := a.writeRotated(ctx, r)
-	if err != nil {
+	if err != nil && !errors.Is(err, sqlite.ErrExists) { // otherwise a concurrent backup has succeeded
 		a.reportBackupError(err)
+	}
+	if err != nil {
 		return err
 	}
 	if err := sqlite.BackupError.Remove(a.db); err != nil {
@@ -89,7 +91,12 @@ func (a *app) reportBackupError(cause error) {
 	if !cmdkit.Exists(sqlite.SidePath(a.db, ".epoch")) { // --db is not a node's
 		return
 	}
-	if err := sqlite.BackupError.Write(a.db, cause.Error()); err != nil {
+
+	text := cause.Error()
+	if hint := cmdkit.HintOf(cause); hint != "" {
+		text += "; " + hint
+	}
+	if err := sqlite.BackupError.Write(a.db, text); err != nil {
 		a.Log.Warn("the node's health cannot show this failure", "err", err)
 	}
 }

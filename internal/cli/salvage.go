@@ -88,6 +88,7 @@ var lostWorkAdvice = map[string]string{
 	"timers":       "they never fire, so a device may stay on or a workflow wait forever; check it, and rewind or cancel",
 	"cancellation": "the run is paused; cancel it again",
 	"calls":        "they may have been performed, and no result will arrive; check the tool, and rewind or cancel the run",
+	"state":        "the run is paused; rewind it as doctor says, and check its devices, because that removes later timers",
 	"dead letters": "they cannot be requeued; send them again if they are needed",
 }
 

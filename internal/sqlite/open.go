@@ -80,6 +80,8 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 		}
 	case found == fileMissing:
 		return nil, fmt.Errorf("%w: %s", ErrNotFound, path)
+	case hasRun(abs):
+		return nil, fmt.Errorf("%w: %w: %s has been truncated to nothing", ErrForeign, ErrDamaged, path)
 	default:
 		return nil, fmt.Errorf("%w: %s is empty, not a %s database", ErrForeign, path, schema.Name)
 	}

@@ -44,7 +44,7 @@ func (r Report) Describe(db string) (problem, remedy string) {
 		return "", ""
 	}
 
-	problem, remedy = "the last backup has failed", "make a backup with --keep, or delete "+path
+	problem, remedy = "the last backup has failed", "the next backup with --keep clears this, as does deleting "+path
 	if r == LossReport {
 		problem, remedy = "the node has started with an empty database", "restore a backup, or accept the loss by deleting "+path
 	}
@@ -54,13 +54,18 @@ func (r Report) Describe(db string) (problem, remedy string) {
 	return problem, remedy
 }
 
+// hasRun reports whether the epoch file shows that a node has run on a database at abs.
+func hasRun(abs string) bool {
+	last, _ := readEpoch(abs) // an unreadable file shows nothing
+	return last.CommitSeq > 0
+}
+
 // reportLoss runs before a database is created at abs, where a node's epoch file may show that there was one.
 //
 // Nobody truncates a database on purpose. A missing one has usually been deleted to start anew, unless its node has not
 // shut down: fsck removes broken files after a power cut.
 func reportLoss(abs string, found fileState, log *slog.Logger) error {
-	last, _ := readEpoch(abs) // creating the database reports an error
-	if last.CommitSeq == 0 {
+	if !hasRun(abs) {
 		return nil
 	}
 
@@ -68,8 +73,7 @@ func reportLoss(abs string, found fileState, log *slog.Logger) error {
 	if found == fileMissing {
 		what = "was missing"
 	}
-	cause := fmt.Sprintf("its file %s at %s, although it had reached commit %d of epoch %d",
-		what, time.Now().UTC().Format(time.RFC3339), last.CommitSeq, last.Epoch)
+	cause := fmt.Sprintf("its file %s at %s, although the node had run before", what, time.Now().UTC().Format(time.RFC3339))
 
 	if found == fileMissing && !LockHasHolder(abs+".node") {
 		log.Warn("creating a database in the place of an earlier one", "component", "store", "file", abs, "reason", cause)

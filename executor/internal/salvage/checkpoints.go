@@ -10,6 +10,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
+	"postrider/outbox"
 )
 
 // lostState is stored with codec 3 in place of a lost state. It is not zstd data, so neither it nor a state that builds
@@ -96,9 +97,8 @@ type liveHead struct {
 	open               bool // the run is neither done nor failed
 }
 
-// checkStates adds the runs to the report whose last state is unreadable, if it does not list their steps yet. It
-// ends each run as failed that has no readable state to continue from or rewind to. That run could otherwise neither take a
-// step nor be removed.
+// checkStates stops and reports the runs whose last state is unreadable. It ends each run as failed that has no readable
+// state to rewind to. That run could otherwise neither take a step nor be removed.
 func (report *Report) checkStates(ctx context.Context, tx *sqlite.Tx) error {
 	runs, err := sqlite.All(ctx, tx, "list runs",
 		`SELECT r.tenant, r.name, b.ulid, b.head_step, r.id, r.oldest, b.id, r.status NOT IN ('done', 'failed')
@@ -123,14 +123,34 @@ func (report *Report) checkStates(ctx context.Context, tx *sqlite.Tx) error {
 		if readable < r.To && !slices.ContainsFunc(report.Lost, isNamed) {
 			report.Lost = append(report.Lost, r.Loss)
 		}
-		if readable >= 0 || !r.open {
-			continue
-		}
 
-		if err := runstate.Abandon(ctx, tx, r.id, "every state of the run was lost in a damaged database"); err != nil {
+		switch {
+		case readable == r.To || !r.open:
+		case readable >= 0:
+			err = r.awaitRewind(ctx, tx)
+			report.Work = append(report.Work, Work{Tenant: r.Tenant, Run: r.Run, What: State, Count: 1})
+		default:
+			err = runstate.Abandon(ctx, tx, r.id, "every state of the run was lost in a damaged database")
+			report.Ended = append(report.Ended, r.Tenant+"/"+r.Run)
+		}
+		if err != nil {
 			return fmt.Errorf("check states of run %s: %w", r.Run, err)
 		}
-		report.Ended = append(report.Ended, r.Tenant+"/"+r.Run)
 	}
 	return nil
+}
+
+// awaitRewind pauses a run whose last state is lost, and has the health checks name it. Otherwise nothing would show the
+// loss until the run's next step, which may be the one that switches a device off.
+func (r *liveHead) awaitRewind(ctx context.Context, tx *sqlite.Tx) error {
+	cause := "its last state was lost in a damaged database"
+	if err := runstate.Pause(ctx, tx, r.id, cause, runstate.Cause{}); err != nil {
+		return err
+	}
+
+	// The report lasts as long as this error, and an earlier one has stayed.
+	if err := tx.Get(ctx, "SELECT COALESCE(last_error, ?) FROM run WHERE id = ?", []any{cause, r.id}, &cause); err != nil {
+		return err
+	}
+	return outbox.NoteDamage(ctx, tx, r.branch, 0, cause)
 }

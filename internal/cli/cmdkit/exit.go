@@ -28,6 +28,9 @@ const (
 	ExitTimeout     = 124
 )
 
+const damageHint = "the database is damaged; for a node, salvage it or restore a backup; " +
+	"see docs/operating/troubleshooting.md#the-database-is-damaged"
+
 // exitStatuses maps errors to exit codes, and to the hint used when the command gave none. The first match wins.
 var exitStatuses = []struct {
 	err  error
@@ -93,13 +96,17 @@ func ExitStatus(err error) (code int, hint string) {
 	}
 
 	for _, e := range exitStatuses {
-		if errors.Is(err, e.err) {
+		switch {
+		case !errors.Is(err, e.err):
+		case sqlite.IsDamage(err):
+			return e.code, damageHint
+		default:
 			return e.code, e.hint
 		}
 	}
 
 	if sqlite.IsDamage(err) {
-		return ExitFailure, "the database is damaged; for a node, run postrider doctor for the steps to recover"
+		return ExitFailure, damageHint
 	}
 	if sqlite.IsOutage(err) {
 		return ExitTryLater, "check whether the disk is failing or read-only, and retry when it accepts writes"

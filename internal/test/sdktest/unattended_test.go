@@ -203,6 +203,7 @@ func TestExhaustedProcessIsReplaced(t *testing.T) {
 	for _, c := range []struct{ role, leak, results string }{
 		{"call", "descriptors", "error ok"},
 		{"call", "memory", "uncertain ok"},
+		{"call", "threads", "uncertain ok"},
 		{"step", "descriptors", "ok"},
 		{"step", "memory", "ok"},
 	} {
@@ -217,6 +218,11 @@ func TestExhaustedProcessIsReplaced(t *testing.T) {
 				n.send("valve", "r", c.role, "close")
 				n.awaitField("results", c.results)
 				p.wantLog(0, "close")
+
+				if c.role == "step" && c.leak == "memory" {
+					_, dead := n.request("/inbox/dead", nil)
+					wantText(p.t, "the dead letter", string(dead), "agent says retryable")
+				}
 			})
 		})
 	}

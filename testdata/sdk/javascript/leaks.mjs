@@ -11,7 +11,7 @@ let hasMemory = true;
  * @param {string} how
  */
 function drive(how) {
-  hasMemory &&= how !== "memory";
+  hasMemory &&= how !== "memory" && how !== "threads"; // a driver has no threads here
   if (!hasMemory) new ArrayBuffer(2 ** 52);
 
   try {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import threading
 from pathlib import Path
 
 from shop import file_log
@@ -21,6 +22,10 @@ def drive(how: str) -> None:
     has_memory = has_memory and how != "memory"
     if not has_memory:
         bytearray(1 << 60)
+
+    if how == "threads":
+        threading.stack_size(1 << 60)
+    threading.Thread().start()
 
     try:
         while how == "descriptors":

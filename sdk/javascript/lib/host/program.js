@@ -174,7 +174,8 @@ export class Program {
  */
 function unattendedError(error) {
   if (!(error instanceof StepError)) {
-    return { code: isTransient(error) ? "retryable" : "terminal", message: summary(error), detail: detail(error) };
+    const code = isTransient(error) || isExhaustion(error) ? "retryable" : "terminal";
+    return { code, message: summary(error), detail: detail(error) };
   }
 
   const origin = error.cause ?? error;

@@ -38,6 +38,7 @@ _BROKEN_RESPONSE = {
 }
 _GATEWAY_STATUSES = (408, 499, 502, 504, 520, 522, 524)
 _EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+_NO_THREAD = "can't start new thread"  # no memory for its stack; CPython gives this error no class or code
 
 
 class Failure(Exception):
@@ -133,10 +134,12 @@ def is_transient(error: BaseException) -> bool:
 
 def is_exhaustion(error: BaseException | None) -> bool:
     """Reports whether an exception, or one that has led to it, shows that the process lacks memory or descriptors."""
-    return error is not None and any(
-        isinstance(link, MemoryError) or (isinstance(link, OSError) and link.errno in _EXHAUSTED)
-        for link, _ in _chain(error)
-    )
+    for link, _ in _chain(error) if error is not None else ():
+        if isinstance(link, MemoryError) or (isinstance(link, OSError) and link.errno in _EXHAUSTED):
+            return True
+        if isinstance(link, RuntimeError) and link.args == (_NO_THREAD,):
+            return True
+    return False
 
 
 def may_be_lost_answer(error: BaseException) -> bool:

@@ -204,7 +204,7 @@ def _attended_error(error: BaseException, agent: HandlerAgent | WorkflowAgent | 
 def _unattended_error(error: BaseException) -> dict[str, str]:
     """Describes a failed step of an unattended agent. It prints nothing, because the node logs at a bounded rate."""
     if not isinstance(error, StepError):
-        code = "retryable" if _errors.is_transient(error) else "terminal"
+        code = "retryable" if _errors.is_transient(error) or _errors.is_exhaustion(error) else "terminal"
         return {"code": code, "message": _errors.summary(error), "detail": _errors.detail(error)}
 
     origin = error.__cause__ or error
