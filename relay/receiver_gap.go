@@ -200,7 +200,7 @@ func (r *reception) save(local, ended bool) error {
 // saveReception saves the time of reception, for the maximum ages that the node has now.
 func (v *Receiver) saveReception(ctx context.Context, conn *mqtt.Subscriber, ended bool) {
 	if v.o.ReadMaxAge {
-		age, err := v.stored.sessions.ShortestMaxAge(ctx, v.ingress.RuleFilters())
+		age, err := v.stored.sessions.ShortestMaxAgeOf(ctx, v.ingress.RuleFilters())
 		if err == nil { // otherwise the last value stays
 			v.reception.update(func() { v.reception.maxAge = age })
 		}

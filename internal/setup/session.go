@@ -77,8 +77,13 @@ func (s Sessions) Granted(ctx context.Context, key string) (filters []string, er
 	return filters, err
 }
 
-// ShortestMaxAge is the function of that name, for the skips in the node's last report.
-func (s Sessions) ShortestMaxAge(ctx context.Context, filters []string) (shortest time.Duration, err error) {
+// ShortestMaxAge is ShortestMaxAgeOf for all topics. The type is part of the public API through package outbox.
+func (s Sessions) ShortestMaxAge(ctx context.Context) (time.Duration, error) {
+	return s.ShortestMaxAgeOf(ctx, []string{"#"})
+}
+
+// ShortestMaxAgeOf is the function ShortestMaxAge, for the skips in the node's last report.
+func (s Sessions) ShortestMaxAgeOf(ctx context.Context, filters []string) (shortest time.Duration, err error) {
 	var n Node
 	_, _, err = readRow(ctx, s.store, processNode, &n)
 	return ShortestMaxAge(n.Skips, filters), err

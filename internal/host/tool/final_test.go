@@ -53,7 +53,7 @@ func TestServerAndAppMarkAFinalErrorInTheResult(t *testing.T) {
 		_, err := callResult(raw, 1024)
 		wantFinal(t, "server", reportedOutcome(err), want)
 
-		_, structured, err := (&AppProcess{server: &server{}}).result("pay", raw)
+		_, structured, err := (&AppProcess{session: &session{}, server: &server{}}).result("pay", raw)
 		wantFinal(t, "app", err, want)
 		expect(t, string(structured), failure)
 	}
