@@ -26,14 +26,15 @@ func (a *app) backupCommand() *cobra.Command {
 		Long: `Write a consistent snapshot of a node's database to a new file. The node may be running. The copy is verified and
 synced to disk before it gets its final name. An existing file is never overwritten (exit code 4).
 
-With --keep N, write a dated file into DIRECTORY, and then delete this database's backups there, except for the latest N.
-This form leaves the node enough disk space for inputs, and its failure shows in the node's health.
+With --keep N, write a dated file into DIRECTORY, and then delete this database's backups there, except for the
+latest N. This form leaves the node enough disk space for inputs, and its failure shows in the node's health.
 
 Do not copy the database in any other way while a process has it open. Do not start a node directly on a backup: run
 postrider restore first.
 
 A backup fails if the database is damaged. With --salvage, it keeps everything that is readable instead, and lists the
-records, steps and pending work that are lost. A lost event becomes a mark. The node must be stopped for this (exit code 4).`,
+records, steps and pending work that are lost. A lost event becomes a mark. The node must be stopped for this
+(exit code 4).`,
 		Example: "  postrider backup /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n" +
 			"  postrider backup /mnt/usb/postrider --keep 7 --same-disk=false",
 		Args: a.rejectFlags(a.args(1, "FILE"), "tenant"),
