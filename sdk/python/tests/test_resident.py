@@ -168,3 +168,62 @@ def test_the_log_names_the_line_that_blocks_the_loop(start):
     process.prints("began")
     process.write({"interrupt": "t/r", "branch": "b"})
     assert process.popen.stderr.readline().startswith(b"workflow.blocked: app.py:")
+
+
+# The loop then reads the requests until it has a reason to stop.
+OTHERS = """
+from postrider._host import server
+server._LOOP_READS_SECONDS = tool._DELAY_SECONDS = 3600
+starts = []
+
+@app.workflow
+async def other(ctx):
+    return threading.current_thread() is threading.main_thread()
+
+@app.workflow(concurrent=True)
+async def calls(ctx):
+    starts.append(None)
+    for _ in range(10):
+        await ctx.call("tool")
+    return len(starts)
+
+async def block_later():
+    for _ in range(100):
+        await asyncio.sleep(0)
+    print("began")
+    block()
+"""
+START = {"type": "start", "data": None, "source": "cli"}
+
+
+@pytest.mark.parametrize("blocked", [False, True])
+def test_another_agents_step_does_not_depend_on_the_loop(start, blocked):
+    process = start(OTHERS)
+    state = process.begin("block_later")
+    if blocked:
+        process.step(state)
+        process.prints("began")
+    assert process.step(None, START, "o", 1, agent="other", resident=False)["state"]["outcome"] == {"result": True}
+
+
+@pytest.mark.parametrize("rest, status", [(b"", 0), (b"{\n", 1)])
+def test_the_process_exits_while_the_loop_reads(start, rest, status):
+    process = start(OTHERS)
+    state = process.begin("quick")
+    assert "state" in process.step(state, {"type": "note", "data": "in several reads " * 10_000})
+    process.popen.stdin.write(rest)
+    process.popen.stdin.close()
+    assert process.popen.wait() == status
+
+
+def test_a_short_run_is_replayed_only_to_check_a_new_call_site(start):
+    process = start(OTHERS)
+    starts = []
+    for run in ("first", "second"):
+        reply = process.step(None, START, run, 1, agent="calls")
+        for number in range(2, 12):
+            result = {"id": reply["calls"][0]["id"], "status": "ok", "result": None, "error": ""}
+            input = {"type": "postrider.call.result", "data": result}
+            reply = process.step(reply["state"], input, run, number, agent="calls")
+        starts.append(reply["state"]["outcome"]["result"])
+    assert starts == [2, 3]

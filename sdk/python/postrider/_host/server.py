@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
-import functools
 import io
+import itertools
 import os
 import queue
 import shlex
@@ -14,18 +14,22 @@ import threading
 import traceback
 from collections.abc import Iterator
 from types import FrameType
-from typing import Any, BinaryIO, Callable
+from typing import TYPE_CHECKING, Any, BinaryIO, Callable
 
-from .._agents.tool import Call, Outcome, on_loop
+from .._agents.tool import Call, Outcome, finish, on_loop
 from .._base import errors as _errors, json as _json, stack as _stack
 from .._base.json import Object
 from .._values import failure as _failure
 from .._workflow._cache import cache as _cache
 from .program import Program
 
+if TYPE_CHECKING:
+    from .._workflow.jobs import Jobs
+
 _BUFFER = 1 << 16
 _MAX_BUFFER = 1 << 21  # between two lines
 _MAX_IDLE_THREADS = 16
+_LOOP_READS_SECONDS = 0.5  # well below the time after which the loop counts as blocked
 
 
 def serve(program: Program) -> None:
@@ -36,11 +40,15 @@ def serve(program: Program) -> None:
     cache = _cache.configured()
     requests, replies = _take_pipes()
     with replies, contextlib.closing(cache):
-        _Server(program, replies, cache).run(map(cache.parse, _lines(requests)))
+        messages = (cache.parse(line) if line else None for line in _lines(requests))
+        _Server(program, replies, cache).run(messages, requests.fileno())
 
 
-def _lines(pipe: io.RawIOBase) -> Iterator[bytes]:
-    """Yields the lines that are not blank. readline would look at each byte of a long state in a slow loop."""
+def _lines(pipe: io.RawIOBase) -> Iterator[bytes | None]:
+    """Yields the lines that are not blank, and None before each further read, which may block.
+
+    readline would look at each byte of a long state in a slow loop.
+    """
     buffer, end = bytearray(_BUFFER), 0
     with pipe:
         while count := pipe.readinto(memoryview(buffer)[end:]):
@@ -55,6 +63,7 @@ def _lines(pipe: io.RawIOBase) -> Iterator[bytes]:
                 del buffer[max(end, _MAX_BUFFER) :]
             if end == len(buffer):
                 buffer += bytes(end)
+            yield None
 
     if buffer[:end].strip():
         yield bytes(buffer[:end])
@@ -119,16 +128,17 @@ class _Server:
         self._lock = threading.Lock()
         self._calls = _Threads(self._perform)
 
-    def run(self, messages: Iterator[Object]) -> None:
+    def run(self, messages: Iterator[Object | None], pipe: int) -> None:
         """Handles all messages, and waits for the calls in flight."""
         try:
             for message in messages:
+                if message is not None and self._is_resident(message):
+                    message = finish(self._run_resident(message, messages, pipe), _report_blocked)
+                if message is None:
+                    continue
+
                 if self._is_exclusive(message):
-                    self._run_exclusive(message, messages)
-                elif "interrupt" in message or (
-                    message.get("resident") and self._program.is_concurrent(message["agent"])
-                ):
-                    on_loop(functools.partial(self._handle_resident, message), _report_blocked)
+                    self._run_exclusive(message, filter(None, messages))
                 else:
                     self._handle(message)
         finally:
@@ -137,7 +147,41 @@ class _Server:
         if self._cache.jobs is not None:
             on_loop(self._cache.jobs.close)
 
-    def _handle_resident(self, message: Object) -> None:
+    def _is_resident(self, message: Object) -> bool:
+        return "interrupt" in message or bool(message.get("resident") and self._program.is_concurrent(message["agent"]))
+
+    async def _run_resident(self, first: Object, rest: Iterator[Object | None], pipe: int) -> Object | None:
+        """Handles messages on the event loop. It returns the next one if it has read that, but must not handle it.
+
+        The loop reads them itself, because changing threads costs as much as a short step. It stops as soon as it has a
+        function in flight, which could block it and so hold up the steps of other agents.
+        """
+        import asyncio
+
+        loop = asyncio.get_running_loop()
+        result: asyncio.Future[Object | None] = loop.create_future()
+
+        def handle(messages: Iterator[Object | None]) -> None:
+            try:
+                while not result.done() and (message := next(messages)) is not None:
+                    if not self._is_resident(message):
+                        result.set_result(message)
+                    elif self._handle_resident(message).in_flight():
+                        result.set_result(None)
+            except StopIteration:
+                result.set_result(None)
+            except BaseException as error:  # the loop would only log it
+                result.set_exception(error)
+
+        handle(itertools.chain([first], rest))
+        if not result.done():
+            loop.add_reader(pipe, handle, rest)
+            with contextlib.suppress(asyncio.CancelledError):  # the app may cancel all tasks of the loop
+                await asyncio.wait([result], timeout=_LOOP_READS_SECONDS)
+            loop.remove_reader(pipe)
+        return result.result() if result.done() else None
+
+    def _handle_resident(self, message: Object) -> Jobs:
         """No job can end during a step, and so no wake can overtake the reply that waits for it."""
         if self._cache.jobs is None:
             from .._workflow.jobs import Jobs  # which imports asyncio
@@ -148,6 +192,7 @@ class _Server:
             self._cache.jobs.interrupt(message["interrupt"], message["branch"])
         else:
             self._handle(message)
+        return self._cache.jobs
 
     def _notify(self, notice: Object) -> None:
         with contextlib.suppress(OSError, ValueError):  # the process is about to exit

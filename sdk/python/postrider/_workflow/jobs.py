@@ -71,6 +71,9 @@ class Jobs:
             for id in list(jobs):
                 self._forget(run, id)
 
+    def in_flight(self) -> int:
+        return len(self._running)
+
     def latest_start(self) -> float | None:
         """Returns when the newest function began for which a run is waiting."""
         return max((job.began for job in self._running if not job.interrupted or self._queue), default=None)

@@ -42,6 +42,7 @@ _SHORT = 16  # a journal with fewer entries is not kept during a long wait
 _MAX_SHORT = 128  # a process does not learn that another has ended a run, and most runs are short
 _MAX_NOTES = 4096  # of checked call sites, and of runs that are too large
 _OBJECTS_PER_STEP = 8  # the average effort for measuring a workflow's variables
+_FIXED_EFFORT = 48  # of one measurement, in objects: it also meets the SDK's and the modules', which it does not count
 
 # The log suggests concurrent when that would have saved this many replays of at least this many entries.
 _COSTLY_REPLAYS = 100
@@ -80,7 +81,7 @@ class _Kept:
 
     def is_due(self, entries: int) -> bool:
         """Reports whether the journal has doubled. The one entry that starts a wide gather counts as many."""
-        least = _MIN_ENTRIES if self.step.jobs else 0
+        least = _SHORT if self.step.jobs else 0  # a resident process keeps a workflow from its first step
         return entries - self.replayed >= max(least, self.replayed, len(self.step.execution.open) // 2)
 
     def needs_check_before_waiting(self) -> bool:
@@ -94,7 +95,7 @@ class _Kept:
             others = [self.step, self.step.context, execution, execution.scheduler, execution.scheduler.loop]
             roots = [*execution.holdings(), *self.context.values(), *self.step.context._latest_calls.values()]
             self._variables, objects = _memory.reachable(roots, others, self.agent.outer.by_id(), limit)
-            self._measure_at = len(journal.entries) + objects // _OBJECTS_PER_STEP
+            self._measure_at = len(journal.entries) + (objects + _FIXED_EFFORT) // _OBJECTS_PER_STEP
             self._known_sites = len(self.sites.live)
         self.size = _memory.WORKFLOW + _memory.OPERATION * len(execution.open) + 3 * len(self.head)
         self.size += self._variables + journal.memory()

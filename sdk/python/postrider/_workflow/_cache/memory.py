@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import gc
 import re
 import sys
@@ -34,18 +35,13 @@ def reachable(roots: list[Any], others: list[Any], outer: dict[int, Any], limit:
     It stops at others, at the IDs in outer, and beyond limit.
     """
     seen, size, pending = set(map(id, others)), 0, list(roots)
-    shared: dict[int, bool] = {}  # by the ID of a class
     while pending and size <= limit:
         value = pending.pop()
-        kind = type(value)
-        if id(value) in seen or id(value) in outer:
-            continue
-        if id(kind) not in shared:
-            shared[id(kind)] = _is_shared(kind)
-        if shared[id(kind)]:
+        kind, key = type(value), id(value)  # each call of id runs the audit hook
+        if key in seen or key in outer or _is_shared(kind):
             continue
 
-        seen.add(id(value))
+        seen.add(key)
         try:
             size += sys.getsizeof(value) + _ROUNDING
         except Exception:  # of the app's __sizeof__
@@ -69,6 +65,7 @@ def reachable(roots: list[Any], others: list[Any], outer: dict[int, Any], limit:
     return size, len(seen) - len(others)
 
 
+@functools.lru_cache(maxsize=1024)
 def _is_shared(kind: type) -> bool:
     names = (f"{getattr(base, '__module__', '')}.{base.__name__}" for base in kind.__mro__)
     return issubclass(kind, _PROGRAM) or any(map(_IN_FLIGHT.fullmatch, names))
