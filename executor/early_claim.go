@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 
@@ -13,11 +14,12 @@ import (
 
 const maxEarlyClaims = 8 // per agent and write
 
-// dueRunsQuery selects a few due runs of one agent, in the scheduler's order.
-const dueRunsQuery = `SELECT id
-	FROM run
-	WHERE agent = ? AND status IN ('ready', 'waiting') AND wake_us <= ?
-	ORDER BY wake_us, id LIMIT ?`
+// dueRunsQuery selects the due runs of the agents whose names follow ?1, each agent's in the scheduler's order.
+const dueRunsQuery = `SELECT a.name, r.id
+	FROM agent a
+	CROSS JOIN run r ON r.agent = a.name AND r.status IN ('ready', 'waiting') AND r.wake_us <= ?2
+	WHERE a.name > ?1
+	ORDER BY a.name, r.wake_us, r.id`
 
 // errEarlyClaim marks an error that occurred after the inputs were stored.
 var errEarlyClaim = errors.New("claim with the input")
@@ -63,7 +65,7 @@ func (e *Executor) WriteOutcome(ctx context.Context, unit sqlite.Unit) error {
 type earlyClaims struct {
 	workers  []*worker
 	claims   []*claim // of the workers, up to an error; nil if the run has no step to take
-	complete bool     // no due run of a hosted agent is left
+	complete bool     // no due run is left
 }
 
 // claimDue reserves a worker for each due run that can start now, and claims its step.
@@ -72,23 +74,9 @@ func (e *Executor) claimDue(ctx context.Context, tx *sqlite.Tx, s *earlyClaims) 
 		return nil
 	}
 
-	complete := true
-	for name, p := range e.pools {
-		if p.outage.current() != "" {
-			complete = false
-			continue
-		}
-
-		runs, err := sqlite.RowIDs(ctx, tx, "list due runs", dueRunsQuery, name, tx.SteadyUS, maxEarlyClaims)
-		if err != nil {
-			return err
-		}
-		for _, run := range runs {
-			w := e.reserveWorker(run, p)
-			if complete = complete && w != nil && len(runs) < maxEarlyClaims; w != nil {
-				s.workers = append(s.workers, w)
-			}
-		}
+	complete, err := e.reserveDue(ctx, tx, s, "")
+	if err != nil {
+		return err
 	}
 
 	for _, w := range s.workers {
@@ -102,6 +90,38 @@ func (e *Executor) claimDue(ctx context.Context, tx *sqlite.Tx, s *earlyClaims) 
 	}
 	s.complete = complete
 	return nil
+}
+
+// reserveDue reserves the workers for the agents whose names follow after, and reports whether no due run is left. That
+// takes one query, and one more to pass over the rest of each agent that cannot start all its runs.
+func (e *Executor) reserveDue(ctx context.Context, tx *sqlite.Tx, s *earlyClaims, after string) (complete bool, err error) {
+	complete = true
+	seen, passed := map[string]int{}, ""
+	err = sqlite.EachRow(ctx, tx, "list due runs", dueRunsQuery, []any{after, tx.SteadyUS}, func(rows *sql.Rows) error {
+		var name string
+		var run int64
+		if err := rows.Scan(&name, &run); err != nil {
+			return err
+		}
+
+		p := e.pools[name]
+		if seen[name]++; p == nil || p.outage.current() != "" || seen[name] > maxEarlyClaims {
+			passed = name
+			return sqlite.SkipRest
+		}
+
+		w := e.reserveWorker(run, p)
+		if complete = complete && w != nil; w != nil {
+			s.workers = append(s.workers, w)
+		}
+		return nil
+	})
+	if err != nil || passed == "" {
+		return complete, err
+	}
+
+	_, err = e.reserveDue(ctx, tx, s, passed)
+	return false, err
 }
 
 // startClaimed starts or removes the reserved workers, once their write has ended with err.

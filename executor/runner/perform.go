@@ -168,53 +168,38 @@ func (r *Runner) ready(ctx context.Context, tool agent.Tool) (err error) {
 func (r *Runner) start(
 	ctx context.Context, s *slot, needsApproval, declared bool,
 ) (request *agent.ToolRequest, err error) {
-	var held bool
-	var unsafe *calls.Call
+	var diverted *calls.Call
 	err = r.store.WriteAfter(ctx, s.early, func(ctx context.Context, tx *sqlite.Tx) error {
-		request, held, unsafe = nil, false, nil
+		request, diverted = nil, nil
 
-		c, err := calls.Load(ctx, tx, s.row)
-		if err != nil || !c.MayStart(tx) {
+		due, err := calls.ReadDue(ctx, tx, s.row)
+		if err != nil || due == nil {
 			return err
 		}
-
-		if err := checkCurrent(ctx, tx, ""); err != nil {
-			return err
-		}
-
-		idempotent := declared || glob.Match(r.o.Idempotent, c.Tool)
-		if reason := c.NeedsIdempotence(); reason != "" && !idempotent {
-			unsafe = c
-			c.DeclaredIdempotent = false
-			return c.MarkUncertain(ctx, tx, reason)
-		}
+		due.Request.Idempotent = declared || glob.Match(r.o.Idempotent, due.Request.Tool)
+		unsafe := due.NeedsIdempotence() != "" && !due.Request.Idempotent
 
 		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether
 		// approved or not.
-		held = !c.Approved && (c.NeedsApproval || needsApproval)
-		if held {
-			return c.RequireApproval(ctx, tx)
+		unapproved := !due.Approved && (due.NeedsApproval || needsApproval)
+		if !unsafe && !unapproved {
+			request = &due.Request
+			return due.Start(ctx, tx, declared)
 		}
 
-		request = &agent.ToolRequest{
-			Tenant:     c.Tenant,
-			Run:        c.RunName,
-			Agent:      c.Agent,
-			Tool:       c.Tool,
-			Key:        c.ID,
-			Idempotent: idempotent,
+		if diverted, err = calls.Load(ctx, tx, s.row); err != nil {
+			return err
 		}
-		c.DeclaredIdempotent = declared
-		request.Args, err = c.Start(ctx, tx)
-		return err
+		if unsafe {
+			diverted.DeclaredIdempotent = false
+			return diverted.MarkUncertain(ctx, tx, due.NeedsIdempotence())
+		}
+		return diverted.RequireApproval(ctx, tx)
 	})
-	if errors.Is(err, errStale) || errors.Is(err, validate.ErrNotFound) {
-		return nil, nil // the next scan reports a stale database
-	}
-	if unsafe != nil && err == nil {
-		r.logChange(unsafe)
-	}
-	if held || unsafe != nil {
+	if diverted != nil {
+		if err == nil && diverted.Status == calls.Uncertain {
+			r.logChange(diverted)
+		}
 		r.o.Notify()
 	}
 

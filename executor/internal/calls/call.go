@@ -67,6 +67,12 @@ type Call struct {
 
 	reportedStep int64 // the step that its last event follows, or noEvent
 	rewinding    bool  // Rewind is changing it, and reorders the run's calls once at the end
+
+	result []byte // for save; nil: the stored one stays
+
+	// The head of the run's live branch. If anything else appends to it after Load, the call's next event is fenced.
+	head     outbox.Head
+	headStep int64
 }
 
 const noEvent = -1
@@ -78,15 +84,17 @@ func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 			c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error,
 			c.outcome, c.undone, c.needs_approval, c.approved, c.repeat_risk, c.attempts, c.failures, c.next_us,
 			c.replay_us, c.correlation, c.trace, c.reported_step, c.parallel IS 1, c.first,
-			COALESCE(c.expires_us, 0), COALESCE(c.stopped, ''), c.idempotent IS 1
+			COALESCE(c.expires_us, 0), COALESCE(c.stopped, ''), c.idempotent IS 1,
+			b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
 		FROM call c
 		JOIN run r ON r.id = c.run
+		JOIN branch b ON b.id = r.live
 		WHERE c.id = ?`,
 		[]any{row},
 		&c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error,
 		&c.Outcome, &c.Undone, &c.NeedsApproval, &c.Approved, &c.RepeatRisk, &c.Attempts, &c.Failures, &c.NextUS,
 		&c.RestoreMark, &c.Correlation, &c.Trace, &c.reportedStep, &c.Parallel, &c.Unblocked, &c.ExpiresUS, &c.Stopped,
-		&c.DeclaredIdempotent)
+		&c.DeclaredIdempotent, &c.headStep, &c.head.Branch, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = validate.ErrNotFound
 	}
@@ -154,17 +162,6 @@ func (c *Call) MaybePerformedEarlier() bool { return c.Attempts > 1 || c.RepeatR
 // EarlierAttempt is part of the error of a call that an attempt with an unknown outcome keeps from ending.
 const EarlierAttempt = "an earlier attempt may have had its effect"
 
-// NeedsIdempotence says why a pending call is uncertain unless its tool is idempotent, or returns "".
-func (c *Call) NeedsIdempotence() string {
-	switch {
-	case c.DeclaredIdempotent && c.MaybePerformed():
-		return EarlierAttempt + ", and the tool is no longer idempotent"
-	case c.RepeatRisk != restored.NoRisk:
-		return restoredReason
-	}
-	return ""
-}
-
 // change stores the call with a new status, and emits the event for it.
 func (c *Call) change(ctx context.Context, tx *sqlite.Tx, status string) error {
 	c.Status = status
@@ -194,11 +191,12 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 			stopped = ?,
 			idempotent = NULLIF(?, 0),
 			finished = ?,
+			result = COALESCE(?, result),
 			updated_us = ?
 		WHERE id = ?`,
 		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts,
 		c.Failures, c.NextUS, c.RestoreMark, c.reportedStep, sqlite.NullIfZero(c.ExpiresUS),
-		sqlite.NullIfZero(string(c.Stopped)), c.DeclaredIdempotent, c.finished(), tx.NowUS, c.Row)
+		sqlite.NullIfZero(string(c.Stopped)), c.DeclaredIdempotent, c.finished(), c.result, tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)
 	}
@@ -215,19 +213,9 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 
 // report appends the event for the call's status to the run's live branch. A step may be in flight; its commit then
 // reads the branch's head again.
-func (c *Call) report(ctx context.Context, tx *sqlite.Tx) error {
-	var head outbox.Head
-	err := tx.Get(ctx, `SELECT b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
-		FROM run r
-		JOIN branch b ON b.id = r.live
-		WHERE r.id = ?`,
-		[]any{c.Run},
-		&c.reportedStep, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
-	if err != nil {
-		return fmt.Errorf("report call %s: %w", c.ID, err)
-	}
-
-	if _, err := history.Append(ctx, tx, head, c.reportedStep, []record.Record{c.event(tx.NowUS)}); err != nil {
+func (c *Call) report(ctx context.Context, tx *sqlite.Tx) (err error) {
+	c.reportedStep = c.headStep
+	if c.head, err = history.Append(ctx, tx, c.head, c.headStep, []record.Record{c.event(tx.NowUS)}); err != nil {
 		return fmt.Errorf("report call %s: %w", c.ID, err)
 	}
 	return nil

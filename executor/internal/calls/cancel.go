@@ -121,12 +121,6 @@ func (c *Call) ExpireIfDue(ctx context.Context, tx *sqlite.Tx) error {
 	return c.stop(ctx, tx, agent.CallExpired)
 }
 
-// MayStart reports whether the call is pending, due, not blocked, not expired and not waiting for the clock.
-func (c *Call) MayStart(tx *sqlite.Tx) bool {
-	return c.Status == Pending && c.Unblocked && c.NextUS <= tx.SteadyUS && !c.expired(tx) &&
-		tx.Downtime().CallWaitUS(c.Row, c.ExpiresUS) == 0
-}
-
 func (c *Call) expired(tx *sqlite.Tx) bool { return c.ExpiresUS != 0 && c.ExpiresUS <= tx.SteadyUS }
 
 func (c *Call) waitsToStart() bool { return c.Status == Pending || c.Status == AwaitingApproval }

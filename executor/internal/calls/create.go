@@ -33,6 +33,10 @@ type Origin struct {
 	Correlation, Causation, Trace string
 	RestoreMark                   int64
 	RestoreRules                  restored.CallRules
+
+	// Unblocked says that the run has no unfinished call, no hold and no cancellation. An operator who adds either of
+	// the last two fences the step.
+	Unblocked bool
 }
 
 const restoredReason = "its cause is older than the restore or copy of the database, " +
@@ -40,9 +44,12 @@ const restoredReason = "its cause is older than the restore or copy of the datab
 
 // Create stores the calls of a step, and returns the events that the step must append for them.
 func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (events []record.Record, err error) {
-	tail, err := callorder.ReadTail(ctx, tx, o.Run, slices.ContainsFunc(requests, func(r Request) bool { return !r.Parallel }))
-	if err != nil {
-		return nil, err
+	var tail callorder.Tail
+	if !o.Unblocked {
+		ordered := slices.ContainsFunc(requests, func(r Request) bool { return !r.Parallel })
+		if tail, err = callorder.ReadTail(ctx, tx, o.Run, ordered); err != nil {
+			return nil, err
+		}
 	}
 
 	for i, r := range requests {

@@ -15,6 +15,6 @@
 // A call that finishes delivers one result, unless its step was undone. That input counts as created by the call's step,
 // so a rewind removes or redelivers it like a command that the run sent to itself.
 //
-// call.go loads and stores a call, create.go adds those of a step, cancel.go cancels and expires them, and status.go
-// has the other transitions. Package callorder decides which calls may start.
+// call.go loads and stores a call, create.go adds those of a step, start.go starts one, cancel.go cancels and expires
+// them, and status.go has the other transitions. Package callorder decides which calls may start.
 package calls

@@ -2,7 +2,6 @@ package calls
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"postrider/agent"
@@ -12,21 +11,6 @@ import (
 )
 
 // The methods in this file are the transitions of the package's diagram. The caller has checked the call's status.
-
-// Start marks a pending call as started, and returns its arguments.
-func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error) {
-	if err := tx.Get(ctx, "SELECT args FROM call WHERE id = ?", []any{c.Row}, &args); err != nil {
-		return nil, fmt.Errorf("read the arguments of call %s: %w", c.ID, err)
-	}
-
-	if c.RestoreMark, err = restored.StartCall(ctx, tx, c.Run, c.RestoreMark, c.RepeatRisk); err != nil {
-		return nil, err
-	}
-
-	c.Status, c.Error = Started, ""
-	c.Attempts++
-	return args, c.save(ctx, tx)
-}
 
 // RequireApproval makes a pending call wait for an operator.
 func (c *Call) RequireApproval(ctx context.Context, tx *sqlite.Tx) error {
@@ -67,15 +51,9 @@ func (c *Call) FinishWith(ctx context.Context, tx *sqlite.Tx, r agent.CallResult
 		status = Cancelled
 	}
 
-	c.Outcome, c.Error = r.Status, r.Error
+	c.Outcome, c.Error, c.result = r.Status, r.Error, r.Result
 	if err := c.change(ctx, tx, status); err != nil {
 		return err
-	}
-
-	if r.Result != nil {
-		if _, _, err := tx.Exec(ctx, "UPDATE call SET result = ? WHERE id = ?", []byte(r.Result), c.Row); err != nil {
-			return fmt.Errorf("store the result of call %s: %w", c.ID, err)
-		}
 	}
 
 	if c.Undone {
