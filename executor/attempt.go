@@ -46,7 +46,6 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 	}()
 
 	var effects agent.Effects
-	queued := time.Now()
 	w.pool.withSlot(ctx, func(waited bool) {
 		if waited && e.holdsSteps(w.pool) {
 			return
@@ -56,8 +55,8 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 		inAgent = false
 		a.traits = e.traitsOf(c.agent)
 	})
-	if c.input != nil {
-		w.pool.quick.Store(time.Since(queued) < sqlite.MaxHold)
+	if c.input != nil { // the wait for a slot does not count, because the steps ahead of this one share the commit
+		w.pool.quick.Store(!a.begin.IsZero() && time.Since(a.begin) < sqlite.MaxHold)
 	}
 
 	if !a.begin.IsZero() && a.err == nil {

@@ -175,6 +175,38 @@ func TestCallCostsOneCommit(t *testing.T) {
 	}
 }
 
+func TestStatementsOfACall(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		var count atomic.Int64
+		n.before = func(string) error { count.Add(1); return nil }
+
+		n.mustCost("short", 1, 2)
+		short := count.Swap(0)
+		n.mustCost("long", 2, 3)
+
+		// An SDK's calls are parallel, and so do not search for the run's next call.
+		if perCall := count.Load() - short; perCall > 18+1 {
+			t.Errorf("a call and its step take %d statements", perCall)
+		}
+	})
+}
+
+func TestQueuedStepsStillStartEarly(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		n.pools["a"].resize(1)
+		n.stepTime.Store(int64(sqlite.MaxHold / 2))
+		for run := range 6 {
+			n.begin(fmt.Sprint("r", run), 0)
+		}
+
+		advance(time.Second)
+		n.stepTime.Store(0)
+		n.mustCost("next", 0, 1)
+	})
+}
+
 func TestTimerOfAWorkflowCostsOneCommit(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)

@@ -39,8 +39,9 @@ var ErrLost = errors.New("the transaction that started this work was rolled back
 // Unsynced commits with a later barrier would save as many fsyncs. But they write more pages, every reader and process
 // would need the barrier, and a failed fsync could not be rolled back.
 type Hold struct {
-	of    *transaction
-	ended atomic.Bool // the writer need not wait for it
+	of     *transaction
+	ended  atomic.Bool // the writer need not wait for it
+	joined bool        // only the writer accesses it
 }
 
 // transaction is one run of a group, from BEGIN to its outcome.
@@ -74,21 +75,26 @@ func (tx *Tx) Hold() *Hold {
 // Join is exported because it is part of the API of 0.4.0.
 func (tx *Tx) Join(h *Hold) error {
 	switch {
-	case h.Committed():
+	case h == nil:
 		return nil
-	case h.of != tx.current:
+	case h.of != tx.current && !h.Committed():
 		return ErrLost
 	}
 
-	h.ended.Store(true)
-	h.of.joins++
+	// A successor that has missed its transaction counts too. If it were urgent, it would make the successors of this
+	// transaction miss theirs, and so on for as long as the load lasts. TestLateSuccessorEndsNoHold.
+	if !h.joined {
+		h.joined = true
+		h.ended.Store(true)
+		tx.current.joins++
+	}
 	return nil
 }
 
 // WriteAfter is Write for the successor of h. The unit joins the held transaction if that is still open. If that
 // transaction is lost, the unit changes nothing and the error is ErrLost. After any other result, h is committed.
 func (s *Store) WriteAfter(ctx context.Context, h *Hold, unit Unit) error {
-	if h.Committed() {
+	if h == nil {
 		return s.Write(ctx, unit)
 	}
 

@@ -23,6 +23,31 @@ func writeHeld(t *testing.T, s *Store, row int64) (h *Hold, written chan error) 
 	return <-holds, written
 }
 
+func TestLateSuccessorEndsNoHold(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const fsync = MaxHold / 2
+		s := newStore(t, Options{})
+		late, written := writeHeld(t, s, 1)
+		if err := <-written; err != nil {
+			t.Fatal(err)
+		}
+
+		// It waits for the other chain, but no longer than a commit takes. Its later writes are no part of a chain.
+		for i, want := range []time.Duration{fsync, 0} {
+			_, written = writeHeld(t, s, int64(10+i))
+			begin := time.Now()
+			err := s.WriteAfter(t.Context(), late, func(context.Context, *Tx) error {
+				s.writer.commitTook = fsync
+				return nil
+			})
+			if err := errors.Join(err, <-written); err != nil || time.Since(begin) != want {
+				t.Errorf("write %d: got %v after %s, want nil after %s", i+1, err, time.Since(begin), want)
+			}
+		}
+	})
+}
+
 func TestHoldEnds(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
