@@ -19,13 +19,6 @@ var journalPrefix = []byte(`{"postrider_journal":`)
 
 type runKey struct{ tenant, name string }
 
-// need describes the request for which a process is acquired. The zero value is that of a check.
-type need struct {
-	run      runKey
-	slow     bool // see hasIdle
-	resident bool // the process becomes the resident one
-}
-
 // keptRun is the unfinished workflow that has taken a process's last step. The zero value means that there is none.
 type keptRun struct {
 	run  runKey

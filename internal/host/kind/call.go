@@ -114,6 +114,7 @@ func (p *process) invoke(ctx context.Context, step *agent.Step, frame []byte, ti
 
 	// Write the rest in a goroutine, because the child may fill its output pipe before it reads, or may never read.
 	written := p.child.TryWrite(frame)
+	p.wroteRequest.Store(true)
 	if written == len(frame) {
 		close(c.wrote)
 	} else {

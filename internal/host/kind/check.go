@@ -23,7 +23,7 @@ const (
 func (s Shared) Check(ctx context.Context, step agent.Step, mayForce bool) (agent.Effects, error) {
 	for {
 		waiting, cancel := context.WithTimeout(ctx, checkTimeout/3)
-		p, err := s.acquire(waiting, mayForce, need{})
+		p, err := s.acquire(waiting, mayForce, need{patience: checkTimeout / 6})
 		cancel()
 		if err != nil {
 			return agent.Effects{}, &agent.OutageError{Err: err}

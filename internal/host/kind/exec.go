@@ -67,6 +67,7 @@ type Exec struct {
 
 	reserved map[string]chan struct{} // by agent, like slots; nil unless the pool is shared and has no explicit limit
 	spare    spare
+	queue    queue
 	fitting  int // the number of processes for which the machine has memory; 0: unknown
 
 	gate     Gate          // nil unless the pool is shared, and edits need a reload
@@ -171,7 +172,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	}
 
 	a := e.exchange(ctx, s, frame, func() (*process, error) {
-		return e.acquire(ctx, true, need{run: runKey{s.Tenant, s.Run}, slow: slow})
+		return e.acquire(ctx, true, need{agent: s.Agent, run: runKey{s.Tenant, s.Run}, slow: slow})
 	})
 	return a.effects, a.err
 }
@@ -247,124 +248,6 @@ func newFrame(buffer []byte, s agent.Step, payloads bool) ([]byte, error) {
 	return frame, nil
 }
 
-// acquire returns a process for one request. mayForce is that of takeAdmitted.
-func (e *Exec) acquire(ctx context.Context, mayForce bool, n need) (*process, error) {
-	for {
-		p, err := e.tryAcquire(ctx, mayForce, n)
-		full, ok := errors.AsType[noProcessError](err)
-		if !ok {
-			return p, err
-		}
-
-		select {
-		case <-full.released:
-		case <-time.After(admitPoll):
-		case <-ctx.Done():
-			return nil, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
-		}
-	}
-}
-
-// noProcessError means that all processes are busy, and that the pool may not start another.
-type noProcessError struct{ released <-chan struct{} }
-
-func (noProcessError) Error() string { return "no process is free" }
-
-func (e *Exec) tryAcquire(ctx context.Context, mayForce bool, n need) (*process, error) {
-	switch {
-	case e.o.Reload:
-		return e.acquireCurrent(ctx, n)
-	case e.gate != nil:
-		return e.takeAdmitted(mayForce, n)
-	}
-
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.isClosing() {
-		return nil, errClosed
-	}
-
-	version := 0
-	if !e.hasIdle(n.slow) { // only a new process needs one
-		version = e.watcher.current()
-	}
-	return e.idleOrNew(version, n)
-}
-
-// acquireCurrent returns a process that runs the current code. It first stops the idle processes that run outdated code,
-// because they count toward the limit and may hold a port or a device that their successor needs.
-func (e *Exec) acquireCurrent(ctx context.Context, n need) (*process, error) {
-	e.watcher.mu.Lock()
-	defer e.watcher.mu.Unlock()
-
-	version := e.watcher.check()
-	for {
-		p, outdated, err := e.take(version, n)
-		if len(outdated) == 0 {
-			return p, err
-		}
-		e.stop(ctx, outdated)
-	}
-}
-
-// take returns an idle or new process. If idle processes have another version, it removes and returns those instead.
-func (e *Exec) take(version int, n need) (p *process, outdated []*process, err error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.isClosing() {
-		return nil, nil, errClosed
-	}
-	e.idle = slices.DeleteFunc(e.idle, func(p *process) bool {
-		if p.version != version {
-			outdated = append(outdated, p)
-		}
-		return p.version != version
-	})
-	if e.resident != nil && e.resident.version != version && e.takeResident() != nil {
-		outdated = append(outdated, e.resident)
-	}
-	if len(outdated) > 0 {
-		return nil, outdated, nil
-	}
-
-	p, err = e.idleOrNew(version, n)
-	return p, nil, err
-}
-
-// idleOrNew returns an idle process, or else starts one. The caller holds e.mu.
-func (e *Exec) idleOrNew(version int, n need) (p *process, err error) {
-	switch {
-	case e.hasIdle(n.slow):
-		p = e.takeIdle(n.run)
-	case (e.resident != nil || n.resident) && e.atLimit(): // the resident process has no slot
-		return e.lendResident(n)
-	default:
-		if p, err = e.start(version); err != nil {
-			return nil, err
-		}
-	}
-
-	if n.resident {
-		e.resident = p
-		p.resident.Store(true)
-	}
-	p.usage.beginStep(time.Now())
-	p.usage.slow = n.slow
-	return p, nil
-}
-
-// start starts a process. The caller holds e.mu, so that Close cannot miss a process that is still starting.
-func (e *Exec) start(version int) (*process, error) {
-	p, err := e.startProcess()
-	if err != nil {
-		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
-	}
-
-	p.version = version
-	e.live[p] = struct{}{}
-	return p, nil
-}
-
 func (e *Exec) isClosing() bool { return isClosed(e.closing) }
 
 func isClosed(c <-chan struct{}) bool {
@@ -387,6 +270,7 @@ func (e *Exec) nextRelease() <-chan struct{} {
 func (e *Exec) release(p *process, keep bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	defer e.wakeQueue()
 	if e.released != nil {
 		close(e.released)
 		e.released = nil
@@ -399,7 +283,7 @@ func (e *Exec) release(p *process, keep bool) {
 		return
 	}
 
-	e.noteStarted(p)
+	p.usage.started = true
 	p.usage.endStep(time.Now())
 	if p.outdated {
 		e.stopInBackground(p)

@@ -39,6 +39,9 @@ func (e *Exec) takeAdmitted(mayForce bool, n need) (p *process, err error) {
 	if e.isClosing() {
 		return nil, errClosed
 	}
+	if e.mustWait(n) {
+		return nil, errQueued
+	}
 	if e.hasIdle(n.slow) || len(e.idle) > 0 && !e.admits(e.watcher.current()) {
 		n.slow = false
 		return e.idleOrNew(0, n)
@@ -101,14 +104,22 @@ func Probe(name string) agent.Step {
 	}
 }
 
+// probe returns the agent whose check shows that a new process has loaded its code, or "".
+func (e *Exec) probe() string {
+	if e.gate == nil {
+		return ""
+	}
+	return e.gate.Probe()
+}
+
 // confirm waits until a new process has loaded its code, and asks the gate again, because the files may have been edited
 // meanwhile. If the result has a fault, the process has been killed.
 func (e *Exec) confirm(ctx context.Context, p *process, mayForce bool) result {
-	if e.gate == nil || p.completed {
+	if p.completed {
 		return result{}
 	}
 
-	name := e.gate.Probe()
+	name := e.probe()
 	if name == "" {
 		return result{}
 	}
@@ -138,5 +149,7 @@ func (e *Exec) admitStarted(p *process, mayForce bool) bool {
 	}
 
 	e.gate.Running(version, !admitted)
+	p.usage.started, p.usage.since, e.queue.startFailed = true, time.Now(), false
+	e.wakeQueue()
 	return true
 }

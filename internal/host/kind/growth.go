@@ -32,8 +32,9 @@ type usage struct {
 	since   time.Time // when busy last changed; takeIdle exchanges it among idle processes
 	asleep  int       // consecutive samples that found a slow step using no CPU
 	sampled time.Time
-	started bool // it has loaded its code
-	slow    bool // of its step; see hasIdle
+	started bool   // it has loaded its code
+	slow    bool   // of its step; see hasIdle
+	agent   string // likewise
 }
 
 func (u *usage) waits() bool { return u.asleep >= samplesToConfirm }

@@ -41,7 +41,8 @@ type process struct {
 	warnedOfPrefix bool   // only readStdout accesses this field
 	importing      bool   // it is an app, and has not replied yet; accessed likewise
 
-	decoding atomic.Bool // readStdout is handling a line
+	decoding     atomic.Bool // readStdout is handling a line
+	wroteRequest atomic.Bool // at least the start of the first one is in the pipe
 
 	resident  atomic.Bool
 	fullSince atomic.Pointer[time.Time] // since when functions have been waiting for a place

@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"postrider/internal/test/testkit"
@@ -61,30 +60,6 @@ func TestWaitingFunctionsLeaveAStartedProcessToOtherAgents(t *testing.T) {
 			other.Agent = "another workflow"
 			requests.Go(func() { _, _ = h.Step(t.Context(), other) })
 			h.waitLog("in flight", inFlight+1)
-		})
-	}
-}
-
-func TestStepWaitsForAStartedProcessIfAStartIsSlow(t *testing.T) {
-	t.Parallel()
-	const never, soon = time.Hour, 30 * time.Millisecond
-	for _, c := range []struct {
-		start, releasedAfter, want time.Duration
-	}{{3 * time.Second, soon, soon}, {3 * time.Second, never, maxSpareWait}, {soon, soon, 0}} {
-		synctest.Test(t, func(t *testing.T) {
-			e, p := NewExec("app", "true", ExecOptions{}), &process{}
-			e.keepSpare(func() bool { return true })
-			e.live[p] = struct{}{}
-			p.usage.beginStep(time.Now().Add(-c.start))
-			e.noteStarted(p)
-
-			begin := time.Now()
-			p.usage.beginStep(begin)
-			defer time.AfterFunc(c.releasedAfter, func() { e.release(p, true) }).Stop()
-			e.awaitSpareRule(t.Context(), new(step("press")))
-			if waited := time.Since(begin); waited != c.want {
-				t.Errorf("%v: waited for %s", c, waited)
-			}
 		})
 	}
 }

@@ -167,9 +167,15 @@ func (p *Process) GrowPipes() {
 }
 
 // HasOutput reports whether a read of stdout would return at once.
-func (p *Process) HasOutput() bool {
+func (p *Process) HasOutput() bool { return isReadable(p.stdout) }
+
+// HasInput reports whether the child has yet to read something from its stdin. It needs Options.CountUnread.
+func (p *Process) HasInput() bool { return isReadable(p.stdin) }
+
+// isReadable is also true if the pipe is closed.
+func isReadable(pipe *os.File) bool {
 	ready := 1
-	control(p.stdout, func(fd uintptr) { ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0) })
+	control(pipe, func(fd uintptr) { ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0) })
 	return ready > 0
 }
 

@@ -1,0 +1,192 @@
+package kind
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"postrider/internal/retry"
+)
+
+// Each agent of an app has slots of its own, and after a start or a reconnection they all have steps at once. A process
+// costs tens of megabytes and may import for seconds, while most steps take a millisecond. So the requests for an app's
+// pool queue for its processes, and the pool grows only if they wait behind processes that are ready:
+//
+//	there is only one           a second starts at once, so that it is ready when a step is slow
+//	all have slow steps         as many start as there are such steps
+//	the queue is seldom empty   one more starts, up to one per core and one for each process that waits
+//
+// A raw agent has no queue, because its slots already limit it to one process per core.
+const (
+	slowStep  = 100 * time.Millisecond
+	longQueue = 500 * time.Millisecond // in total, without a pause of slowStep
+	queuePoll = slowStep / 4
+
+	// maxOvertaken is how long a request lets those of agents without a process go first.
+	maxOvertaken = 10 * time.Second
+)
+
+// queue has the requests that wait for a process. Exec.mu guards it.
+type queue struct {
+	waiting []*waiter     // oldest first
+	waited  time.Duration // for how long it has had requests since the last start or pause
+	updated time.Time     // when waited was last updated
+
+	startFailed bool // in the background; the next start belongs to a step, which reports its error
+}
+
+// waiter is a request's place in the queue.
+type waiter struct {
+	need
+	since time.Time
+	wake  retry.Wake
+}
+
+// errQueued means that a request must wait for its turn.
+var errQueued = errors.New("the request waits for a process")
+
+func (e *Exec) joinQueue(n need) *waiter {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	w := &waiter{need: n, since: time.Now(), wake: retry.NewWake()}
+	e.queue.update(w.since)
+	e.queue.waiting = append(e.queue.waiting, w)
+	return w
+}
+
+func (e *Exec) leaveQueue(w *waiter) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	e.queue.update(time.Now())
+	e.queue.waiting = slices.DeleteFunc(e.queue.waiting, func(other *waiter) bool { return other == w })
+	e.wakeQueue()
+}
+
+func (q *queue) update(now time.Time) {
+	if elapsed := now.Sub(q.updated); len(q.waiting) > 0 {
+		q.waited += elapsed
+	} else if elapsed >= slowStep {
+		q.waited = 0
+	}
+	q.updated = now
+}
+
+// wakeQueue wakes the request that gets an idle process, or else the oldest, which may start one. The caller holds e.mu.
+func (e *Exec) wakeQueue() {
+	if next := e.nextInQueue(); next != nil {
+		next.wake.Signal()
+	} else if len(e.queue.waiting) > 0 {
+		e.queue.waiting[0].wake.Signal()
+	}
+}
+
+// nextInQueue returns the request that gets an idle process, or nil. An agent without a step in flight goes first, so
+// that a lamp does not wait for another agent's backlog. The caller holds e.mu.
+func (e *Exec) nextInQueue() (oldest *waiter) {
+	for _, w := range e.queue.waiting {
+		if !e.hasIdle(w.slow) {
+			continue
+		}
+
+		hasProcess := e.hasProcess(func(p *process) bool { return p.usage.busy && p.usage.agent == w.agent })
+		if !hasProcess || time.Since(w.since) >= maxOvertaken {
+			return w
+		}
+		if oldest == nil {
+			oldest = w
+		}
+	}
+	return oldest
+}
+
+// mustWait reports whether a request may neither take an idle process nor start one. The caller holds e.mu.
+func (e *Exec) mustWait(n need) bool {
+	switch {
+	case n.place == nil:
+		return false
+	case e.hasIdle(n.slow):
+		return e.nextInQueue() != n.place
+	}
+	return !e.shouldGrow(n.slow)
+}
+
+// shouldGrow applies the table above to a request for which no process is idle. The caller holds e.mu.
+func (e *Exec) shouldGrow(forFunction bool) bool {
+	now, q := time.Now(), &e.queue
+	c := e.countBusy(now, forFunction)
+	if q.update(now); c.loading > 0 {
+		q.waited = 0
+	}
+
+	switch {
+	case c.loading > 0:
+		return c.slow == c.ready && c.loading < min(c.slow, len(q.waiting)) && !e.atLimit()
+	case c.slow == c.ready: // or there is nothing to wait for
+		return true
+	case e.atLimit():
+		return e.resident != nil // see lendResident
+	case e.serving(e.resident) == 1 && e.canStartInBackground():
+		return true
+	}
+	return q.waited >= longQueue && c.ready < e.baseProcs+c.asleep
+}
+
+// busyCounts describes the processes that a request waits for.
+type busyCounts struct {
+	loading, ready int
+	slow, asleep   int // of the ready ones; see slowStep and usage.waits
+}
+
+// countBusy leaves out the processes that have a function of ctx.run, unless the request is for one too.
+func (e *Exec) countBusy(now time.Time, forFunction bool) (c busyCounts) {
+	for p := range e.live {
+		u := &p.usage
+		if !u.busy || u.slow && !forFunction || p == e.resident || p.outdated {
+			continue
+		}
+		if e.isLoading(p) {
+			c.loading++
+			u.since = now // its step has not begun
+			continue
+		}
+
+		c.ready++
+		if now.Sub(u.since) >= slowStep {
+			c.slow++
+		}
+		if u.waits() {
+			c.asleep++
+		}
+	}
+	return c
+}
+
+// isLoading reports whether a process has yet to answer its probe or, if it gets none, to read its first request.
+func (e *Exec) isLoading(p *process) bool {
+	return !p.usage.started && (e.probe() != "" || !p.wroteRequest.Load() || p.child.HasInput())
+}
+
+// canStartInBackground reports whether a new process can load its code without a step. The step that has caused the
+// start then takes whichever process is free first. The caller holds e.mu.
+func (e *Exec) canStartInBackground() bool {
+	return e.probe() != "" && !e.queue.startFailed &&
+		e.hasProcess(func(p *process) bool { return p.usage.started && !p.outdated && !p.child.HasExited() })
+}
+
+// loadInBackground makes a new process idle once it has loaded its code. The caller holds e.mu.
+func (e *Exec) loadInBackground(p *process) {
+	p.usage.beginStep(time.Now())
+	e.stopping.Go(func() {
+		fault := e.confirm(context.Background(), p, false).fault // it has a timeout, and Close ends the process
+		if fault != nil && !errors.Is(fault, errRetired) && !e.isClosing() {
+			e.log.Warn("an additional agent process cannot start", "err", fault)
+			e.mu.Lock()
+			e.queue.startFailed = true
+			e.mu.Unlock()
+		}
+		e.release(p, fault == nil)
+	})
+}
