@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
 
@@ -135,8 +136,8 @@ func (e *Executor) watchLimits(ctx context.Context) time.Duration {
 	}
 
 	now := time.Now()
-	if wait := time.Second - now.Sub(e.limitsChecked); wait > 0 {
-		return wait
+	if now.Unix() == e.limitsChecked.Unix() {
+		return retry.UntilTick(time.Second)
 	}
 	e.limitsChecked = now
 

@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	agentsQuery = "SELECT name FROM agent ORDER BY name"
-	readyQuery  = `SELECT id, wake_us
+	agentsQuery = `SELECT name, (SELECT min(wake_us) FROM run WHERE agent = agent.name AND status IN ('ready', 'waiting'))
+		FROM agent
+		ORDER BY name`
+	readyQuery = `SELECT id, wake_us
 		FROM run
 		WHERE agent = ? AND status IN ('ready', 'waiting')
 		ORDER BY wake_us, id`
@@ -37,21 +39,21 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	}
 
 	e.allowEarlyClaims(&workerGroup{steps, wg})
-	names, err := e.knownAgents(ctx)
+	agents, err := e.knownAgents(ctx)
 	if err != nil {
 		return e.o.Poll, err
 	}
 
 	delay := sqlite.Forever
 	e.firstAgent++
-	for i := range names {
-		name := names[(e.firstAgent+i)%len(names)]
-		p := e.pools[name]
+	for i := range agents {
+		a := agents[(e.firstAgent+i)%len(agents)]
+		p := e.pools[a.name]
 		if p == nil {
 			p = e.unhosted // this worker only marks the run as unhosted or unassigns its inputs
 		}
 
-		next, err := e.scheduleAgent(ctx, steps, name, p, wg)
+		next, err := e.scheduleAgent(ctx, steps, a, p, wg)
 		if err != nil {
 			return e.o.Poll, err
 		}
@@ -60,19 +62,26 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	return delay, nil
 }
 
-// knownAgents lists the agents that were ever hosted here. Every run belongs to one of them.
-func (e *Executor) knownAgents(ctx context.Context) ([]string, error) {
-	return sqlite.Column[string](ctx, e.store, "list agents", agentsQuery)
+// knownAgent is an agent that was ever hosted here. Every run belongs to one.
+type knownAgent struct {
+	name   string
+	wakeUS sql.NullInt64 // the earliest of its runs
+}
+
+func (e *Executor) knownAgents(ctx context.Context) ([]knownAgent, error) {
+	return sqlite.All(sqlite.Brief(ctx, e.store), e.store, "list agents", agentsQuery, nil,
+		func(a *knownAgent) []any { return []any{&a.name, &a.wakeUS} })
 }
 
 func (e *Executor) scheduleAgent(
-	ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup,
+	ctx, steps context.Context, a knownAgent, p *pool, wg *sync.WaitGroup,
 ) (time.Duration, error) {
+	name := a.name
 	p.adapt()
 	if err := e.startNewest(ctx, steps, name, p, wg); err != nil {
 		return 0, err
 	}
-	due, delay, err := e.dueRuns(ctx, name, p)
+	due, delay, err := e.dueRuns(ctx, a, p)
 	if err != nil {
 		return 0, err
 	}
@@ -123,12 +132,19 @@ func (e *Executor) scheduleAgent(
 }
 
 // dueRuns returns the first due runs of an agent, enough to fill its pool, and how long the next scan can wait.
-func (e *Executor) dueRuns(ctx context.Context, name string, p *pool) (due []dueRun, delay time.Duration, err error) {
+func (e *Executor) dueRuns(ctx context.Context, a knownAgent, p *pool) (due []dueRun, delay time.Duration, err error) {
+	if !a.wakeUS.Valid {
+		return nil, sqlite.Forever, nil
+	}
+	if delay = e.store.Until(a.wakeUS.Int64); delay > 0 {
+		return nil, delay, nil
+	}
+
 	delay = sqlite.Forever
 	now, low := e.store.SteadyUS(), e.reserve.low()
 	wanted := 2*p.capacity() + 1
 
-	err = sqlite.EachRow(ctx, e.store, "", readyQuery, []any{name}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, e.store, "", readyQuery, []any{a.name}, func(rows *sql.Rows) error {
 		var r dueRun
 		if err := rows.Scan(&r.id, &r.wakeUS); err != nil {
 			return err
@@ -149,7 +165,7 @@ func (e *Executor) dueRuns(ctx context.Context, name string, p *pool) (due []due
 		return nil
 	})
 	if err != nil {
-		return nil, 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
+		return nil, 0, fmt.Errorf("list ready runs of agent %s: %w", a.name, err)
 	}
 	return due, delay, nil
 }

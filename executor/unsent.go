@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -76,7 +77,7 @@ func (r *unsentReporter) runBatch(ctx context.Context) (more bool, err error) {
 		return more, err
 	}
 
-	r.scanUS, r.idleUS = r.store.SteadyUS()+unsentScanInterval.Microseconds(), r.watch.NextUS()
+	r.scanUS, r.idleUS = r.store.SteadyUS()+retry.UntilTick(unsentScanInterval).Microseconds(), r.watch.NextUS()
 	return false, r.report(ctx)
 }
 

@@ -102,19 +102,24 @@ func neededSQL(lsn string) string {
 // for its records, preferably the one that holds it, and one for its run's step. The list starts with the tables that
 // cannot take new rows.
 func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
-	tx, err := snapshot(ctx, o.store)
+	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		list, err = listDamage(ctx, tx)
+		return err
+	})
 	if err != nil {
-		return nil, fmt.Errorf("list damage: %w", err)
+		return list, fmt.Errorf("list damage: %w", err)
 	}
-	defer tx.Rollback()
+	return list, nil
+}
 
+func listDamage(ctx context.Context, tx *sqlite.Snapshot) (list []Damage, err error) {
 	if list, err = unwritableTables(ctx, tx); err != nil {
-		return nil, fmt.Errorf("list damage: %w", err)
+		return nil, err
 	}
 
-	v := verifierIn(tx)
+	v := verifier{from: tx}
 	listed := int64(0)
-	err = sqlite.EachRow(ctx, tx, "list damage", `SELECT
+	err = sqlite.EachRow(ctx, tx, "", `SELECT
 			b.id,
 			b.tenant,
 			r.name,
@@ -151,7 +156,7 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 
 // unwritableTables reads the last page of each table that all runs append to. If it is damaged, no run can start, so
 // there may be no branch to which table damage could attribute the failure.
-func unwritableTables(ctx context.Context, tx *sql.Tx) (list []Damage, err error) {
+func unwritableTables(ctx context.Context, tx *sqlite.Snapshot) (list []Damage, err error) {
 	for _, table := range []string{"outbox", "checkpoint", "inbox"} {
 		err := tx.QueryRowContext(ctx, "SELECT max(id) FROM main."+table).Scan(new(sql.NullInt64))
 		if sqlite.IsDamage(err) {

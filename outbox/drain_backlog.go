@@ -52,7 +52,7 @@ func (o *Outbox) backloggedTenants(ctx context.Context, c *Cursor) ([]string, er
 		return tenantsOf(list), nil
 	}
 
-	return sqlite.Column[string](ctx, o.store, "list backlogged tenants", backloggedQuery[o.queue])
+	return sqlite.Column[string](sqlite.Brief(ctx, o.store), o.store, "list backlogged tenants", backloggedQuery[o.queue])
 }
 
 var newestQuery = perQueue(func(q *queue) string {
@@ -60,7 +60,7 @@ var newestQuery = perQueue(func(q *queue) string {
 })
 
 func (o *Outbox) newestBacklog(ctx context.Context, tenant string) (id int64, err error) {
-	if err := o.store.Get(ctx, newestQuery[o.queue], []any{tenant}, &id); err != nil {
+	if err := o.store.Get(sqlite.Brief(ctx, o.store), newestQuery[o.queue], []any{tenant}, &id); err != nil {
 		return 0, fmt.Errorf("find newest backlog of %s: %w", tenant, err)
 	}
 	return id, nil
@@ -108,8 +108,7 @@ func (o *Outbox) scanCandidates(ctx context.Context, query string, args ...any) 
 		return nil, context.Cause(ctx)
 	}
 
-	// The query is short, so it ignores cancellation. Watching ctx would cost two goroutines.
-	return sqlite.All(context.WithoutCancel(ctx), o.store, "", query, args, func(c *candidate) []any {
+	return sqlite.All(sqlite.Brief(ctx, o.store), o.store, "", query, args, func(c *candidate) []any {
 		c.queue = o.queue
 		return c.fields()
 	})

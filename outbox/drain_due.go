@@ -66,7 +66,7 @@ func (o *Outbox) UntilRetry(c *Cursor) time.Duration {
 
 func (o *Outbox) until(ctx context.Context, operation, query string, args ...any) (time.Duration, error) {
 	var dueUS sql.NullInt64
-	if err := o.store.Get(ctx, query, args, &dueUS); err != nil {
+	if err := o.store.Get(sqlite.Brief(ctx, o.store), query, args, &dueUS); err != nil {
 		return 0, fmt.Errorf("%s: %w", operation, err)
 	}
 	if !dueUS.Valid {

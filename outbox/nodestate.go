@@ -75,14 +75,15 @@ const (
 
 // Standing reads the node state from the database.
 func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
-	if err := o.store.Get(ctx, nodeStateQuery, nil, &s.Epoch, &s.FirstEpoch, &s.BackupEpoch, &s.ShipSeq); err != nil {
+	err = o.store.Get(sqlite.Brief(ctx, o.store), nodeStateQuery, nil, &s.Epoch, &s.FirstEpoch, &s.BackupEpoch, &s.ShipSeq)
+	if err != nil {
 		return Standing{}, fmt.Errorf("read node state: %w", err)
 	}
 	if s.DB, err = o.DB(ctx); err != nil {
 		return Standing{}, err
 	}
 
-	s.Tenants, err = sqlite.Column[string](ctx, o.store, "list tenants", tenantsQuery)
+	s.Tenants, err = sqlite.Column[string](sqlite.Brief(ctx, o.store), o.store, "list tenants", tenantsQuery)
 	return s, err
 }
 

@@ -233,6 +233,8 @@ func (b *Birth) run(ctx context.Context, conn Conn) error {
 func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 	start := time.Now()
 	announcedAt := start
+	poller := b.box.Poller(tenantPollInterval)
+	current := false // the last read has found nothing to announce, now or later
 
 	for {
 		select {
@@ -245,13 +247,17 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 			if time.Since(start) > sharedIDExpiry {
 				b.sharedID.Store(false)
 			}
+			if !poller.Changed() && current {
+				continue
+			}
 
 			stored, err := b.readStanding(ctx)
 			if err != nil {
 				return err
 			}
-			shipped := stored.ShipSeq != b.announcedSeq.Load() && time.Since(announcedAt) >= announceInterval
-			if !shipped && int64(len(stored.Tenants)) == b.announcedTenants.Load() {
+			shipped, newTenant := stored.ShipSeq != b.announcedSeq.Load(), int64(len(stored.Tenants)) != b.announcedTenants.Load()
+			current = !shipped && !newTenant
+			if !newTenant && (!shipped || time.Since(announcedAt) < announceInterval) {
 				continue
 			}
 		}

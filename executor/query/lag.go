@@ -58,24 +58,24 @@ const lagSQL = `SELECT o.tenant, o.name, oldest.due
 // ReadLag returns the lag of each agent that the node has ever hosted, ordered by name. Its cost does not grow with
 // the length of the queues. Of an agent's runs that are ready or waiting, it examines the 5,000 whose turn comes first.
 func ReadLag(ctx context.Context, store *sqlite.Store) (list []Lag, err error) {
-	list, err = sqlite.All(ctx, store, "list agents", "SELECT name, hosted FROM agent ORDER BY name", nil,
-		func(l *Lag) []any { return []any{&l.Agent, &l.Hosted} })
+	err = store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		list, err = sqlite.All(ctx, tx, "list agents", "SELECT name, hosted FROM agent ORDER BY name", nil,
+			func(l *Lag) []any { return []any{&l.Agent, &l.Hosted} })
+		for i := 0; i < len(list) && err == nil; i++ {
+			err = list[i].read(ctx, store, tx)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, err
-	}
-
-	for i := range list {
-		if err := list[i].read(ctx, store); err != nil {
-			return nil, err
-		}
 	}
 	return list, nil
 }
 
-func (l *Lag) read(ctx context.Context, store *sqlite.Store) error {
+func (l *Lag) read(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot) error {
 	var dueUS int64
 	now := store.SteadyUS()
-	err := store.Get(ctx, lagSQL, []any{now, maxExaminedRuns, l.Agent, l.Hosted}, &l.Tenant, &l.Run, &dueUS)
+	err := sqlite.GetRow(ctx, tx, lagSQL, []any{now, maxExaminedRuns, l.Agent, l.Hosted}, &l.Tenant, &l.Run, &dueUS)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}

@@ -269,6 +269,7 @@ const workQuery = `WITH RECURSIVE t (tool) AS (
 
 // findWork returns the results of workQuery. expiresUS is 0 if no call expires.
 func (r *Runner) findWork(ctx context.Context) (tools []string, expiresUS int64, err error) {
+	ctx = sqlite.Brief(ctx, r.store)
 	err = sqlite.EachRow(ctx, r.store, "list tools with pending calls", workQuery, nil, func(rows *sql.Rows) error {
 		var tool string
 		var us int64

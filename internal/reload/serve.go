@@ -82,7 +82,8 @@ func (s *server) warn(err error) {
 func (s *server) answerNext(ctx context.Context) error {
 	var id int64
 	var reason string
-	err := s.store.Get(ctx, "SELECT id, reason FROM reload WHERE outcome IS NULL AND expires_us >= ? ORDER BY id LIMIT 1",
+	err := s.store.Get(sqlite.Brief(ctx, s.store),
+		"SELECT id, reason FROM reload WHERE outcome IS NULL AND expires_us >= ? ORDER BY id LIMIT 1",
 		[]any{s.store.SteadyUS()}, &id, &reason)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil

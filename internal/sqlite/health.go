@@ -28,7 +28,7 @@ func (s *Store) Health(ctx context.Context) error {
 		return err
 	}
 	var seq int64
-	if err := s.Get(ctx, "SELECT commit_seq FROM meta WHERE id = 1", nil, &seq); err != nil {
+	if err := s.Get(Brief(ctx, s), "SELECT commit_seq FROM meta WHERE id = 1", nil, &seq); err != nil {
 		return fmt.Errorf("read %s: %w", filepath.Base(s.path), err)
 	}
 	if s.writer == nil {

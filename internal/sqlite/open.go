@@ -91,7 +91,7 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 	}
 	s := &Store{path: abs, disk: o.Disk, clock: &clock{Clocks: o.Clocks, revises: schema.RevisesDowntime},
 		read: read, beforeRead: o.BeforeRead}
-	s.read.SetConnMaxLifetime(time.Minute)
+	s.read.SetConnMaxLifetime(readLifetime)
 	if s.file, err = os.Stat(abs); err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), s.read.Close())
 	}
@@ -131,6 +131,10 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 
 // readConnections is the size of a store's read pool.
 const readConnections = 8
+
+// readLifetime lets the pool shrink after a burst. Each new connection parses the schema and compiles its statements
+// again, which would be much of an idle node's work if it happened every minute.
+const readLifetime = time.Hour
 
 type fileState int
 

@@ -103,6 +103,16 @@ func (p *Poller) Wait(ctx context.Context, wake <-chan struct{}, delay time.Dura
 	return ctx.Err() == nil
 }
 
+// Changed takes the place of Wait in a loop that has its own timer, and relies on the polls of the other loops. It reports
+// whether they have noticed a change since its last call.
+func (p *Poller) Changed() bool {
+	changed := p.changed()
+	if changed {
+		p.startScan()
+	}
+	return changed
+}
+
 func (p *Poller) changed() bool {
 	return p.store.changes.seq.Load() != p.seq || p.store.changes.jumps.Load() != p.jumps
 }
@@ -178,7 +188,7 @@ func (s *Store) poll(ctx context.Context, since time.Time) error {
 		}
 	}
 	var seq int64
-	if err := s.Get(ctx, "SELECT commit_seq FROM meta WHERE id = 1", nil, &seq); err != nil {
+	if err := s.Get(Brief(ctx, s), "SELECT commit_seq FROM meta WHERE id = 1", nil, &seq); err != nil {
 		return err
 	}
 	c.committed(seq)

@@ -157,6 +157,16 @@ func (s *Store) Get(ctx context.Context, query string, args []any, dest ...any) 
 	return st.QueryRowContext(ctx, args...).Scan(dest...)
 }
 
+// Brief returns the context for one query of s that takes only a few index lookups. Watching ctx would start two
+// goroutines, which costs more than such a query. So ctx applies only if it has already ended, or if the query may have
+// to wait for a connection.
+func Brief(ctx context.Context, s *Store) context.Context {
+	if ctx.Err() != nil || s.read.Stats().InUse >= readConnections-1 {
+		return ctx
+	}
+	return uncancelled(ctx)
+}
+
 // Queries returns the statements that Query and Get have cached, so that tests can check their query plans.
 func (s *Store) Queries() (all []string) {
 	for query := range s.stmts.Range {

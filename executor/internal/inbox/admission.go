@@ -113,7 +113,7 @@ func OwnIntake(ctx context.Context, store *sqlite.Store, tenant string) error {
 
 func intake(ctx context.Context, store *sqlite.Store, tenant string, refuseFrom DiskLevel) (near string, err error) {
 	var l Limits
-	err = store.Get(ctx, "SELECT min_free, max_wal, max_backlog, max_tenant_backlog FROM meta WHERE id = 1",
+	err = store.Get(sqlite.Brief(ctx, store), "SELECT min_free, max_wal, max_backlog, max_tenant_backlog FROM meta WHERE id = 1",
 		nil, &l.MinFree, &l.MaxWAL, &l.MaxBacklog, &l.MaxTenantBacklog)
 	if err != nil {
 		return "", fmt.Errorf("read limits: %w", err)

@@ -163,7 +163,7 @@ func (r *Router) releaseBatch(ctx context.Context) (found bool, err error) {
 	}
 
 	// Check outside the write transaction, because usually no command waits.
-	err = r.store.Get(ctx, `SELECT
+	err = r.store.Get(sqlite.Brief(ctx, r.store), `SELECT
 			EXISTS (`+readyStream+`),
 			COALESCE((SELECT min(expires_us) FROM waiting_command WHERE expires_us IS NOT NULL), ?)`,
 		[]any{int64(math.MaxInt64)}, &found, &r.nextExpiryUS)

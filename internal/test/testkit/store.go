@@ -43,7 +43,7 @@ func openStore(t testing.TB, path, node string, o sqlite.Options) *sqlite.Store 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if inBubble() { // readers would reconnect and parse the schema every simulated minute
+	if inBubble() { // readers would reconnect and parse the schema every simulated hour
 		store.Reader().SetConnMaxLifetime(0)
 	}
 

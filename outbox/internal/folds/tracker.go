@@ -234,7 +234,7 @@ func (t *Tracker) applyMessage(m *foldMessage, s *shipState) {
 func (t *Tracker) load(ctx context.Context) error {
 	found := map[string]bool{}
 	const query = "SELECT name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions FROM fold"
-	err := sqlite.EachRow(ctx, t.store, "list known folds", query, nil, func(rows *sql.Rows) error {
+	err := sqlite.EachRow(sqlite.Brief(ctx, t.store), t.store, "list known folds", query, nil, func(rows *sql.Rows) error {
 		var name string
 		var r foldRow
 		err := rows.Scan(&name, &r.seenUS, &r.heardUS, &r.lostUS, &r.confirmedSeq, &r.unconfirmedSeq, &r.positions)
@@ -276,7 +276,7 @@ func readShipState(ctx context.Context, store *sqlite.Store) (s shipState, err e
 	// neither.
 	var clientID string
 	var keepUS int64
-	err = store.Get(ctx, `SELECT
+	err = store.Get(sqlite.Brief(ctx, store), `SELECT
 			client_id,
 			epoch,
 			COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0),
