@@ -102,6 +102,50 @@ func BenchmarkReportIdle(b *testing.B) {
 	b.Run("network", func(b *testing.B) { reportRatio(b, "kB/h", perHour(now), perHour(released)) })
 }
 
+// BenchmarkReportQuiet compares the CPU time of a node with that of 0.3.0, when it is idle and at one input a second. The
+// four nodes run side by side, each with its own broker and fold. A round lasts a minute.
+//
+// Most of that time goes to waking up with cold caches, so it depends on the number of wake-ups and goroutines more than
+// on the queries.
+func BenchmarkReportQuiet(b *testing.B) {
+	const rounds, inputs = 3, 60
+	var systems []*system
+	for range 2 {
+		for _, bin := range []binary{current(b, b.TempDir()), v030.in(b, b.TempDir())} {
+			systems = append(systems, startSystem(b, bin, systemOptions{runs: 1}))
+		}
+	}
+	loaded := systems[2:]
+
+	// The nodes take turns. Their inputs drift through the second, in which the periodic work has a fixed place.
+	tick := time.NewTicker((time.Second + time.Second/inputs) / 2)
+	defer tick.Stop()
+
+	percent := make([][]float64, len(systems))
+	for range 1 + rounds { // the first one warms up
+		var before []time.Duration
+		for _, s := range systems {
+			before = append(before, s.node.cpuTime())
+		}
+
+		begin := time.Now()
+		for i := range 2 * inputs {
+			<-tick.C
+			loaded[i%2].send(1)
+		}
+		for i, s := range systems {
+			percent[i] = append(percent[i], 100*float64(s.node.cpuTime()-before[i])/float64(time.Since(begin)))
+		}
+	}
+
+	for _, s := range systems { // as in BenchmarkReportIdle
+		s.send(1)
+		s.awaitEvents()
+	}
+	b.Run("idle", func(b *testing.B) { benchtest.Report(b, "%core", percent[0][1:], percent[1][1:]) })
+	b.Run("input", func(b *testing.B) { benchtest.Report(b, "%core", percent[2][1:], percent[3][1:]) })
+}
+
 // reportRatio reports two values that were measured at the same time.
 func reportRatio(b *testing.B, unit string, what, against float64) {
 	benchtest.Compare(b, 1, unit, func() float64 { return what }, func() float64 { return against })

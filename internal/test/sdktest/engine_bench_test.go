@@ -4,6 +4,7 @@ package sdktest
 
 import (
 	"crypto/rand"
+	"database/sql"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -36,14 +37,18 @@ type engine struct {
 // starter starts an engine on new data. It calls prepare with the command that writes to the disk.
 type starter func(b *testing.B, prepare func(*exec.Cmd)) engine
 
-func postriderWith(workflow string) starter {
+func (s stack) engine(workflow string, env ...string) starter {
 	return func(b *testing.B, prepare func(*exec.Cmd)) engine {
-		p := newProject(b, python)
+		p := s.newProject(b, python)
 		n := p.newNode("serve", "--no-relay", "--app", p.program("bench"))
-		n.prepare = prepare
+		n.prepare, n.env = prepare, env
 		n.start()
 
-		client, ends := newClient(b), &endCounter{db: released.Open(b, n.db())}
+		db := released.Open(b, n.db())
+		count, err := db.Prepare("SELECT done_runs FROM meta") //nolint:sqlclosecheck // closed with the database
+		must(b, err)
+
+		client, ends := newClient(b), &endCounter{count: count}
 		run := func() error {
 			if err := n.startWorkflow(client, workflow, "10"); err != nil {
 				return err
@@ -51,7 +56,7 @@ func postriderWith(workflow string) starter {
 			return ends.next()
 		}
 		stop := func() {
-			ends.db.Close()
+			db.Close()
 			n.wantResult(n.runs()[0].Run, "10")
 			n.stop(syscall.SIGTERM)
 		}
@@ -61,7 +66,7 @@ func postriderWith(workflow string) starter {
 
 // endCounter sees the end of a workflow once it is synced. A run's own timestamp would leave out the last fsync.
 type endCounter struct {
-	db released.Database
+	count *sql.Stmt
 
 	mu             sync.Mutex
 	done, reported int
@@ -76,7 +81,7 @@ func (c *endCounter) next() error {
 		if now := <-time.After(time.Millisecond); now.After(deadline) {
 			return errors.New("no workflow ends")
 		}
-		if err := c.db.QueryRow(`SELECT done_runs FROM meta`).Scan(&c.done); err != nil {
+		if err := c.count.QueryRow().Scan(&c.done); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,10 @@ import (
 func BenchmarkReportEngines(b *testing.B) {
 	// At each start, Restate looks for a newer release on the internet, even with its telemetry off.
 	installed := peers(offline(b, installPeers))
-	starters := []starter{postriderWith("calls"), postriderWith("runs"), installed.dbos, installed.restate}
+	postrider := currentStack().engine
+	starters := []starter{
+		postrider("calls", "CONCURRENT=1"), postrider("calls"), postrider("runs"), installed.dbos, installed.restate,
+	}
 	onFastDisk := func(*exec.Cmd) {}
 
 	for _, c := range []struct {
@@ -44,6 +47,7 @@ func BenchmarkReportEngines(b *testing.B) {
 		{"slow", "ms", onSlowDisk, 5, 3, engine.latency},
 		{"fast", "ms", onFastDisk, 7, 15, engine.latency},
 		{"rate", "workflows/s", onFastDisk, 5, 6 * inFlight, engine.rate},
+		{"grouped", "workflows/s", onSlowDisk, 3, 4 * inFlight, engine.rate},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			var measurements []func() float64
@@ -72,11 +76,11 @@ func BenchmarkReportEngines(b *testing.B) {
 	})
 }
 
-// reportPairs reports each kind of operation against each peer. The results are in the order of these names.
+// reportPairs reports each kind of workflow against each peer. The results are in the order of these names.
 func reportPairs(b *testing.B, unit string, results [][]float64) {
-	for i, operation := range []string{"call", "run"} {
+	for i, kind := range []string{"concurrent", "call", "run"} {
 		for j, peer := range []string{"dbos", "restate"} {
-			b.Run(operation+"/"+peer, func(b *testing.B) { benchtest.Report(b, unit, results[i], results[2+j]) })
+			b.Run(kind+"/"+peer, func(b *testing.B) { benchtest.Report(b, unit, results[i], results[3+j]) })
 		}
 	}
 }

@@ -87,9 +87,12 @@ func memoryMiB(t testing.TB, field string, pids []int) (total float64) {
 
 // onSlowDisk puts a command under strace, which adds 10 ms to each fsync and logs it in the command's directory. With
 // -D, the started process is still the program itself.
+//
+// Despite its filter, strace stops a new thread at every system call until the thread makes a traced one. That would
+// slow down the pipes of agents and tools, so it also traces the calls with which Go and the C library start a thread.
 func onSlowDisk(cmd *exec.Cmd) {
-	strace := "strace -D -f -qq -o fsyncs --seccomp-bpf -e signal=none -e trace=fsync,fdatasync " +
-		"-e inject=fsync,fdatasync:delay_exit=10000"
+	strace := "strace -D -f -qq -o fsyncs --seccomp-bpf -e signal=none " +
+		"-e trace=fsync,fdatasync,sigaltstack,set_robust_list -e inject=fsync,fdatasync:delay_exit=10000"
 	cmd.Args = append(strings.Fields(strace), cmd.Args...)
 	cmd.Path, cmd.Err = exec.LookPath("strace")
 }
