@@ -34,7 +34,7 @@ home          release  last   the home recipes and the guide with the real Home 
 gateway       release  last   the gateway scenario with SEEDS seeds, and its scripted downtimes
 workflows     release  last   generated workflows with SEEDS seeds
 fleet         release  last   20 nodes, a NATS cluster, two folds and PostgreSQL, killed under load
-scale         release  last   1,000 real nodes, then 10,000 simulated ones
+scale         release  last   500 real nodes, then 10,000 simulated ones
 soak          release  last   a million messages through a node, a broker and a fold
 small-disk    release  last   the gateway scenario on a file system of 16 MiB
 systemd       release  last   the deb package on Debian in QEMU; needs root

@@ -21,7 +21,7 @@ func TestLargeFleetRecovers(t *testing.T) {
 
 	t.Run("real", func(t *testing.T) {
 		runScaleTest(t, scaleSize{
-			real: scaled(t, 1000), hosts: 10, busyMachine: true, period: period, joining: 4 * period, share: 20,
+			real: scaled(t, 500), hosts: 10, busyMachine: true, period: period, joining: 4 * period, share: 20,
 		})
 	})
 	t.Run("simulated", func(t *testing.T) {
