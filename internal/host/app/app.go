@@ -60,6 +60,8 @@ type App struct {
 	changing int           // consecutive starts during which the files changed; guarded by loading
 	forcing  atomic.Int64  // forced reloads that wait for loading; a trial gives way to them
 
+	switching sync.RWMutex // held from the new generation until the old agent processes take no further step
+
 	turns sync.Map // lane → chan struct{}, with a token for each call that has its turn
 
 	mu      sync.Mutex

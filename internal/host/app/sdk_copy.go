@@ -59,5 +59,8 @@ func (a *App) awaitSDK(ctx context.Context) error {
 			return fmt.Errorf("app %s: wait for the reload of its updated SDK: %w", a.Name, context.Cause(ctx))
 		}
 	}
+
+	a.switching.RLock()
+	defer a.switching.RUnlock()
 	return nil
 }

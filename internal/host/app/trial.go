@@ -71,6 +71,9 @@ func (t *trial) run(ctx context.Context) error {
 
 // accept replaces the running code.
 func (t *trial) accept() error {
+	t.app.switching.Lock()
+	defer t.app.switching.Unlock()
+
 	if err := t.app.set.install(t.app, t.next); err != nil {
 		return err
 	}
