@@ -14,6 +14,7 @@ type need struct {
 	agent    string
 	run      runKey
 	slow     bool // see hasIdle
+	function bool // it has no input, and so may execute a function of ctx.run
 	resident bool // the process becomes the resident one
 
 	patience time.Duration // after which it leaves the queue and starts its own process; 0: the timeout of a step
@@ -74,7 +75,7 @@ func (e *Exec) tryAcquire(ctx context.Context, mayForce bool, n need) (*process,
 	}
 
 	version := 0
-	if !e.hasIdle(n.slow) { // only a new process needs one
+	if !e.hasIdle(n) { // only a new process needs one
 		version = e.watcher.current()
 	}
 	return e.idleOrNew(version, n)
@@ -126,7 +127,7 @@ func (e *Exec) take(version int, n need) (p *process, outdated []*process, err e
 // idleOrNew returns an idle process, or else starts one. The caller holds e.mu.
 func (e *Exec) idleOrNew(version int, n need) (p *process, err error) {
 	switch {
-	case e.hasIdle(n.slow):
+	case e.hasIdle(n):
 		p = e.takeIdle(n.run)
 		p.served = p.served || p.child.HasExited() // while it was idle, so no step is to blame
 	case (e.resident != nil || n.resident) && e.atLimit(): // the resident process has no slot
@@ -157,7 +158,7 @@ func (e *Exec) start(version int) (*process, error) {
 		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
 	}
 
-	p.version = version
+	p.version, p.startedAt = version, time.Now()
 	e.live[p] = struct{}{}
 	return p, nil
 }

@@ -116,6 +116,7 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 		closing:   make(chan struct{}),
 		live:      make(map[*process]struct{}),
 
+		queue:        queue{wasSlow: map[string]bool{}},
 		residentTurn: make(chan struct{}, 1),
 	}
 
@@ -172,7 +173,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	}
 
 	a := e.exchange(ctx, s, frame, func() (*process, error) {
-		return e.acquire(ctx, true, need{agent: s.Agent, run: runKey{s.Tenant, s.Run}, slow: slow})
+		return e.acquire(ctx, true, need{agent: s.Agent, run: runKey{s.Tenant, s.Run}, slow: slow, function: s.Input == nil})
 	})
 	return a.effects, a.err
 }
@@ -271,6 +272,7 @@ func (e *Exec) release(p *process, keep bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer e.wakeQueue()
+	e.queue.noteRelease(&p.usage)
 	if e.released != nil {
 		close(e.released)
 		e.released = nil

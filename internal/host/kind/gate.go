@@ -42,7 +42,7 @@ func (e *Exec) takeAdmitted(mayForce bool, n need) (p *process, err error) {
 	if e.mustWait(n) {
 		return nil, errQueued
 	}
-	if e.hasIdle(n.slow) || len(e.idle) > 0 && !e.admits(e.watcher.current()) {
+	if e.hasIdle(n) || len(e.idle) > 0 && !e.admits(e.watcher.current()) {
 		n.slow = false
 		return e.idleOrNew(0, n)
 	}
@@ -149,7 +149,8 @@ func (e *Exec) admitStarted(p *process, mayForce bool) bool {
 	}
 
 	e.gate.Running(version, !admitted)
-	p.usage.started, p.usage.since, e.queue.startFailed = true, time.Now(), false
+	p.usage.started, p.usage.since = true, time.Now()
+	e.queue.startFailed, e.queue.loadTime = false, time.Since(p.startedAt)
 	e.wakeQueue()
 	return true
 }

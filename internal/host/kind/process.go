@@ -27,6 +27,7 @@ type process struct {
 	usage  usage
 	kept   keptRun // belongs to the step in flight; Exec.mu guards it while the process is idle
 
+	startedAt time.Time
 	version   int  // of the agent's code when the process started; see watcher
 	completed bool // a step has succeeded; accessed like served
 	candidate bool // it takes no step before Candidate.Promote; guarded by Exec.mu

@@ -1,6 +1,7 @@
 package kind
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,7 +24,7 @@ const (
 	longQueue = 500 * time.Millisecond // in total, without a pause of slowStep
 	queuePoll = slowStep / 4
 
-	// maxOvertaken is how long a request lets those of agents without a process go first.
+	// maxOvertaken is how long a request lets later ones go first.
 	maxOvertaken = 10 * time.Second
 )
 
@@ -33,7 +34,9 @@ type queue struct {
 	waited  time.Duration // for how long it has had requests since the last start or pause
 	updated time.Time     // when waited was last updated
 
-	startFailed bool // in the background; the next start belongs to a step, which reports its error
+	wasSlow     map[string]bool // by agent, of its last step
+	loadTime    time.Duration   // of the last process that has answered a probe; 0: unknown
+	startFailed bool            // in the background; the next start belongs to a step, which reports its error
 }
 
 // waiter is a request's place in the queue.
@@ -74,6 +77,12 @@ func (q *queue) update(now time.Time) {
 	q.updated = now
 }
 
+func (q *queue) noteRelease(u *usage) {
+	if u.busy && u.started && u.agent != "" {
+		q.wasSlow[u.agent] = time.Since(u.since) >= slowStep
+	}
+}
+
 // wakeQueue wakes the request that gets an idle process, or else the oldest, which may start one. The caller holds e.mu.
 func (e *Exec) wakeQueue() {
 	if next := e.nextInQueue(); next != nil {
@@ -83,23 +92,31 @@ func (e *Exec) wakeQueue() {
 	}
 }
 
-// nextInQueue returns the request that gets an idle process, or nil. An agent without a step in flight goes first, so
-// that a lamp does not wait for another agent's backlog. The caller holds e.mu.
-func (e *Exec) nextInQueue() (oldest *waiter) {
+// nextInQueue returns the request that gets an idle process, or nil. An agent goes first if it has no step in flight and
+// its last one was quick, so that a lamp does not wait for another agent's backlog.
+//
+// A new process takes the newest such request. If many agents have just become slow, a lamp would otherwise wait until
+// each of them has got a process. The caller holds e.mu.
+func (e *Exec) nextInQueue() *waiter {
+	var oldest, preferred *waiter
 	for _, w := range e.queue.waiting {
-		if !e.hasIdle(w.slow) {
+		if !e.hasIdle(w.need) {
 			continue
 		}
-
-		hasProcess := e.hasProcess(func(p *process) bool { return p.usage.busy && p.usage.agent == w.agent })
-		if !hasProcess || time.Since(w.since) >= maxOvertaken {
+		if oldest == nil && time.Since(w.since) >= maxOvertaken {
 			return w
 		}
-		if oldest == nil {
-			oldest = w
+		oldest = cmp.Or(oldest, w)
+
+		inFlight := func(p *process) bool { return p.usage.busy && p.usage.agent == w.agent }
+		if e.queue.wasSlow[w.agent] || e.hasProcess(inFlight) {
+			continue
+		}
+		if preferred = w; e.idle[len(e.idle)-1].served {
+			break
 		}
 	}
-	return oldest
+	return cmp.Or(preferred, oldest)
 }
 
 // mustWait reports whether a request may neither take an idle process nor start one. The caller holds e.mu.
@@ -107,7 +124,7 @@ func (e *Exec) mustWait(n need) bool {
 	switch {
 	case n.place == nil:
 		return false
-	case e.hasIdle(n.slow):
+	case e.hasIdle(n):
 		return e.nextInQueue() != n.place
 	}
 	return !e.shouldGrow(n.slow)
@@ -148,7 +165,9 @@ func (e *Exec) countBusy(now time.Time, forFunction bool) (c busyCounts) {
 			continue
 		}
 		if e.isLoading(p) {
-			c.loading++
+			if !e.isOverdue(p) || e.atLimit() {
+				c.loading++
+			}
 			u.since = now // its step has not begun
 			continue
 		}
@@ -169,11 +188,19 @@ func (e *Exec) isLoading(p *process) bool {
 	return !p.usage.started && (e.probe() != "" || !p.wroteRequest.Load() || p.child.HasInput())
 }
 
+// isOverdue reports whether a process seems to hang in its imports, which another has completed.
+func (e *Exec) isOverdue(p *process) bool {
+	limit := cmp.Or(3*e.queue.loadTime, startLimit) + time.Second
+	return p.usage.busy && time.Since(p.startedAt) > limit && e.isLoading(p) && e.hasProcess(isReady)
+}
+
+func isReady(p *process) bool { return p.usage.started && !p.outdated && !p.child.HasExited() }
+
 // canStartInBackground reports whether a new process can load its code without a step. The step that has caused the
-// start then takes whichever process is free first. The caller holds e.mu.
+// start then takes whichever process is free first. It must not cause one failing start after another. The caller
+// holds e.mu.
 func (e *Exec) canStartInBackground() bool {
-	return e.probe() != "" && !e.queue.startFailed &&
-		e.hasProcess(func(p *process) bool { return p.usage.started && !p.outdated && !p.child.HasExited() })
+	return e.probe() != "" && !e.queue.startFailed && e.hasProcess(isReady) && !e.hasProcess(e.isOverdue)
 }
 
 // loadInBackground makes a new process idle once it has loaded its code. The caller holds e.mu.

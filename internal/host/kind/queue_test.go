@@ -88,11 +88,15 @@ func (h appHost) await(what string, holds func() bool) {
 	})
 }
 
-// occupy leaves the pool with one process, which has a slow step.
-func (h appHost) occupy() {
+// occupy leaves the pool with one process, which has a slow step, and whose imports seem to have taken loadTime.
+func (h appHost) occupy(loadTime time.Duration) {
 	h.create("imported")
 	h.begin("assistant", "slow")
 	h.waitLog("in flight", 1)
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.queue.loadTime = loadTime
 }
 
 func TestNoProcessStartsWhileTheFirstImports(t *testing.T) {
@@ -131,7 +135,7 @@ func TestSlowStepsDoNotHoldUpALamp(t *testing.T) {
 func TestStepTakesTheProcessThatIsFreeFirst(t *testing.T) {
 	t.Parallel()
 	h := newAppHost(t, "a", ExecOptions{})
-	h.occupy()
+	h.occupy(time.Hour)
 	testkit.Must(t, os.Remove(filepath.Join(h.dir, "imported")))
 
 	lamp := h.begin("lamp", "press")
@@ -143,7 +147,7 @@ func TestStepTakesTheProcessThatIsFreeFirst(t *testing.T) {
 func TestStepReportsThatNoFurtherProcessCanStart(t *testing.T) {
 	t.Parallel()
 	h := newAppHost(t, "a", ExecOptions{})
-	h.occupy()
+	h.occupy(time.Hour)
 	h.create("broken")
 
 	checkError(t, h.begin("lamp", "press")(), "exit status 3")
@@ -221,7 +225,7 @@ func TestWhenAPoolGrows(t *testing.T) {
 				case 'w':
 					u.asleep = samplesToConfirm
 				}
-				e.live[&process{usage: u, child: &subprocess.Process{}}] = struct{}{}
+				e.live[&process{usage: u, startedAt: time.Now(), child: &subprocess.Process{}}] = struct{}{}
 			}
 			if got := e.shouldGrow(false); got != c.want {
 				t.Errorf("%s: the pool grows: %t", name, got)
@@ -264,4 +268,52 @@ func TestAgentWithoutAProcessGoesFirst(t *testing.T) {
 			t.Error("the camera starves")
 		}
 	})
+}
+
+func TestLampGoesBeforeAgentsThatMayBeSlow(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := NewExec("app", "true", ExecOptions{})
+		p := &process{served: true, usage: usage{busy: true, started: true, since: time.Now(), agent: "camera"}}
+		<-time.After(slowStep)
+		e.release(p, true)
+
+		var waiters []*waiter
+		for _, name := range []string{"camera", "unknown", "lamp", "camera"} {
+			waiters = append(waiters, e.joinQueue(need{agent: name}))
+		}
+		if next := e.nextInQueue(); next != waiters[1] {
+			t.Errorf("a process that was in use goes to %s", next.agent)
+		}
+		if p.served = false; e.nextInQueue() != waiters[2] {
+			t.Errorf("a new process goes to %s", e.nextInQueue().agent)
+		}
+	})
+}
+
+func TestHungImportDoesNotStopThePoolFromGrowing(t *testing.T) {
+	t.Parallel()
+	h := newAppHost(t, "a", ExecOptions{})
+	h.command = "if rm '" + h.dir + "/hang' 2>/dev/null; then echo the import hangs; exec sleep 1000; fi; " + h.command
+	h.occupy(time.Hour)
+	h.create("hang")
+
+	lamp := h.begin("lamp", "press")
+	h.waitLog("the import hangs", 1)
+	h.mu.Lock()
+	h.queue.loadTime = time.Millisecond
+	h.mu.Unlock()
+	testkit.Must(t, lamp())
+}
+
+// Otherwise the function and the workflow's next step would hold both slots while the second process imports.
+func TestOnlyAFunctionWaitsForTheNextSpareProcess(t *testing.T) {
+	t.Parallel()
+	e := NewExec("app", "true", ExecOptions{Procs: 2})
+	e.gate, e.idle = openGate{probe: "a"}, []*process{{child: &subprocess.Process{}}}
+	e.live = map[*process]struct{}{e.idle[0]: {}, {usage: usage{busy: true}, child: &subprocess.Process{}}: {}}
+
+	if step, function := e.hasIdle(need{slow: true}), e.hasIdle(need{slow: true, function: true}); !step || function {
+		t.Errorf("the last process is for a step with an input: %t, and for a function: %t", step, function)
+	}
 }

@@ -83,15 +83,15 @@ func (e *Exec) countFunction(name string, delta int) {
 	}
 }
 
-// hasIdle reports whether a step may have an idle process. A slow one gets the last only at the pool's limit, and only
-// if no other is about to become free. The caller holds e.mu.
-func (e *Exec) hasIdle(slow bool) bool {
-	if len(e.idle) != 1 || !slow {
+// hasIdle reports whether a step may have an idle process. A slow one gets the last only at the pool's limit, and a
+// function not while another is loading. The caller holds e.mu.
+func (e *Exec) hasIdle(n need) bool {
+	if len(e.idle) != 1 || !n.slow {
 		return len(e.idle) > 0
 	}
-	return e.atLimit() && !e.hasProcess(func(p *process) bool {
-		return p.usage.busy && !p.usage.slow && !p.outdated && e.isLoading(p)
-	})
+
+	becomesSpare := func(p *process) bool { return p.usage.busy && !p.usage.slow && !p.outdated && e.isLoading(p) }
+	return e.atLimit() && !(n.function && e.hasProcess(becomesSpare))
 }
 
 // isSurplus reports whether the first idle process may be stopped, in addition to so many others. The caller holds e.mu.
