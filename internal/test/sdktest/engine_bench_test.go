@@ -45,7 +45,7 @@ func (s stack) engine(workflow string, env ...string) starter {
 		n.start()
 
 		db := released.Open(b, n.db())
-		count, err := db.Prepare("SELECT done_runs FROM meta") //nolint:sqlclosecheck // closed with the database
+		count, err := db.Prepare("SELECT done_runs FROM meta")
 		must(b, err)
 
 		client, ends := newClient(b), &endCounter{count: count}

@@ -599,7 +599,8 @@ def test_lines_may_have_any_length(monkeypatch):
     rng = random.Random(1)
     for _ in range(300):
         text = bytes(rng.choices(b"abcdef \n", k=rng.randrange(100)))
-        assert list(filter(None, _server._lines(io.BytesIO(text)))) == [line for line in io.BytesIO(text) if line.strip()]
+        lines = filter(None, _server._lines(io.BytesIO(text)))
+        assert list(lines) == [line for line in io.BytesIO(text) if line.strip()]
 
 
 @dataclass
