@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -365,4 +366,32 @@ func TestForbiddenStateTopicDoesNotStopShipping(t *testing.T) {
 	if err := b.checkState(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled context: got %v, want context.Canceled", err)
 	}
+}
+
+func TestStateIsReadOnlyAfterACommit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int64
+		store := testkit.NewStore(t, sqlite.Options{BeforeRead: func(string) error { reads.Add(1); return nil }})
+		b := NewBirth(outbox.New(store, "n1"), record.Topics{}, MQTTOptions("", "check"), Copy{}, nil, new(testkit.Log).Logger())
+
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		running.Go(func() { _ = b.retainLoop(t.Context(), &idleConn{}) })
+		<-time.After(5 * time.Second)
+
+		before := reads.Load()
+		if <-time.After(10 * time.Second); reads.Load() != before {
+			t.Errorf("an idle node has made %d reads", reads.Load()-before)
+		}
+
+		// The announcement is due long after the commit.
+		testkit.Must(t, store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
+			_, _, err := tx.Exec(ctx, "INSERT INTO sqlite_sequence (name, seq) VALUES ('ship_log', 7)")
+			return err
+		}))
+		if <-time.After(announceInterval); b.announcedSeq.Load() != 7 {
+			t.Errorf("the announced ship sequence is %d, want 7", b.announcedSeq.Load())
+		}
+	})
 }

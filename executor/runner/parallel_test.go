@@ -87,3 +87,27 @@ func TestParallelCallsKeepTheLimitOfTheirTool(t *testing.T) {
 		w.statuses("c1:started c2:started c3:pending c4:started")
 	})
 }
+
+func TestResultOutlastsLaterChangesOfItsCall(t *testing.T) {
+	test(t, runner.Options{}, func(w *world) {
+		w.behave(fail(errLost))
+		w.send("r", callsOf("c1 pay"))
+		w.resolve("c1", "7")
+		w.rewind(0)
+		w.equal("result", w.column("SELECT CAST(result AS TEXT) FROM call WHERE undone"), "7")
+	})
+}
+
+func TestRetryOfAnUndoneCallBlocksEarlierCalls(t *testing.T) {
+	test(t, runner.Options{Approve: []string{"refund"}}, func(w *world) {
+		w.behave(fail(errLost))
+		w.send("r", callsOf("kept refund parallel"))
+		w.send("r", callsOf("old pay parallel"))
+		w.rewind(1)
+
+		w.block()
+		w.decide(admin.RetryCall, "old")
+		w.decide(admin.ApproveCall, "kept")
+		w.statuses("kept:pending old:started")
+	})
+}

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"maps"
@@ -55,5 +56,26 @@ func TestCollectedRows(t *testing.T) {
 	got, err := ByName[int](t.Context(), db, "", "VALUES ('a', 1), ('b', 2)")
 	if err != nil || !maps.Equal(got, map[string]int{"a": 1, "b": 2}) {
 		t.Errorf("got %v, %v", got, err)
+	}
+}
+
+func TestBriefKeepsItsContextIfItHasEndedOrThePoolIsBusy(t *testing.T) {
+	t.Parallel()
+	s := newStore(t, Options{})
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if Brief(t.Context(), s).Done() != nil || Brief(ended, s).Err() == nil {
+		t.Error("with free connections, only a context that has ended must apply")
+	}
+
+	for range readConnections {
+		conn, err := s.read.Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+	}
+	if Brief(t.Context(), s).Done() == nil {
+		t.Error("the wait for a connection has no context")
 	}
 }
