@@ -14,20 +14,21 @@ import (
 // are either ctx.call, which is performed at most once, or ctx.run, which a crash may repeat as it does on the peers.
 //
 // It installs pinned versions of the peers, whose apps are in internal/test/peerbench. The engines take turns in each
-// round, and HTTP connections stay open. A round has 15 workflows in "fsyncs" and "fast", 3 in "slow" and 192 in
-// "rate".
+// round, and HTTP connections stay open. A round has 15 workflows in "fsyncs" and "fast", 3 in "slow", 192 in "rate"
+// and 128 in "grouped". The profiles below are those of the concurrent workflow.
 //
-// In "fast", a call makes three round trips: the step, the ping and the function. ctx.run makes one. The node takes 68%
-// of the CPU time, the step 20% and the tool process 12%. Within the node, SQL takes 31%, the commit 12% and Go's
-// scheduler 21%. Leaving out the ping would save 10%, but a dead process could then make a call uncertain.
+// In "fast", a call makes three round trips: the step, the ping and the function. ctx.run makes one. The node takes 66%
+// of the CPU time, the step 23% and the tool process 11%. Within the node, SQL takes 33%, the commit 11% and Go's
+// scheduler 21%. Leaving out the ping would save 8%, but a dead process could then make a call uncertain.
 //
-// In "slow", Postrider has 11 commits and DBOS 12, and the round trips use up that difference. Under strace, the node
-// needs more than three times its usual CPU time.
+// In "slow", Postrider has 11 commits and DBOS 12. In "grouped", a call has three writes, and ctx.run has one. The rate
+// depends on how many of the three share a transaction; see sqlite.Hold.
 //
-// In "rate", two cores are nearly busy. A workflow takes about 12.5 ms of CPU time: 6.5 in the node, 4.8 in steps and
-// 1.3 in the tool process. Restate needs 5 to 6.5 ms in all. Within the node, SQL takes 43% and commits 10%; a call
-// updates its own row, the inbox, the outbox, the checkpoints, the branch and the run. Each step is a request of its
-// own, and the same steps take 1.7 ms at best in a loop without pipes.
+// In "rate", two cores are 85% busy. Within the node, SQL takes 44%, commits 10%, the exchanges with the tool process
+// 13%, those with the step 13%, and Go's scheduler and stack growth 13%. No statement takes more than 3%. The resident
+// process is busy for half of the time, because it gets one request at a time. Sending the next request ahead would
+// add 20% to the rate, but its stderr, timeouts and crashes would no longer belong to one step. Holding each
+// transaction for the whole MaxHold would add 9%, but would delay a lamp's message by that time.
 func BenchmarkReportEngines(b *testing.B) {
 	// At each start, Restate looks for a newer release on the internet, even with its telemetry off.
 	installed := peers(offline(b, installPeers))
