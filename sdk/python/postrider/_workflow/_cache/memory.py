@@ -37,7 +37,8 @@ def reachable(roots: list[Any], others: list[Any], outer: dict[int, Any], limit:
     seen, size, pending = set(map(id, others)), 0, list(roots)
     while pending and size <= limit:
         value = pending.pop()
-        kind, key = type(value), id(value)  # each call of id runs the audit hook
+        kind: type = type(value)
+        key = id(value)  # each call of id runs the audit hook
         if key in seen or key in outer or _is_shared(kind):
             continue
 
