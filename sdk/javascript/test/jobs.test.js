@@ -90,6 +90,26 @@ test("without resident, a function runs within its step", async () => {
   assert.deepEqual([state.next.data, state.starts, defer], [1, undefined, undefined]);
 });
 
+test("only memory limits the short runs that take turns", async () => {
+  const executionsPerRun = async (count) => {
+    const app = new Process(async (ctx) => {
+      for (;;) await ctx.call("tool");
+    });
+    app.cache.calibrate = () => {};
+
+    const replies = [];
+    for (let i = 0; i < count; i++) replies[i] = await app.send("start", `r${i}`);
+    for (let call = 0; call < 6; call++) {
+      for (let i = 0; i < count; i++) {
+        const data = { id: replies[i].calls[0].id, status: "ok", result: null, error: "" };
+        replies[i] = await app.step(`r${i}`, { input: { type: "postrider.call.result", data } });
+      }
+    }
+    return app.executions / count;
+  };
+  assert.equal(await executionsPerRun(200), await executionsPerRun(1));
+});
+
 test("results are recorded in the order of their ends, and survive a lost step", async () => {
   const app = new Process((ctx, f) => ctx.gather(ctx.run(f, "a"), ctx.run(f, "b")));
   await app.start("r");

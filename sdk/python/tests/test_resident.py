@@ -216,14 +216,23 @@ def test_the_process_exits_while_the_loop_reads(start, rest, status):
     assert process.popen.wait() == status
 
 
-def test_a_short_run_is_replayed_only_to_check_a_new_call_site(start):
-    process = start(OTHERS)
-    starts = []
-    for run in ("first", "second"):
-        reply = process.step(None, START, run, 1, agent="calls")
-        for number in range(2, 12):
+def starts_after_calls(process, runs):
+    """Lets runs take turns until they end, and returns how often the workflow has been started by then."""
+    replies = {run: process.step(None, START, run, 1, agent="calls") for run in runs}
+    for number in range(2, 12):
+        for run, reply in replies.items():
             result = {"id": reply["calls"][0]["id"], "status": "ok", "result": None, "error": ""}
             input = {"type": "postrider.call.result", "data": result}
-            reply = process.step(reply["state"], input, run, number, agent="calls")
-        starts.append(reply["state"]["outcome"]["result"])
-    assert starts == [2, 3]
+            replies[run] = process.step(reply["state"], input, run, number, agent="calls")
+    return replies[runs[-1]]["state"]["outcome"]["result"]
+
+
+def test_a_short_run_is_replayed_only_to_check_a_new_call_site(start):
+    process = start(OTHERS)
+    assert [starts_after_calls(process, [run]) for run in ("first", "second")] == [2, 3]
+
+
+def test_only_memory_limits_the_short_runs_that_take_turns(start):
+    process = start(OTHERS)
+    before = starts_after_calls(process, ["first"])
+    assert starts_after_calls(process, [f"r{i}" for i in range(200)]) - before == 200

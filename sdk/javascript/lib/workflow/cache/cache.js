@@ -38,7 +38,7 @@ const SHORT_JOURNAL = 16;
 /** A longer one is replayed before a long wait if it has grown by this factor since its last replay. */
 const GROWTH_BEFORE_WAIT = 1.5;
 
-/** The limit for short journals. A process does not learn that another has ended a run, and most runs are short. */
+/** The limit for short journals. Most runs are short, and only a resident process always learns of their end. */
 const MAX_SHORT = 128;
 
 // The measured memory of a workflow, of each part of it, and of each byte of its state.
@@ -111,7 +111,7 @@ export class Cache {
   #costly = new Map();
   /** @type {Map<string, Slot>} The least recently used comes first. */
   #slots = new Map();
-  /** @type {Set<string>} The keys of those with a short journal, in the same order. */
+  /** @type {Set<string>} The keys of those that count toward MAX_SHORT, in the same order. */
   #short = new Set();
   /** @type {Map<string, Slot>} Those with functions in flight. No limit applies, because the functions hold their memory. */
   #pinned = new Map();
@@ -222,7 +222,7 @@ export class Cache {
 
     slot.size = estimate(step);
     slot.usedAt = this.#now();
-    if (slot.size <= this.#limit) this.#add(keyOf(request), slot, entries.length < SHORT_JOURNAL);
+    if (slot.size <= this.#limit) this.#add(keyOf(request), slot, entries.length < SHORT_JOURNAL && !step.jobs);
     return parts;
   }
 

@@ -39,7 +39,7 @@ _FILL = 0.75  # of the limit, because discarded workflows leave gaps in the heap
 _MAX_IDLE_SECONDS = 300
 _MIN_ENTRIES = 8  # replaying fewer costs less than keeping the workflow
 _SHORT = 16  # a journal with fewer entries is not kept during a long wait
-_MAX_SHORT = 128  # a process does not learn that another has ended a run, and most runs are short
+_MAX_SHORT = 128  # most runs are short, and only a resident process always learns of their end
 _MAX_NOTES = 4096  # of checked call sites, and of runs that are too large
 _OBJECTS_PER_STEP = 8  # the average effort for measuring a workflow's variables
 _FIXED_EFFORT = 48  # of one measurement, in objects: it also meets the SDK's and the modules', which it does not count
@@ -238,7 +238,7 @@ class Cache:
         kept.used, self._exclusive = time.monotonic(), None if kept.agent.concurrent else key
         self._kept[key] = kept
         self._size += kept.size
-        if len(kept.step.journal.entries) < _SHORT and not busy:
+        if len(kept.step.journal.entries) < _SHORT and not kept.step.jobs:
             self._short[key] = None
 
         # An eviction costs an exclusive workflow a replay, so that may also use the room beyond _FILL.
