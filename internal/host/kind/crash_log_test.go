@@ -1,9 +1,11 @@
 package kind
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"postrider/agent"
@@ -26,5 +28,25 @@ func TestCrashesOfAnUnattendedAgentAreLoggedAtABoundedRate(t *testing.T) {
 		if log.Count("KeyError") != want || log.Count("agent process") != 2*want {
 			t.Errorf("want %d crashes in the log:\n%s", want, &log)
 		}
+	}
+}
+
+func TestCancelledStepsAreNoCrashes(t *testing.T) {
+	t.Parallel()
+	var log testkit.Log
+	o := ExecOptions{Logger: log.Logger(), Procs: maxLoggedCrashes}
+	e := NewExec("a", "read -r line; echo in flight >&2; exec sleep 1000", o)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var steps sync.WaitGroup
+	for range maxLoggedCrashes {
+		steps.Go(func() { _, _ = e.Step(ctx, agent.Step{Unattended: true}) })
+	}
+	testkit.Eventually(t, "all steps are in flight", func() bool { return log.Count("in flight") == maxLoggedCrashes })
+	cancel()
+	steps.Wait()
+
+	if _ = e.Close(t.Context()); log.Count("keeps crashing") > 0 {
+		t.Errorf("the log reports crashes:\n%s", &log)
 	}
 }

@@ -204,7 +204,9 @@ func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire
 		p.noteFailure(a.err)
 		p.kept = keptAfter(runKey{s.Tenant, s.Run}, a.effects)
 		e.release(p, a.fault == nil)
-		if s.Unattended && a.fault != nil && !errors.Is(a.fault, errRetired) && e.crashes.add() {
+
+		crashed := a.fault != nil && !errors.Is(a.fault, errRetired) && !errors.Is(ctx.Err(), context.Canceled)
+		if s.Unattended && crashed && e.crashes.add() {
 			e.log.Warn("agent keeps crashing; its stderr is logged at the debug level for up to a minute")
 		}
 
