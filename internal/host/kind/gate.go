@@ -43,7 +43,7 @@ func (e *Exec) takeAdmitted(mayForce bool, n need) (p *process, err error) {
 		return nil, errQueued
 	}
 	if e.hasIdle(n) || len(e.idle) > 0 && !e.admits(e.watcher.current()) {
-		n.slow = false
+		n.slow, n.place = false, nil // so that it gets even the last one
 		return e.idleOrNew(0, n)
 	}
 

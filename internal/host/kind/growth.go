@@ -1,6 +1,7 @@
 package kind
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -35,6 +36,8 @@ type usage struct {
 	started bool   // it has loaded its code
 	slow    bool   // of its step; see hasIdle
 	agent   string // likewise
+
+	lastAgent string // of its last step that was not a check
 }
 
 func (u *usage) waits() bool { return u.asleep >= samplesToConfirm }
@@ -53,7 +56,7 @@ func (u *usage) endStep(now time.Time) {
 	if now.Sub(u.since) < minWait {
 		u.asleep = 0
 	}
-	u.busy, u.since = false, now
+	u.busy, u.since, u.lastAgent = false, now, cmp.Or(u.agent, u.lastAgent)
 }
 
 // Slots returns the number of concurrent steps that the agent can always take.

@@ -54,6 +54,7 @@ func (e *Exec) joinQueue(n need) *waiter {
 	defer e.mu.Unlock()
 
 	w := &waiter{need: n, since: time.Now(), wake: retry.NewWake()}
+	w.place = w
 	e.queue.update(w.since)
 	e.queue.waiting = append(e.queue.waiting, w)
 	return w
@@ -92,15 +93,23 @@ func (e *Exec) wakeQueue() {
 	}
 }
 
-// nextInQueue returns the request that gets an idle process, or nil. An agent goes first if it has no step in flight and
-// its last one was quick, so that a lamp does not wait for another agent's backlog.
+// nextInQueue returns the request that gets an idle process, or nil. The caller holds e.mu.
+func (e *Exec) nextInQueue() *waiter {
+	if len(e.idle) == 0 {
+		return nil
+	}
+	return e.choose(e.hasIdle, !e.idle[len(e.idle)-1].served)
+}
+
+// choose returns the eligible request whose turn it is, or nil. An agent goes first if it has no step in flight and its
+// last one was quick, so that a lamp does not wait for another agent's backlog.
 //
 // A new process takes the newest such request. If many agents have just become slow, a lamp would otherwise wait until
 // each of them has got a process. The caller holds e.mu.
-func (e *Exec) nextInQueue() *waiter {
+func (e *Exec) choose(eligible func(need) bool, forNewProcess bool) *waiter {
 	var oldest, preferred *waiter
 	for _, w := range e.queue.waiting {
-		if !e.hasIdle(w.need) {
+		if !eligible(w.need) {
 			continue
 		}
 		if oldest == nil && time.Since(w.since) >= maxOvertaken {
@@ -112,7 +121,7 @@ func (e *Exec) nextInQueue() *waiter {
 		if e.queue.wasSlow[w.agent] || e.hasProcess(inFlight) {
 			continue
 		}
-		if preferred = w; e.idle[len(e.idle)-1].served {
+		if preferred = w; !forNewProcess {
 			break
 		}
 	}
@@ -126,8 +135,14 @@ func (e *Exec) mustWait(n need) bool {
 		return false
 	case e.hasIdle(n):
 		return e.nextInQueue() != n.place
+	case !e.shouldGrow(n.slow):
+		return true
+	case n.slow || e.probe() != "" || e.atLimit():
+		return false
 	}
-	return !e.shouldGrow(n.slow)
+
+	// Without a probe, a process takes the step that has started it, so the choice is made now.
+	return e.choose(func(other need) bool { return !other.slow }, true) != n.place
 }
 
 // shouldGrow applies the table above to a request for which no process is idle. The caller holds e.mu.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -130,6 +131,121 @@ func TestSlowStepsDoNotHoldUpALamp(t *testing.T) {
 		h.waitLog("in flight", 5)
 		testkit.Must(t, h.begin("lamp", "press")())
 	})
+}
+
+func TestBacklogOfSlowStepsLeavesTheLampItsProcess(t *testing.T) {
+	inEachKindOfApp(t, func(t *testing.T, h appHost) {
+		h.occupy(time.Hour)
+		h.begin("assistant", "slow")
+		h.waitLog("in flight", 2)
+		testkit.Must(t, h.begin("lamp", "press")())
+		_, err := Shared{h.Exec}.Check(t.Context(), Probe("a"), false) // as in a survey of the unfinished runs
+		testkit.Must(t, err)
+
+		h.mu.Lock()
+		h.queue.wasSlow["lamp"] = false // even on a busy machine
+		h.mu.Unlock()
+
+		testkit.Must(t, os.Remove(filepath.Join(h.dir, "imported")))
+		h.begin("assistant", "slow")
+		h.await("the third slow step has a process or has started one", func() bool {
+			return len(h.idle) == 0 || len(h.live) > 3
+		})
+		testkit.Must(t, h.begin("lamp", "press")())
+
+		h.create("imported")
+		h.waitLog("in flight", 3)
+	})
+}
+
+// addProcess adds a process that has loaded its code, and has just begun or ended a step.
+func addProcess(e *Exec, u usage) *process {
+	u.started, u.since = true, time.Now()
+	p := &process{usage: u, child: &subprocess.Process{}}
+	e.live[p] = struct{}{}
+	return p
+}
+
+func TestWhoMustLeaveTheLastIdleProcess(t *testing.T) {
+	t.Parallel()
+	two := []string{"camera", "assistant"}
+	usedBy := func(agent string) func(*Exec) { return func(e *Exec) { e.idle[0].usage.lastAgent = agent } }
+	load := func(e *Exec) { addProcess(e, usage{busy: true}).usage.started = false }
+	begin := func(agents ...string) func(*Exec) {
+		return func(e *Exec) {
+			for _, agent := range agents {
+				addProcess(e, usage{busy: true, agent: agent})
+			}
+		}
+	}
+
+	for name, c := range map[string]struct {
+		slowSteps []string
+		agent     string
+		waited    bool // since before the process became idle
+		change    func(*Exec)
+		want      bool
+	}{
+		"an agent with a slow step":     {slowSteps: two, agent: "camera", want: true},
+		"the same, beside only one":     {slowSteps: two[:1], agent: "camera"},
+		"and after it has queued":       {slowSteps: two[:1], agent: "camera", waited: true, want: true},
+		"and while the pool grows":      {slowSteps: two[:1], agent: "camera", change: load, want: true},
+		"a quick agent":                 {slowSteps: two, agent: "quick", waited: true},
+		"an agent that was slow":        {slowSteps: two, agent: "slow"},
+		"the same, after it has waited": {slowSteps: two, agent: "slow", waited: true, want: true},
+		"an unknown agent":              {slowSteps: two, agent: "new"},
+		"the same, after it has queued": {slowSteps: two, agent: "new", waited: true, want: true},
+		"and beside only one":           {slowSteps: two[:1], agent: "new", waited: true},
+		"its next steps have begun":     {agent: "slow", change: begin("slow", "slow"), want: true},
+		"a check":                       {slowSteps: two, waited: true},
+		"a new process":                 {slowSteps: two, agent: "camera", change: usedBy("")},
+		"a slow agent's process":        {slowSteps: two, agent: "camera", change: usedBy("slow")},
+		"the agent's own process":       {slowSteps: two, agent: "camera", change: usedBy("camera")},
+		"after a failed start":          {slowSteps: two, agent: "camera", change: func(e *Exec) { e.queue.startFailed = true }},
+		"at the explicit limit":         {slowSteps: two, agent: "camera", change: func(e *Exec) { e.reserved = nil }},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			e := NewExec("app", "true", ExecOptions{Procs: 3})
+			e.reserved = map[string]chan struct{}{}
+			e.queue.wasSlow = map[string]bool{"lamp": false, "camera": false, "quick": false, "slow": true}
+			begin(c.slowSteps...)(e)
+
+			w := e.joinQueue(need{agent: c.agent})
+			<-time.After(slowStep)
+			e.idle = []*process{addProcess(e, usage{lastAgent: "lamp"})}
+			if !c.waited {
+				e.leaveQueue(w)
+				w = e.joinQueue(w.need)
+			}
+			if c.change != nil {
+				c.change(e)
+			}
+
+			if got := e.nextInQueue() != w; got != c.want {
+				t.Errorf("%s: must leave it: %t", name, got)
+			}
+		})
+	}
+}
+
+// closedGate refuses the files.
+type closedGate struct{ openGate }
+
+func (closedGate) Admits(int) bool { return false }
+
+func TestSlowStepTakesTheLampsProcessIfTheFilesAreRefused(t *testing.T) {
+	t.Parallel()
+	e := NewExec("app", "true", ExecOptions{})
+	e.gate, e.reserved, e.queue.wasSlow["camera"] = closedGate{openGate{probe: "a"}}, map[string]chan struct{}{}, true
+	for range 2 {
+		addProcess(e, usage{busy: true, agent: "camera"}).usage.since = time.Time{}
+	}
+	last := addProcess(e, usage{lastAgent: "lamp"})
+	e.idle = []*process{last}
+
+	if p, err := e.takeAdmitted(true, e.joinQueue(need{agent: "camera"}).need); p != last {
+		t.Errorf("the step has not got the idle process: %v", err)
+	}
 }
 
 func TestStepTakesTheProcessThatIsFreeFirst(t *testing.T) {
@@ -287,6 +403,29 @@ func TestLampGoesBeforeAgentsThatMayBeSlow(t *testing.T) {
 		}
 		if p.served = false; e.nextInQueue() != waiters[2] {
 			t.Errorf("a new process goes to %s", e.nextInQueue().agent)
+		}
+	})
+}
+
+func TestWithoutAProbeTheLampStartsTheNextProcess(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := NewExec("app", "true", ExecOptions{})
+		e.reserved = map[string]chan struct{}{}
+		addProcess(e, usage{busy: true, agent: "camera"})
+		<-time.After(slowStep)
+
+		var starts []string
+		for _, name := range []string{"camera", "unknown", "lamp", "camera"} {
+			e.joinQueue(need{agent: name})
+		}
+		for _, w := range e.queue.waiting {
+			if !e.mustWait(w.need) {
+				starts = append(starts, w.agent)
+			}
+		}
+		if !slices.Equal(starts, []string{"lamp"}) {
+			t.Errorf("%v may start a process", starts)
 		}
 	})
 }

@@ -3,13 +3,15 @@ package kind
 import (
 	"context"
 	"sync"
+	"time"
 
 	"postrider/agent"
 )
 
 // A workflow's step without an input may execute a function of ctx.run, such as a model request that takes minutes. A free
 // slot is not enough for the app's other agents then, because a program that imports an agent framework needs seconds to
-// start. So a workflow with such steps leaves them a process that has already started: the spare one.
+// start. So a workflow with such steps leaves them a process that has already started: the spare one. Slow handlers show
+// only in their duration, and leave a process as mustLeaveLast describes.
 
 // spare has the state of that rule. Its zero value turns it off.
 type spare struct {
@@ -86,12 +88,43 @@ func (e *Exec) countFunction(name string, delta int) {
 // hasIdle reports whether a step may have an idle process. A slow one gets the last only at the pool's limit, and a
 // function not while another is loading. The caller holds e.mu.
 func (e *Exec) hasIdle(n need) bool {
-	if len(e.idle) != 1 || !n.slow {
+	if len(e.idle) != 1 {
 		return len(e.idle) > 0
+	}
+	if !n.slow {
+		return !e.mustLeaveLast(n)
 	}
 
 	becomesSpare := func(p *process) bool { return p.usage.busy && !p.usage.slow && !p.outdated && e.isLoading(p) }
 	return e.atLimit() && !(n.function && e.hasProcess(becomesSpare))
+}
+
+// mustLeaveLast reports whether a step must leave the only idle process to the quick agent that has last used it. A backlog
+// of slow steps would otherwise take each process from a lamp, and every press would wait for an import.
+//
+// The step may be quick itself, and would then wait for that import instead. So it takes two of three signs: its agent has
+// a slow step in flight, several processes are slow or importing, and it has queued behind the quick agent. The caller
+// holds e.mu.
+func (e *Exec) mustLeaveLast(n need) bool {
+	idle, q := &e.idle[0].usage, &e.queue
+	if n.place == nil || n.agent == "" || idle.lastAgent == "" || idle.lastAgent == n.agent || q.wasSlow[idle.lastAgent] {
+		return false
+	}
+
+	occupied, own := 0, false
+	for p := range e.live {
+		u := &p.usage
+		if u.busy && p != e.resident && (!u.started || time.Since(u.since) >= slowStep || q.wasSlow[u.agent]) {
+			occupied++
+			own = own || u.agent == n.agent
+		}
+	}
+	if wasSlow, known := q.wasSlow[n.agent]; known && !wasSlow && !own {
+		return false
+	}
+
+	several, queued := occupied > 1, n.place.since.Before(idle.since)
+	return (own && (several || queued) || several && queued) && !e.atLimit() && !q.startFailed
 }
 
 // isSurplus reports whether the first idle process may be stopped, in addition to so many others. The caller holds e.mu.
