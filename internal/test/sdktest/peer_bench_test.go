@@ -25,7 +25,7 @@ import (
 // depends on how many of the three share a transaction; see sqlite.Hold.
 //
 // In "rate", two cores are 85% busy. Within the node, SQL takes 44%, commits 10%, the exchanges with the tool process
-// 13%, those with the step 13%, and Go's scheduler and stack growth 13%. No statement takes more than 3%. The resident
+// 13%, those with the step 13%, and Go's scheduler and stack growth 13%. No statement takes more than 5%. The resident
 // process is busy for half of the time, because it gets one request at a time. Sending the next request ahead would
 // add 20% to the rate, but its stderr, timeouts and crashes would no longer belong to one step. Holding each
 // transaction for the whole MaxHold would add 9%, but would delay a lamp's message by that time.
