@@ -184,7 +184,8 @@ func TestSalvageSkipsDeletedIDsAtADamagedPage(t *testing.T) {
 		SELECT iif(i < 3, i, 5000000 + i), 0, 'a', hex(zeroblob((SELECT page_size / 3 FROM pragma_page_size))) FROM n`)(t, path)
 	zeroLeaf(t, path, "audit")
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	// Trying each ID takes hundreds of times as long. With the race detector, a busy machine can need over a minute.
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	var rows int64
 	_, err := Salvage(ctx, path, newPath(t), func(ctx context.Context, tx *Tx, _ *LeftOut) error {
