@@ -1,5 +1,5 @@
 // Package journal decodes and interprets the state of an SDK workflow. No other package walks its entries or splits
-// the IDs of its operations. docs/reference/sdk.md describes its format.
+// the IDs of its operations. docs/reference/sdk-workflows.md describes its format.
 package journal
 
 import (

@@ -181,11 +181,13 @@ func TestDocIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// A guide shows one task in about 8 KB. The troubleshooting page is exempt, because readers look up one section of it.
+// A guide shows one task in about 8 KB. Pages for look-up have no limit.
 func TestDocGuidesAreShort(t *testing.T) {
+	forLookUp := []string{manualIndex, "docs/guarantees.md", "docs/operating/troubleshooting.md"}
+
 	for page, text := range pages(t) {
 		dir := filepath.Dir(page)
-		isGuide := dir == "docs" || dir == "docs/operating" && filepath.Base(page) != "troubleshooting.md"
+		isGuide := (dir == "docs" || dir == "docs/operating") && !slices.Contains(forLookUp, page)
 		if isGuide && len(text) > 9000 {
 			t.Errorf("%s has %d bytes; move exceptions to docs/reference/", page, len(text))
 		}

@@ -1,6 +1,6 @@
 """A workflow's stored state, whose format both SDKs share."""
 
-# docs/reference/sdk.md describes the fields that users read. The state also has these:
+# docs/reference/sdk-workflows.md describes the fields that users read. The state also has these:
 #
 #   next            an entry for the next step: the result of run, or the start after restart
 #   starts          by open operation, how often a concurrent workflow has started its function
