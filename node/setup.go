@@ -20,6 +20,10 @@ type (
 	describer interface {
 		DescribeSetup() (kind, source string)
 	}
+	appAgentDescriber interface {
+		DescribeResults() []string
+		DescribeWorkflow() bool
+	}
 	serverDescriber interface {
 		DescribeServer() (tools []string, failure error)
 	}
@@ -86,8 +90,8 @@ func (n *Node) describeAgents() (list []setup.Agent) {
 	for _, name := range slices.Sorted(maps.Keys(n.o.Agents)) {
 		a := setup.Agent{Name: name, Outage: setup.Cause(n.executor.Outage(name))}
 		a.Kind, a.Source = describe(n.o.Agents[name])
-		if handlers, ok := n.o.Agents[name].(interface{ DescribeResults() []string }); ok {
-			a.Results = handlers.DescribeResults()
+		if declared, ok := n.o.Agents[name].(appAgentDescriber); ok {
+			a.Results, a.Workflow = declared.DescribeResults(), declared.DescribeWorkflow()
 		}
 		list = append(list, a)
 	}

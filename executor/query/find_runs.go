@@ -2,12 +2,15 @@ package query
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 
+	"postrider/executor/internal/history"
 	"postrider/executor/internal/validate"
+	"postrider/internal/record/journal"
 	"postrider/internal/runsearch"
 	"postrider/internal/sqlite"
 )
@@ -51,14 +54,40 @@ func FindRuns(ctx context.Context, store *sqlite.Store, f RunFilter) (page RunPa
 	}
 
 	err = store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) {
-		page, err = f.readPage(ctx, store, tx, maxExaminedRuns)
-		return err
+		if page, err = f.readPage(ctx, store, tx, maxExaminedRuns); err != nil {
+			return err
+		}
+		return addFailures(ctx, tx, page.Runs)
 	})
 	if err != nil {
 		return RunPage{}, fmt.Errorf("find runs: %w", err)
 	}
 
 	return page, nil
+}
+
+// addFailures reads the errors of failed workflows from their states. A damaged or pruned state does not prevent the list.
+func addFailures(ctx context.Context, tx *sqlite.Snapshot, runs []RunInfo) error {
+	for i := range runs {
+		r := &runs[i]
+		if r.Status != "failed" {
+			continue
+		}
+
+		var head int64
+		if err := sqlite.GetRow(ctx, tx, "SELECT head_id FROM branch WHERE ulid = ?", []any{r.Branch}, &head); err != nil {
+			return fmt.Errorf("read the head of run %s: %w", r.Run, err)
+		}
+		state, _, err := history.ReadState(ctx, tx, head)
+		if err != nil && !sqlite.IsDamage(err) && !errors.Is(err, history.ErrPruned) {
+			return fmt.Errorf("read the state of run %s: %w", r.Run, err)
+		}
+
+		if j, ok := journal.Summarize(state); ok {
+			r.Failure = j.Outcome.Error
+		}
+	}
+	return nil
 }
 
 // indexed reports whether the index run_stopped holds all runs that can match.

@@ -34,6 +34,7 @@ type RunInfo struct {
 	Cancelling  bool // an operator's cancellation waits for its step
 
 	OriginalName string // see the function OriginalName
+	Failure      string // the error with which a workflow has failed; set only by FindRuns
 }
 
 // Runs lists the runs after (afterTenant, afterRun), ordered by tenant and name. An empty tenant selects all tenants.

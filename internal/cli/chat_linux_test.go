@@ -10,22 +10,29 @@ import (
 )
 
 // openTerminal returns the two ends of a new pseudo-terminal.
-func openTerminal(n *chatNode) (keyboard, terminal *os.File) {
+func openTerminal(t testing.TB) (keyboard, terminal *os.File) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	n.must(err)
-	n.Cleanup(func() { keyboard.Close() })
-	n.must(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	must(err)
+	t.Cleanup(func() { keyboard.Close() })
+	must(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN)
-	n.must(err)
+	must(err)
 	terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0)
-	n.must(err)
-	n.Cleanup(func() { terminal.Close() })
+	must(err)
+	t.Cleanup(func() { terminal.Close() })
 	return keyboard, terminal
 }
 
 func TestChatDiscardsWhatWasTypedBeforeAQuestion(t *testing.T) {
 	n := startChatNode(t)
-	keyboard, terminal := openTerminal(n)
+	keyboard, terminal := openTerminal(t)
 	s := n.run(terminal, "chat", "bot", "r")
 	_, err := keyboard.WriteString("pay 5\ny\ny") // a complete line, and one that the next Enter would complete
 	n.must(err)

@@ -63,6 +63,9 @@ func (a *app) prepare(c *cobra.Command) error {
 	default:
 		return cmdkit.Usagef("--log-format: %q is not text or json", a.logFormat)
 	}
+	if c.Name() == "dev" && !c.Flags().Changed("log-format") && isTerminal(a.Stderr) {
+		format = func(w io.Writer) slog.Handler { return newTerminalHandler(w, level) }
+	}
 	a.Log = slog.New(systemd.NewHandler(a.Stderr, format))
 	return nil
 }

@@ -115,7 +115,7 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	}
 	reason := in.Reason
 	if in.LastError != "" && reason == "" {
-		reason = query.Cause(in.LastError)
+		reason = ops.Cause(in.LastError)
 	}
 	cells := map[string]string{
 		"N":        number(in.Row),
@@ -130,7 +130,7 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 		"NEXT TRY": ops.Timestamp(in.NextUS),
 		"FROM":     record.Shorten(in.Source, 120),
 		"DIED":     ops.Timestamp(in.EndedUS),
-		"WHY":      record.Shorten(query.Cause(reason), 200),
+		"WHY":      record.Shorten(ops.Cause(reason), 200),
 	}
 	row := make([]string, len(columns))
 	for i, name := range columns {

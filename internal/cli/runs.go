@@ -15,6 +15,7 @@ import (
 	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 )
 
@@ -94,7 +95,7 @@ func (a *app) listRuns(ctx context.Context, store *sqlite.Store, f query.RunFilt
 func runRow(r *query.RunInfo) []string {
 	return []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
 		number(r.Dead), ops.Timestamp(r.UpdatedUS), ops.Age(r.OldestDueUS),
-		record.Shorten(query.Cause(r.LastError), 120), r.OriginalName}
+		record.Shorten(ops.RunError(r), 120), r.OriginalName}
 }
 
 func (a *app) runsShow() *cobra.Command {
@@ -105,8 +106,10 @@ func (a *app) runsShow() *cobra.Command {
 consumed, and a "to" row for each output: a record to publish over MQTT, or an input for a run on this node. The table
 shows at most 20 outputs per step; -o json has them all.
 
-After a failed step, ERROR DETAIL has the agent's traceback, or the last lines of the step's stderr. A workflow also
-shows what it is waiting for, the inputs that it has not read, and its result or failure.
+After a failed step, ERROR DETAIL has the agent's traceback, or the last lines of the step's stderr.
+
+In place of its state, a workflow shows what it is waiting for, the inputs that it has not read, its result or failure,
+and its last 30 operations. -o json has its whole journal.
 
 A run with unfinished tool calls also shows the oldest 50 of them; while it waits for them, its status is idle. The run
 of an LLM agent also shows its usage: model turns and tokens on the live lineage.
@@ -132,7 +135,7 @@ the input that directly caused the row's record or input. An external input has 
 					pairs = append(pairs, "oldest due", timeAndAge(d.OldestDueUS))
 				}
 				if d.LastError != "" {
-					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(d.LastError, 1000))
+					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(ops.Cause(d.LastError), 1000))
 				}
 				pairs = append(pairs, workflowFields(d.State, d.Status == "done" || d.Status == "failed")...)
 				pairs = append(pairs, undoFields(ctx, store, &d)...)
@@ -144,7 +147,7 @@ the input that directly caused the row's record or input. An external input has 
 				}
 				if c := lastDeadCommand(d.Chain); c != nil {
 					pairs = append(pairs, "dead command",
-						fmt.Sprintf("%s to %s %s: %s", c.Type, c.Agent, c.Run, record.Shorten(c.Reason, 1000)))
+						fmt.Sprintf("%s to %s %s: %s", c.Type, c.Agent, c.Run, record.Shorten(ops.Cause(c.Reason), 1000)))
 				}
 				if d.WakeUS != 0 {
 					pairs = append(pairs, "wakes", ops.Timestamp(d.WakeUS))
@@ -152,10 +155,17 @@ the input that directly caused the row's record or input. An external input has 
 				if usage := d.Usage; usage != nil {
 					pairs = append(pairs, "usage", fmt.Sprintf("%d turns, %d input tokens, %d output tokens", usage.Turns, usage.InputTokens, usage.OutputTokens))
 				}
-				if err := a.fields(append(pairs, "state", record.Shorten(string(d.State), 2000))...); err != nil {
+				j, isWorkflow := journal.Parse(d.State)
+				if !isWorkflow {
+					pairs = append(pairs, "state", record.Shorten(string(d.State), 2000))
+				}
+				if err := a.fields(pairs...); err != nil {
 					return err
 				}
 				if err := a.printDetail("ERROR DETAIL", d.ErrorDetail); err != nil {
+					return err
+				}
+				if err := a.printOperations(ctx, store, &d.RunDetail, &j); err != nil {
 					return err
 				}
 				if err := a.printCallTable("UNFINISHED CALL", d.Calls); err != nil {

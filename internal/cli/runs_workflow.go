@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -83,4 +84,81 @@ func undoFields(ctx context.Context, store *sqlite.Store, d *ops.RunDetail) (pai
 		}
 	}
 	return pairs
+}
+
+// shownOperations is the number of a workflow's newest operations that runs show prints.
+const shownOperations = 30
+
+// printOperations prints a workflow's operations, oldest first, so that they read like its code.
+func (a *app) printOperations(ctx context.Context, store *sqlite.Store, d *query.RunDetail, j *journal.Journal) error {
+	if j.Empty() {
+		return nil
+	}
+
+	queued, err := ops.QueuedInputs(ctx, store, d.Tenant, d.Run)
+	if err != nil {
+		return err
+	}
+	var timers []string
+	for i := range queued {
+		if queued[i].Type == journal.TypeTimer {
+			timers = append(timers, ops.CommandID(queued[i].ID))
+		}
+	}
+
+	operations := j.Operations(timers, d.Status == "done" || d.Status == "failed")
+	if len(operations) == 0 {
+		return nil
+	}
+	var rows [][]string
+	if earlier := len(operations) - shownOperations; earlier > 0 {
+		rows = append(rows, []string{"", fmt.Sprintf("%d earlier", earlier), "", "", "", ""})
+		operations = operations[earlier:]
+	}
+
+	lineage, err := ops.LineageOf(d, d.Branch)
+	if err != nil {
+		return err
+	}
+	calls, err := ops.CallsOf(ctx, store, lineage, operations)
+	if err != nil {
+		return err
+	}
+
+	for _, op := range operations {
+		rows = append(rows, operationRow(op, calls[op.ID]))
+	}
+	return cmp.Or(a.blank(), a.table([]string{"STEP", "OPERATION", "NAME", "ARGUMENTS", "STATUS", "RESULT"}, rows))
+}
+
+// operationRow takes the operation's call, or nil.
+func operationRow(op *journal.Operation, call *query.CallInfo) []string {
+	kind, name, status := op.Kind, op.Name, op.Status
+	if op.Undo && kind == "call" {
+		kind = "undo"
+	}
+	if kind == "select" {
+		name = strings.Join(op.Types, ", ")
+	}
+
+	var arguments, result string
+	if call != nil {
+		arguments = string(call.Args)
+		if status == journal.Waiting && !call.Finished() {
+			status = call.Status
+		}
+	}
+
+	if e := op.Result; e != nil {
+		result = cmp.Or(e.Error, string(e.Data))
+		switch {
+		case kind == journal.Start:
+			arguments, result = result, ""
+		case kind == "select" && e.Type != "":
+			result = e.Type + " " + result
+		}
+	}
+
+	return []string{number(op.Started.Step), record.Shorten(kind, 20), record.Shorten(name, 60),
+		record.Shorten(arguments, 60), record.Shorten(status, 20), record.Shorten(result, 120)}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 )
 
@@ -44,6 +46,9 @@ conflict (exit code 4).
 AGENT must have been hosted on this database before, or have a route; otherwise the exit code is 3. AGENT@NODE addresses
 an agent on another node, and the input is handed over to that node through MQTT. If the TRACEPARENT environment
 variable holds a valid W3C traceparent, it is attached to the input.
+
+A workflow begins with an input of the type start. If it waits for another type than the one that you send, it keeps the
+input, and the command prints a warning on stderr.
 
 With --wait, the command waits until a step consumes the input and prints that step's effects. For a duplicate input, it
 prints the effects of the step that consumed the original, or exits with code 3 if retention has deleted that step.
@@ -96,7 +101,9 @@ agent, use postrider chat.`,
 			return err
 		}
 		var out executor.Submitted
+		var missing []string
 		err = a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) (err error) {
+			missing, _ = ops.MissingTypes(ctx, store, in.Tenant, in.Agent, record.ResolveRun(in.Run)) // only for a warning
 			out, err = executor.Submit(ctx, store, in)
 			if errors.Is(err, executor.ErrNotFound) {
 				return unknownAgent(ctx, store, err, in.Agent)
@@ -105,6 +112,9 @@ agent, use postrider chat.`,
 		})
 		if err != nil {
 			return err
+		}
+		if len(missing) > 0 && !slices.Contains(missing, in.Type) && !out.Duplicate {
+			a.warnAboutType(out.Run, in.Type, missing)
 		}
 		if wait {
 			return a.wait(c.Context(), out, timeout)
@@ -115,6 +125,18 @@ agent, use postrider chat.`,
 		return a.table([]string{"TENANT", "RUN", "ID", "DUPLICATE"}, [][]string{{out.Tenant, out.Run, out.ID, yesNo(out.Duplicate)}})
 	}
 	return c
+}
+
+// warnAboutType explains why an input has no effect yet. It is no error, because the workflow may read it later.
+func (a *app) warnAboutType(run, sent string, missing []string) {
+	waits := "waits for an input of the type " + record.Shorten(strings.Join(missing, " or "), 200)
+	if slices.Equal(missing, []string{journal.Start}) {
+		waits = "has not started"
+	}
+
+	fmt.Fprintf(a.warningOutput(), "warning: the workflow of run %s %s, so this input of the type %s stays unread for now\n"+
+		"hint: to send what it waits for, use --type %s\n",
+		run, cmdkit.Escape(waits), cmdkit.Escape(sent), cmdkit.Escape(shellQuote(missing[0])))
 }
 
 // traceparentForm matches a W3C traceparent of version 00.

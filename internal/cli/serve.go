@@ -59,6 +59,9 @@ its next step. The agents, subscriptions and schedules that an edit adds to an a
 Two databases are created if they do not exist: the node's at --db, and the fold's next to it with the extension
 .fold.db. The broker has no authentication, so anyone who can reach its address can use it. It keeps nothing on disk.
 
+On a terminal, the log has short, colored lines. NO_COLOR=1 turns off the colors, and --log-format text gives the
+lines that serve writes.
+
 ` + inputsHelp,
 		Example: "  postrider dev --app 'python3 shop.py'\n" +
 			"  postrider dev --agent counter=exec:'python3 counter.py'\n" +

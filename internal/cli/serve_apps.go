@@ -3,15 +3,11 @@ package cli
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"postrider/agent"
 	"postrider/executor/query"
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	hostapp "postrider/internal/host/app"
 	"postrider/internal/mqtt/devbroker"
@@ -102,25 +98,8 @@ func (h *appNode) logApps(plan *hostapp.Plan) {
 			"hint", "give the same --app to postrider relay")
 	}
 	if h.settings.Dev != nil {
-		h.logExampleSend(h.settings.AgentSpecs, plan.Agents, plan.Workflows)
+		h.logExampleSend(plan.Declared, h.settings.AgentSpecs)
 	}
-}
-
-// logExampleSend logs a command that gives an input to the first workflow, or else to the first agent.
-func (a *app) logExampleSend(specs []string, declared map[string]agent.Agent, workflows []string) {
-	names := slices.Concat(workflows, slices.Sorted(maps.Keys(declared)), cmdkit.SpecNames(specs))
-	if len(names) == 0 {
-		return
-	}
-
-	command := programName() + " send " + names[0] + " run-1"
-	if len(workflows) > 0 {
-		command += " --type start"
-	}
-	if a.db != "postrider.db" {
-		command += " --db " + shellQuote(a.db)
-	}
-	a.Log.Info("to send an input, run this command in another terminal", "command", command)
 }
 
 func (h *appNode) logRejection(err error) {

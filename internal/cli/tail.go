@@ -163,7 +163,7 @@ func (a *app) printEvent(e *query.Event, withData bool) error {
 		case "rewind":
 			detail = e.Reason + ", from " + e.Parent
 		case "dead":
-			detail += ": " + record.Shorten(query.Cause(e.Reason), 500)
+			detail += ": " + record.Shorten(ops.Cause(e.Reason), 500)
 		}
 		if withData && e.Data != nil {
 			detail += " " + record.Shorten(string(e.Data), 200)
@@ -186,7 +186,7 @@ func (a *app) printStatus(ctx context.Context, store *sqlite.Store, t *query.Tai
 	if a.output != "table" {
 		return a.printLine(ops.Status(t))
 	}
-	detail := record.Shorten(query.Cause(t.LastError), 500)
+	detail := record.Shorten(ops.Cause(t.LastError), 500)
 	switch {
 	case t.Status == "unhosted":
 		detail = "agent " + t.Agent + " is not hosted on this node"

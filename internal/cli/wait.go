@@ -71,7 +71,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 		if in.NextUS != 0 {
 			text += ", next retry at " + ops.Timestamp(in.NextUS)
 		}
-		text += ": " + query.Cause(in.LastError)
+		text += ": " + ops.Cause(in.LastError)
 	case in.Reason != "":
 		text += ", " + in.Reason
 	case in.State == query.InputWaiting && in.DueUS != 0:

@@ -117,13 +117,13 @@ func NotConsumed(in *query.InputInfo) error {
 
 	switch Classify(in) {
 	case Dead:
-		return explain(RequeueOrDrop, "was dead-lettered: "+in.Reason)
+		return explain(RequeueOrDrop, "was dead-lettered: "+Cause(in.Reason))
 	case Dropped:
 		return explain(NoAdvice, "was dropped: "+in.Reason)
 	case Cancelled:
 		return explain(NoAdvice, "was cancelled by the agent that sent it")
 	case Paused:
-		return explain(ResumeOrDrop, "was not consumed: the run is paused at this input: "+in.LastError)
+		return explain(ResumeOrDrop, "was not consumed: the run is paused at this input: "+Cause(in.LastError))
 	case RunEnded:
 		return explain(ReopenOrDrop, "was not consumed: run "+in.Run+" is "+in.RunStatus)
 	}

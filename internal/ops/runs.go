@@ -1,8 +1,10 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"regexp"
 
 	"postrider/executor"
 	"postrider/executor/query"
@@ -12,12 +14,29 @@ import (
 
 // Run returns a run as runs ls lists it.
 func Run(r *query.RunInfo) []byte {
-	return runObject(r.OriginalName,
+	pairs := []any{
 		"tenant", r.Tenant, "run", r.Run, "agent", r.Agent, "status", r.Status, "branch", r.Branch, "gen", r.Gen,
 		"step", r.Step, "lsn", r.LSN, "pending", r.Pending, "dead", r.Dead, "attempts", r.Attempts, "last_error", r.LastError,
 		"wake_at", timestampOrNull(r.WakeUS), "updated_at", timestampOrNull(r.UpdatedUS),
-		"held", r.Held, "cancellable", r.Cancellable, "cancelling", r.Cancelling, "oldest_due_at", timestampOrNull(r.OldestDueUS))
+		"held", r.Held, "cancellable", r.Cancellable, "cancelling", r.Cancelling, "oldest_due_at", timestampOrNull(r.OldestDueUS),
+	}
+	if r.Failure != "" {
+		pairs = append(pairs, "failure", r.Failure)
+	}
+	return runObject(r.OriginalName, pairs...)
 }
+
+// agentPrefix matches the start of an error that an agent has reported itself.
+var agentPrefix = regexp.MustCompile(`^agent says [a-z]+: `)
+
+// Cause returns the part of a step's error that a person needs beside the run's name and status.
+func Cause(lastError string) string { return WithoutCode(query.Cause(lastError)) }
+
+// WithoutCode returns an error that an agent has reported in the agent's own words. Other text is returned unchanged.
+func WithoutCode(text string) string { return agentPrefix.ReplaceAllString(text, "") }
+
+// RunError returns what a list of runs shows as a run's error.
+func RunError(r *query.RunInfo) string { return cmp.Or(r.Failure, Cause(r.LastError)) }
 
 // Step returns a step as runs steps lists it.
 func Step(s *query.StepInfo) []byte {

@@ -53,6 +53,8 @@ type Agent struct {
 	Outage string `json:"outage"` // from Cause; "": none
 
 	Results []string `json:"results,omitempty"` // the tools whose results an app's agent handles; for postrider replay
+
+	Workflow bool `json:"workflow,omitempty"` // for postrider send
 }
 
 // Tool is a tool, or an MCP server under the name SERVER.*.

@@ -147,7 +147,7 @@ func (c *chat) isOver(t *turn, in *query.InputInfo, run *query.Activity) bool {
 // reportDelay explains why a turn does not proceed. If it needs an operator and stdin has ended, it returns that as an
 // error.
 func (c *chat) reportDelay(t *turn, run *query.Activity) error {
-	if reason := record.Shorten(query.Cause(run.LastError), 1000); reason != "" && reason != t.lastError &&
+	if reason := record.Shorten(ops.Cause(run.LastError), 1000); reason != "" && reason != t.lastError &&
 		run.Status != "paused" {
 		t.lastError = reason
 		c.report("the step failed and will be retried: %s", reason)
@@ -172,7 +172,7 @@ func (c *chat) obstacle(t *turn, run *query.Activity) error {
 	switch {
 	case run.Status == "paused":
 		return cmdkit.WithHint(fmt.Errorf("run %s is paused: %s", c.Run,
-			record.Shorten(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue%s", c.Run,
+			record.Shorten(ops.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue%s", c.Run,
 			cmdkit.QueueHint(ops.DescribeQueue(run.Pending, run.OldestDueUS)))
 	case run.Status == "unhosted":
 		return c.notHosted()
@@ -215,7 +215,7 @@ func (c *chat) reportHistory(ctx context.Context, t *turn) error {
 				t.rewound = true
 				c.report("the run was rewound to step %d", e.Step)
 			case "dead":
-				c.report("input %s was dead-lettered: %s", e.Input, record.Shorten(query.Cause(e.Reason), 1000))
+				c.report("input %s was dead-lettered: %s", e.Input, record.Shorten(ops.Cause(e.Reason), 1000))
 			}
 		}
 		more = tail.More

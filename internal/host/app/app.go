@@ -230,9 +230,9 @@ func (a *App) start(ctx context.Context, g *generation) (err error) {
 
 	var files []string
 	if err == nil {
-		files = g.Files
+		files, g.sdk = g.Files, findSDK(g.Declaration)
 	}
-	if g.sdk = findSDK(files); g.sdk != nil {
+	if g.sdk != nil {
 		files = append(slices.Clip(files), g.sdk.path)
 	}
 	a.pool.Watch(files, begin)

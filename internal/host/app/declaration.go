@@ -28,6 +28,7 @@ type Declaration struct {
 	Layout
 	Tools []Tool   // sorted by name
 	Files []string // the source files that the process has loaded; may be incomplete
+	SDK   string   // the file with the version of its Python SDK; "": not declared
 
 	Warnings []string // about the declarations that cannot take effect
 
@@ -57,6 +58,14 @@ type Agent struct {
 	Journal    int   // the version of the journal that a workflow writes; 0: not declared
 
 	Results []string // the tools whose results have a handler, or "*"; nil: its handlers cannot be checked
+	Inputs  []Input  // nil: not declared
+}
+
+// Input is an input that a user can send to an agent.
+type Input struct {
+	Type      string
+	NeedsData bool `json:"needs_data"`
+	Example   json.RawMessage
 }
 
 // IsUnattended reports whether the app declares the agent unattended.
@@ -158,13 +167,14 @@ func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declarati
 		Schedules       []struct{ Spec, Agent, Run, Mode string }
 		Files, Warnings []string
 		Strict          *bool
+		SDK             string
 	}
 	if err := json.Unmarshal(meta, &declared); err != nil {
 		return nil, typeError("postrider/app", err)
 	}
 
 	d := &Declaration{Layout: declared.Layout, Files: declared.Files, Warnings: distinct(declared.Warnings)}
-	d.Strict = declared.Strict
+	d.Strict, d.SDK = declared.Strict, declared.SDK
 	for _, s := range declared.Schedules {
 		run, err := runOrMode(s.Run, s.Mode, "start", "overlap")
 		if err != nil {

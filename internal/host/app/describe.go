@@ -6,6 +6,9 @@ func (h hostedAgent) DescribeSetup() (kind, source string) { return "app", h.app
 // DescribeResults returns the tools whose results the agent handles.
 func (h hostedAgent) DescribeResults() []string { return h.app.Declaration().agent(h.name).Results }
 
+// DescribeWorkflow reports whether the agent is a workflow.
+func (h hostedAgent) DescribeWorkflow() bool { return h.app.Declaration().agent(h.name).IsWorkflow() }
+
 // DescribeFunction returns what the last declarations say about a tool, and the command of its app without secrets.
 // failure is why that app cannot be loaded.
 func (s *Set) DescribeFunction(name string) (source string, needsApproval, idempotent bool, failure error) {

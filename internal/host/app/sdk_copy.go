@@ -20,21 +20,33 @@ type sdkCopy struct {
 	modified time.Time
 }
 
-// findSDK returns the copy beside one of an app's Python files, or else that in the working directory, or nil.
-func findSDK(files []string) *sdkCopy {
-	sources := slices.DeleteFunc(slices.Clone(files), func(file string) bool { return filepath.Ext(file) != ".py" })
+// findSDK returns the SDK that an app has declared, which may be an installed package. An older SDK declares nothing, so
+// it returns the copy beside one of the app's Python files, or else that in the working directory, or nil.
+func findSDK(d *Declaration) *sdkCopy {
+	if d.SDK != "" {
+		return readSDK(d.SDK)
+	}
+
+	sources := slices.DeleteFunc(slices.Clone(d.Files), func(file string) bool { return filepath.Ext(file) != ".py" })
 	if len(sources) == 0 {
 		return nil
 	}
 
 	for _, file := range append(sources, ".") {
-		path := filepath.Join(filepath.Dir(file), "postrider", "__init__.py")
-		if info, err := os.Stat(path); err == nil {
-			text, _ := os.ReadFile(path) // then the app cannot read it either
-			return &sdkCopy{path, text, info.ModTime()}
+		if c := readSDK(filepath.Join(filepath.Dir(file), "postrider", "__init__.py")); c != nil {
+			return c
 		}
 	}
 	return nil
+}
+
+func readSDK(path string) *sdkCopy {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil
+	}
+	text, _ := os.ReadFile(path) // then the app cannot read it either
+	return &sdkCopy{path, text, info.ModTime()}
 }
 
 // replaced reports whether the copy has another version. A deployment that only writes the same files again is no update.

@@ -142,7 +142,7 @@ func (s *Set) checkNames(a *App, d *Declaration) error {
 // Plan is what a node must host for the apps, as they were declared at one moment.
 type Plan struct {
 	Agents        map[string]agent.Agent
-	Workflows     []string // those of the agents that start with an input of the type start
+	Declared      []Agent // of all apps
 	Subscriptions []ingress.Rule
 	Retained      map[ingress.Rule]ingress.Retained
 	Skips         []Skip
@@ -167,12 +167,10 @@ func (s *Set) Plan() *Plan {
 		p.Skips = append(p.Skips, g.Skips...)
 		p.Schedules = append(p.Schedules, g.Schedules...)
 		p.Connects = append(p.Connects, g.Connects...)
+		p.Declared = append(p.Declared, g.Agents...)
 
 		for _, declared := range g.Agents {
 			p.Agents[declared.Name] = hostedAgent{a, declared.Name}
-			if declared.IsWorkflow() {
-				p.Workflows = append(p.Workflows, declared.Name)
-			}
 		}
 	}
 	return p

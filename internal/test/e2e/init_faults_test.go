@@ -76,7 +76,7 @@ func TestStarterApps(t *testing.T) {
 				sh.expect(dev+" &\n", "")
 				awaitReady(t, addr)
 				sh.expect(start, "")
-				sh.poll(`"$BIN" runs show order-1`, `... "waiting":["receive delivered"] ...`)
+				sh.poll(`"$BIN" runs show order-1`, `... waiting receive delivered ...`)
 
 				sh.expect(`rm -- "$DIR/postrider/`+main+`"; "$BIN" sdk -- "$DIR"`, "Updated ... added ..."+main)
 				sh.expect(deliver, "")

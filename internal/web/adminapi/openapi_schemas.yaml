@@ -35,7 +35,7 @@ Readiness:
 
 Run:
   description: A run, as `postrider runs ls` lists it.
-  optional: [original_name]
+  optional: [original_name, failure]
   properties:
     <<: &runSummary
       tenant: *text
@@ -57,6 +57,7 @@ Run:
       cancelling: {type: boolean, description: A cancellation waits for its step.}
     gen: &gen {type: integer, format: int64, description: The branch's number within its run.}
     updated_at: *optionalTime
+    failure: {type: string, description: The error with which a workflow has failed.}
 
 RunDetail:
   description: A run, as `postrider runs show` prints it.

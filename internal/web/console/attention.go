@@ -85,7 +85,7 @@ func (c *Console) runItems(status string) func(context.Context) (g.Group, int64,
 		page, err := query.FindRuns(ctx, c.Node.Store, query.RunFilter{Status: status, Limit: attentionItems})
 		return g.Map(page.Runs, func(run query.RunInfo) g.Node {
 			var resolve g.Node = g.Group{resumeForm(&run, "/"), dropAndResumeForm(&run, "/")}
-			cause := text(record.Shorten(causeOf(run.LastError), 300))
+			cause := text(record.Shorten(ops.Cause(run.LastError), 300))
 			if status == "unhosted" {
 				cause, resolve = unhostedAdvice(run.Agent), nil
 			}

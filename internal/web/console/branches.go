@@ -8,34 +8,9 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/ops"
 )
-
-// lineage is a branch followed by its ancestors.
-type lineage []*query.BranchInfo
-
-func lineageOf(d *query.RunDetail, branch string) (l lineage, err error) {
-	for i, wanted := len(d.Branches)-1, branch; i >= 0; i-- { // a parent has a lower generation than its child
-		if b := &d.Branches[i]; b.Branch == wanted {
-			l, wanted = append(l, b), b.Parent
-		}
-	}
-	if len(l) == 0 {
-		return nil, fmt.Errorf("%w: run %s has no branch %.40q", executor.ErrNotFound, d.Run, branch)
-	}
-	return l, nil
-}
-
-// owner returns the branch on which a step of the lineage was committed.
-func (l lineage) owner(step int64) string {
-	for _, b := range l {
-		if step > b.ForkStep {
-			return b.Branch
-		}
-	}
-	return l[len(l)-1].Branch
-}
 
 // Geometry of the branch tree, in the units of its view box.
 const (
@@ -61,8 +36,8 @@ func branchTree(d *query.RunDetail, selected string) g.Node {
 		i, _ := slices.BinarySearch(stops, step)
 		return treeMargin + i*(treeWidth-2*treeMargin-treeBend)/max(len(stops)-1, 1)
 	}
-	highlighted := map[string]int64{} // the last step of each branch that is in the selected lineage
-	l, _ := lineageOf(d, selected)    // the caller has checked the branch
+	highlighted := map[string]int64{}  // the last step of each branch that is in the selected lineage
+	l, _ := ops.LineageOf(d, selected) // the caller has checked the branch
 	for i, b := range l {
 		if highlighted[b.Branch] = b.Step; i > 0 {
 			highlighted[b.Branch] = min(highlighted[l[i-1].Branch], l[i-1].ForkStep)

@@ -59,7 +59,7 @@ func (c *Console) deadInputs(ctx context.Context, after int64, limit int) (group
 	inputs, more, err := query.Inputs(ctx, c.Node.Store, query.InputFilter{States: []string{query.InputDead}, After: after, Limit: limit})
 	for i := range inputs {
 		in := &inputs[i]
-		cause := causeOf(in.Reason)
+		cause := ops.Cause(in.Reason)
 		key := strings.ReplaceAll(strings.ReplaceAll(cause, "run "+in.Run+" ", "run … "), "ID "+strconv.Quote(in.ID), "ID …")
 		groups.add("inbox", key, cause, deadLetter{in.Row,
 			link(inputURL(in.Row), record.Shorten(cmp.Or(in.Type, "input"), 60)+" "+record.Shorten(in.ID, 60)),

@@ -157,5 +157,5 @@ func (c *Console) queuedInputs(ctx context.Context, d *query.RunDetail) (_ g.Nod
 
 // refusal shows why an input is a dead letter.
 func refusal(in *query.InputInfo) g.Node {
-	return text(record.Shorten(causeOf(cmp.Or(in.LastError, in.Reason)), 300))
+	return text(record.Shorten(ops.Cause(cmp.Or(in.LastError, in.Reason)), 300))
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"regexp"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -18,7 +17,7 @@ import (
 // runNotice explains why a run does not proceed, and offers the action that helps.
 func runNotice(d *query.RunDetail, pausedAt int64, back string) g.Node {
 	r := &d.RunInfo
-	cause := g.Group{codeBlock(text(record.Shorten(causeOf(r.LastError), 2*previewBytes))), detailBlock(d.ErrorDetail)}
+	cause := g.Group{codeBlock(text(record.Shorten(ops.Cause(r.LastError), 2*previewBytes))), detailBlock(d.ErrorDetail)}
 	var content g.Node
 	switch {
 	case r.Status == "paused":
@@ -48,14 +47,6 @@ func runNotice(d *query.RunDetail, pausedAt int64, back string) g.Node {
 func detailBlock(detail string) g.Node {
 	return g.If(detail != "", h.Pre(h.Class("detail scroll"), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Error detail"),
 		h.Code(text(detail))))
-}
-
-// agentPrefix matches the start of an error that an agent has reported itself.
-var agentPrefix = regexp.MustCompile(`^agent says [a-z]+: `)
-
-// causeOf returns the part of a step's error that a page does not already tell.
-func causeOf(lastError string) string {
-	return agentPrefix.ReplaceAllString(query.Cause(lastError), "")
 }
 
 func unhostedAdvice(agent string) g.Node {

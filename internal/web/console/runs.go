@@ -10,6 +10,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/record"
 )
 
@@ -87,9 +88,10 @@ func runRow(r query.RunInfo) g.Node {
 		h.Strong(h.A(h.Href(runURL(r.Tenant, r.Run)), knownRunLabel(r.Tenant, r.Run, r.OriginalName))),
 		g.If(r.OriginalName != "", h.Div(h.Class("muted small"), g.Text(" "+r.Run))), // original names can look alike
 	}
+	cause := ops.RunError(&r)
 	return runColumns.row(runID(&r), name, badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)),
 		g.Text(quantity(r.Pending)), g.If(r.OldestDueUS != 0, relativeTime(r.OldestDueUS)), relativeTime(r.UpdatedUS),
-		g.If(r.LastError != "", muted(text(record.Shorten(causeOf(r.LastError), 100)))))
+		g.If(cause != "", muted(text(record.Shorten(cause, 100)))))
 }
 
 func (c *Console) runFilters(ctx context.Context, f query.RunFilter, filtered bool) (g.Node, error) {

@@ -14,6 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/record"
 )
 
@@ -46,9 +47,9 @@ func (s *step) size() int {
 }
 
 // readSteps reads up to limit steps of a branch's lineage, from step first down. more reports whether an earlier step is stored.
-func (c *Console) readSteps(ctx context.Context, l lineage, first int64, limit int) (steps []step, more bool, err error) {
+func (c *Console) readSteps(ctx context.Context, l ops.Lineage, first int64, limit int) (steps []step, more bool, err error) {
 	for n, size := first, 0; n >= 0; n-- {
-		link, err := query.EffectsOf(ctx, c.Node.Store, l.owner(n), n)
+		link, err := query.EffectsOf(ctx, c.Node.Store, l.Owner(n), n)
 		if errors.Is(err, executor.ErrNotFound) {
 			break
 		}
@@ -73,7 +74,7 @@ func (c *Console) readSteps(ctx context.Context, l lineage, first int64, limit i
 // timeline shows the steps of a branch's lineage before a step, newest first. If before is 0, it starts at the branch's head.
 // It also returns those steps.
 func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch string, before int64, here string) (g.Node, []step, error) {
-	l, err := lineageOf(d, branch)
+	l, err := ops.LineageOf(d, branch)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -197,7 +198,7 @@ func (c *Console) stepPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	l, err := lineageOf(d, r.PathValue("branch"))
+	l, err := ops.LineageOf(d, r.PathValue("branch"))
 	if err != nil {
 		return view{}, err
 	}

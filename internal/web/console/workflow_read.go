@@ -7,12 +7,12 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	g "maragu.dev/gomponents"
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
 )
@@ -20,14 +20,14 @@ import (
 const (
 	operationsPerPage = 30
 	shownWaits        = 10
-	searchedInputs    = 200 // of a run's queue, for timers and awaited inputs
+	searchedInputs    = ops.SearchedInputs
 )
 
 // workflow is the journal of a run, with what the node knows about its operations.
 type workflow struct {
 	journal.Journal
 	run     *query.RunDetail
-	lineage lineage
+	lineage ops.Lineage
 
 	operations []*journal.Operation
 	waits      []*journal.Operation
@@ -51,7 +51,7 @@ func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.Ru
 	}
 
 	w := &workflow{Journal: j, run: d}
-	if w.lineage, err = lineageOf(d, d.Branch); err != nil {
+	if w.lineage, err = ops.LineageOf(d, d.Branch); err != nil {
 		return nil, err
 	}
 	if err := c.readInbox(ctx, w); err != nil {
@@ -76,7 +76,8 @@ func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.Ru
 	w.to = int(min(cmp.Or(last, int64(len(w.operations))), int64(len(w.operations))))
 	w.from = max(w.to-operationsPerPage, 0)
 
-	if w.calls, err = c.readCalls(ctx, w, slices.Concat(w.operations[w.from:w.to], w.firstWaits())); err != nil {
+	shown := slices.Concat(w.operations[w.from:w.to], w.firstWaits())
+	if w.calls, err = ops.CallsOf(ctx, c.Node.Store, w.lineage, shown); err != nil {
 		return nil, err
 	}
 	w.questions, err = c.readQuestions(ctx, w)
@@ -84,9 +85,6 @@ func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.Ru
 }
 
 func (w *workflow) firstWaits() []*journal.Operation { return w.waits[:min(len(w.waits), shownWaits)] }
-
-// commandID returns the ID that an agent has given to a command, to which the node has added a prefix.
-func commandID(inputID string) string { return inputID[strings.LastIndexByte(inputID, '/')+1:] }
 
 // readInbox finds the workflow's timers, and the inputs that have arrived but are not in its journal.
 func (c *Console) readInbox(ctx context.Context, w *workflow) error {
@@ -105,7 +103,7 @@ func (c *Console) readInbox(ctx context.Context, w *workflow) error {
 			case in.State == query.InputDead:
 				w.refused[in.Type] = in
 			case in.Type == journal.TypeTimer:
-				w.timers[commandID(in.ID)] = in
+				w.timers[ops.CommandID(in.ID)] = in
 			case w.queued[in.Type] == nil:
 				w.queued[in.Type] = in
 			}
@@ -122,28 +120,7 @@ func (c *Console) hasMovedOn(ctx context.Context, w *workflow) (bool, error) {
 
 	d := w.run
 	head, err := query.Steps(ctx, c.Node.Store, d.Tenant, d.Run, 0, 1)
-	return len(head) == 0 || head[0].Step != d.Step || head[0].Branch != w.lineage.owner(d.Step), err
-}
-
-// readCalls reads the calls of some operations, unless retention has deleted them. The journal lacks their arguments.
-func (c *Console) readCalls(ctx context.Context, w *workflow, shown []*journal.Operation) (map[string]*query.CallInfo, error) {
-	found, read := map[string]*query.CallInfo{}, map[int64]bool{}
-	for _, op := range shown {
-		step := op.Started.Step
-		if op.Kind != "call" || read[step] {
-			continue
-		}
-
-		calls, err := query.CallsOfStep(ctx, c.Node.Store, w.lineage.owner(step), step)
-		if err != nil {
-			return nil, err
-		}
-		read[step] = true
-		for i := range calls {
-			found[calls[i].CallID] = &calls[i]
-		}
-	}
-	return found, nil
+	return len(head) == 0 || head[0].Step != d.Step || head[0].Branch != w.lineage.Owner(d.Step), err
 }
 
 // readQuestions describes where each unanswered question has gone, and how far it has got.
@@ -155,17 +132,17 @@ func (c *Console) readQuestions(ctx context.Context, w *workflow) (map[string]g.
 			continue
 		}
 
-		s, err := query.EffectsOf(ctx, c.Node.Store, w.lineage.owner(n), n)
+		s, err := query.EffectsOf(ctx, c.Node.Store, w.lineage.Owner(n), n)
 		if err != nil && !errors.Is(err, executor.ErrNotFound) { // retention may have deleted the step
 			return nil, err
 		}
 		read[n] = true
 
 		for i := range s.Commands {
-			found[commandID(s.Commands[i].ID)] = questionProgress(&s.Commands[i])
+			found[ops.CommandID(s.Commands[i].ID)] = questionProgress(&s.Commands[i])
 		}
 		for _, sent := range s.Records {
-			found[commandID(sent.InputID)] = g.Group{text("Question for run " + sent.Run + ": "), badge(sent.State)}
+			found[ops.CommandID(sent.InputID)] = g.Group{text("Question for run " + sent.Run + ": "), badge(sent.State)}
 		}
 	}
 	return found, nil

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+import postrider
+
 PROGRAM = """
 import decimal, sqlite3, subprocess, sys, threading
 from postrider import App, Failure, current_call, on
@@ -97,10 +99,11 @@ def test_declarations(process, tmp_path):
     assert process.read()["result"]["_meta"]["postrider/app"] == {
         "version": 1,
         "strict": False,
-        "agents": [{"name": "meter", "kind": "handler", "pure": True, "results": []}],
+        "agents": [{"name": "meter", "kind": "handler", "pure": True, "inputs": [], "results": []}],
         "subscriptions": [{"filter": "meters/+", "agent": "meter", "run": "{1}"}],
         "schedules": [{"spec": "0 22 * * *", "agent": "meter", "run": "meter"}],
         "files": [str(tmp_path / "app.py")],
+        "sdk": postrider.__file__,
     }
     process.request(2, "resources/list")
     assert process.read()["error"]["code"] == -32601

@@ -286,6 +286,15 @@ export class HandlerAgent {
   }
 
   /**
+   * Describes the inputs that a user can send.
+   * @returns {json.Fields[]}
+   */
+  inputs() {
+    const typed = this.#handlers.filter(({ kind }) => kind === "type");
+    return typed.map(({ key, validator, fn }) => ({ type: key, needs_data: validator !== undefined || fn.length > 2 }));
+  }
+
+  /**
    * Returns the agent's schedules or connect triggers, each with its run.
    * @param {string} kind
    * @returns {Rule[]}

@@ -135,6 +135,11 @@ export class DeviceAgent extends HandlerAgent {
     return { ...super.step(request), cancellable: true };
   }
 
+  /** @returns {json.Fields[]} */
+  inputs() {
+    return []; // they come from Devices
+  }
+
   /** Also checks what the program may define after the devices. */
   check() {
     super.check();

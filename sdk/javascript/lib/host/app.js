@@ -150,7 +150,7 @@ export class App {
     if (validators.length + others.length > 0 || typeof options !== "object") {
       throw new TypeError(`the workflow ${name} takes options and a Standard Schema validator, and then its function`);
     }
-    const known = ["unattended", "concurrent", "schedule", "topic", "listen", "overlap", "maxAge"];
+    const known = ["unattended", "concurrent", "schedule", "topic", "listen", "overlap", "maxAge", "example"];
     const { unattended = false, concurrent = false } = checkOptions(`the workflow ${name}`, options, known);
     if (typeof unattended !== "boolean") throw new TypeError("the option unattended must be true or false");
     if (typeof concurrent !== "boolean") throw new TypeError("the option concurrent must be true or false");

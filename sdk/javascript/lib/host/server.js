@@ -185,6 +185,7 @@ function describeAgent(agent) {
     kind,
     pure,
     unattended,
+    inputs: agent.inputs(),
     ...("results" in agent ? { results: agent.results() } : { journal: VERSION, concurrent: agent.concurrent || undefined }),
   };
 }

@@ -44,9 +44,15 @@ export class WorkflowAgent {
     this.tools = tools;
     this.unattended = options.unattended;
     this.triggers = readTriggers(options);
+    this.example = options.example == null ? undefined : json.encode(options.example);
   }
 
   check() {}
+
+  /** @returns {json.Fields[]} */
+  inputs() {
+    return [{ type: "start", needs_data: this.validator !== undefined || this.fn.length > 1, example: this.example }];
+  }
 
   /**
    * Returns what validates the commands of a type. That of a receive is not known in advance.

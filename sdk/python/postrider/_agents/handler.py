@@ -273,6 +273,11 @@ class HandlerAgent:
         self.results()
         return [self.cls, *(h.data.hint for h in self.handlers if h.trigger.kind != "result" and h.data is not None)]
 
+    def inputs(self) -> list[Object]:
+        """Describes the inputs that a user can send."""
+        typed = (h for h in self.handlers if h.trigger.kind == "type")
+        return [{"type": h.trigger.key, "needs_data": h.data is not None and h.data.required} for h in typed]
+
     def rules(self, kind: str) -> list[tuple[str, str]]:
         """Returns the agent's schedules or connect triggers, each with its run."""
         return [(t.key, t.run or self.name) for t in (h.trigger for h in self.handlers) if t.kind == kind]

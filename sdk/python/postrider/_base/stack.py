@@ -20,6 +20,7 @@ from typing import Any, Callable, TypeVar
 F = TypeVar("F", bound=Callable[..., Any])
 
 _SDK_DIRECTORY = os.path.dirname(os.path.dirname(__file__)) + os.sep
+SDK_FILE = os.path.abspath(_SDK_DIRECTORY + "__init__.py")  # has the version
 
 _scheduler_caller: CodeType | None = None
 _workflow_caller: CodeType | None = None

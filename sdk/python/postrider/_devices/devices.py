@@ -93,6 +93,9 @@ class DeviceAgent(HandlerAgent):
         # Otherwise runs cancel would suggest --force, which ends the run and leaves the device on.
         return {**super().step(request, heartbeat), "cancellable": True}
 
+    def inputs(self) -> list[Object]:
+        return []  # they come from Devices
+
     def hints(self) -> list[Any]:
         """Also checks what the program may define after the devices."""
         group = self._group

@@ -10,6 +10,7 @@ from typing import Any, Callable, TypeVar, cast, overload
 from .._agents.handler import HandlerAgent
 from .._agents.subscription import Texts, read_triggers
 from .._agents.tool import Tool
+from .._base import json as _json
 from .._base.time import Duration
 from .._devices.devices import DeviceAgent, Devices, read_names, read_seconds
 from .._devices.driver import Driver, Reads, Value, check_value
@@ -94,6 +95,7 @@ class App:
         listen: Texts = ...,
         overlap: bool = ...,
         max_age: Duration | None = ...,
+        example: Any = ...,
     ) -> Callable[[W], W]: ...
     def workflow(
         self,
@@ -109,6 +111,7 @@ class App:
         listen: Texts = None,
         overlap: bool = False,
         max_age: Duration | None = None,
+        example: Any = None,
     ) -> Any:
         """Declares an async function as a workflow. An input of the type start begins it, and its result ends the run.
 
@@ -121,6 +124,8 @@ class App:
         Each tick of a schedule, and each message on the MQTT filters of topic, starts a new run with the tick or the
         payload. Without overlap, that is skipped while the previous run of the schedule or the exact topic is
         unfinished. max_age skips a message that has waited for longer. listen has the filters for ctx.message.
+
+        example is the data of a start, for the command that postrider dev suggests.
         """
         if pure:
             raise TypeError("a workflow cannot be pure, because its steps execute the functions of ctx.run")
@@ -128,11 +133,13 @@ class App:
             raise TypeError(f"concurrent must be True or False, not {concurrent!r}")
         _check_unattended(unattended)
         triggers = read_triggers(schedule, topic, listen, overlap, max_age)
+        example = _json.encode(example)
 
         def declare(function: W) -> W:
             agent = WorkflowAgent(
                 _decorated(function), name or function.__name__, self._program.tools, unattended, triggers, concurrent
             )
+            agent.example = example
             self._program.add(agent)
             return function
 

@@ -95,6 +95,7 @@ class Program:
             **({"connects": connects} if connects else {}),
             **({"warnings": warnings} if (warnings := self.warnings()) else {}),
             "files": sorted(sources | self.watched),
+            "sdk": _stack.SDK_FILE,
         }
 
     def subscriptions(self) -> list[Subscription]:
@@ -185,7 +186,7 @@ def _describe_agent(agent: HandlerAgent | WorkflowAgent) -> Object:
     own: Object = {"journal": _journal.VERSION} if isinstance(agent, WorkflowAgent) else {"results": agent.results()}
     if isinstance(agent, WorkflowAgent) and agent.concurrent:
         own["concurrent"] = True
-    return {"name": agent.name, "kind": agent.kind, "pure": agent.pure, **choice, **own}
+    return {"name": agent.name, "kind": agent.kind, "pure": agent.pure, "inputs": agent.inputs(), **choice, **own}
 
 
 def _attended_error(error: BaseException, agent: HandlerAgent | WorkflowAgent | None) -> dict[str, str]:

@@ -33,6 +33,7 @@ class WorkflowAgent:
     kind = "workflow"
     pure = False
     gathers: type[Gathers] = Gathers
+    example: Any = None
 
     def __init__(
         self,
@@ -58,6 +59,10 @@ class WorkflowAgent:
 
     def hints(self) -> list[Any]:
         return [] if self.data is None else [self.data.hint]
+
+    def inputs(self) -> list[Object]:
+        example = {} if self.example is None else {"example": self.example}
+        return [{"type": "start", "needs_data": self.data is not None and self.data.required, **example}]
 
     def rules(self, kind: str) -> list[tuple[str, str]]:
         return []

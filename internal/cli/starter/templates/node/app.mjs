@@ -13,7 +13,7 @@ const charge = app.tool("charge", (/** @type {number} */ cents) => {
 const refund = app.tool("refund", (/** @type {number} */ cents) => `refunded ${cents}`);
 
 // A workflow continues where it was after a crash.
-app.workflow("order", async (ctx, cents) => {
+app.workflow("order", { example: 1250 }, async (ctx, cents) => {
   if (!Number.isInteger(cents)) throw new Failure("an order needs a number of cents");
   const receipt = await ctx.call(charge, cents);
   ctx.undo(refund, cents); // performed if the workflow fails from here on

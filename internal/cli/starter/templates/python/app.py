@@ -17,7 +17,7 @@ def refund(cents: int) -> str:
     return f"refunded {cents}"
 
 
-@app.workflow  # continues where it was after a crash
+@app.workflow(example=1250)  # continues where it was after a crash
 async def order(ctx: Workflow, cents: int) -> str:
     receipt = await ctx.call(charge, cents)
     ctx.undo(refund, cents)  # performed if the workflow fails from here on

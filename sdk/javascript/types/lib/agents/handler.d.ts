@@ -153,6 +153,11 @@ export class HandlerAgent {
     /** Throws for a declaration that would make a step fail. */
     check(): void;
     /**
+     * Describes the inputs that a user can send.
+     * @returns {json.Fields[]}
+     */
+    inputs(): json.Fields[];
+    /**
      * Returns the agent's schedules or connect triggers, each with its run.
      * @param {string} kind
      * @returns {Rule[]}

@@ -36,6 +36,7 @@ export function readTriggers({ schedule, topic, listen, overlap, maxAge }: Workf
  * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
  * @property {import("../base/time.js").Duration} [maxAge] A message that has waited for longer starts no run.
  * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
+ * @property {unknown} [example] The data of a start, for the command that postrider dev suggests.
  */
 export const OPTIONS: string[];
 /**
@@ -95,4 +96,8 @@ export type WorkflowOptions = {
      * The MQTT filters within which ctx.message can wait.
      */
     listen?: string | readonly string[] | undefined;
+    /**
+     * The data of a start, for the command that postrider dev suggests.
+     */
+    example?: unknown;
 };

@@ -28,7 +28,10 @@ export class WorkflowAgent {
         mode: string;
         options: import("../agents/subscription.js").Options;
     };
+    example: any;
     check(): void;
+    /** @returns {json.Fields[]} */
+    inputs(): json.Fields[];
     /**
      * Returns what validates the commands of a type. That of a receive is not known in advance.
      * @param {string} [type]

@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/lmittmann/tint"
+	"golang.org/x/term"
+
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/ops"
+)
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// newTerminalHandler returns the handler for the log of dev on a terminal.
+func newTerminalHandler(w io.Writer, level slog.Level) slog.Handler {
+	return terminalHandler{tint.NewTextHandler(w, &tint.Options{
+		Level:      level,
+		TimeFormat: time.TimeOnly,
+		NoColor:    os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb",
+		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+			if level > slog.LevelDebug && isDetail(a) {
+				return slog.Attr{}
+			}
+			return plainAttr(a)
+		},
+	})}
+}
+
+// isDetail reports whether a field says little about a node with one broker, which a developer is watching.
+func isDetail(a slog.Attr) bool {
+	switch a.Key {
+	case "tenant":
+		return a.Value.String() == "default"
+	case "component":
+		return a.Value.String() != "fold"
+	}
+	return a.Key == "client_id" || a.Key == "session_kept" || a.Key == "fence"
+}
+
+// tint passes escape sequences on to the terminal, even those that are written as \x1b, and may end a value at U+FFFD.
+var defuser = strings.NewReplacer("\x1b", `\u001b`, `\x1b`, `\u001b`, "\uFFFD", `\ufffd`)
+
+// plainAttr shortens an error, and keeps a value from controlling the terminal.
+func plainAttr(a slog.Attr) slog.Attr {
+	_, isLevel := a.Value.Any().(slog.Level)
+	if kind := a.Value.Kind(); isLevel || a.Key == slog.MessageKey || kind != slog.KindString && kind != slog.KindAny {
+		return a
+	}
+
+	text := fmt.Sprint(a.Value.Any())
+	if a.Key == "err" || a.Key == "reason" {
+		text = ops.WithoutCode(text)
+	}
+	return slog.String(a.Key, defuser.Replace(strings.ToValidUTF8(text, "\uFFFD")))
+}
+
+// terminalHandler prints an agent's output and a suggested command without quotes, so that they can be read and copied.
+type terminalHandler struct{ slog.Handler }
+
+func (h terminalHandler) Handle(ctx context.Context, r slog.Record) error {
+	short := slog.NewRecord(r.Time, r.Level, cmdkit.Escape(r.Message), r.PC)
+	for a := range r.Attrs {
+		switch {
+		case a.Key == "text":
+			short.Message += ": " + cmdkit.Escape(a.Value.String())
+		case a.Key == "command" && r.NumAttrs() == 1:
+			short.Message += ":\n\n  " + cmdkit.Escape(a.Value.String()) + "\n"
+		default:
+			short.AddAttrs(a)
+		}
+	}
+	return h.Handler.Handle(ctx, short)
+}
+
+func (h terminalHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return terminalHandler{h.Handler.WithAttrs(attrs)}
+}
+
+func (h terminalHandler) WithGroup(name string) slog.Handler {
+	return terminalHandler{h.Handler.WithGroup(name)}
+}
