@@ -96,7 +96,7 @@ site: ## the manual as a site, in site/index.html
 	.ci/install site js
 	.ci/site/venv/bin/mkdocs build --strict --config-file packaging/site/mkdocs.yml
 
-dist: ## archives, deb packages and checksums, in dist/
+dist: ## archives, deb, pip and npm packages, and checksums, in dist/
 	go run ./packaging
 
 # One package at a time, so that they do not disturb each other. A missed target is reported but does not fail the run.

@@ -229,6 +229,7 @@ stage_platforms() {
 }
 
 stage_dist() {
+	run .ci/install uv frameworks
 	run make dist
 	go_test dist ./packaging -run '^TestDist'
 }

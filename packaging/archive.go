@@ -19,6 +19,11 @@ func (r *release) writeArchive(p platform, binary string) (err error) {
 		return err
 	}
 	dir := "postrider_" + r.version + "_" + p.name
+	return r.writeTar(dir+".tar.gz", dir, contents)
+}
+
+// writeTar writes a compressed release file that has the contents in one directory.
+func (r *release) writeTar(file, dir string, contents files) error {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
 	for _, name := range slices.Sorted(maps.Keys(contents)) {
@@ -30,7 +35,7 @@ func (r *release) writeArchive(p platform, binary string) (err error) {
 			return err
 		}
 	}
-	return errors.Join(w.Close(), os.WriteFile(filepath.Join(distDir, dir+".tar.gz"), compress(archive.Bytes()), 0o644))
+	return errors.Join(w.Close(), os.WriteFile(filepath.Join(distDir, file), compress(archive.Bytes()), 0o644))
 }
 
 func compress(b []byte) []byte {

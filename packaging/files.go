@@ -51,7 +51,7 @@ func (f files) write(dir string) error {
 }
 
 func modeOf(name string) fs.FileMode {
-	if name == "postrider" {
+	if path.Base(name) == "postrider" {
 		return 0o755
 	}
 	return 0o644

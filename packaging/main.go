@@ -1,5 +1,5 @@
-// Packaging builds the release files: an archive for each platform, deb packages for Linux, and their checksums. Run it with
-// make dist, from the repository's root.
+// Packaging builds the release files: an archive, a wheel and an npm package for each platform, deb packages for Linux,
+// and their checksums. Run it with make dist, from the repository's root.
 package main
 
 import (
@@ -25,14 +25,17 @@ type platform struct {
 	name         string // in the archive's name
 	goos, goarch string
 	debArch      string // empty if there is no deb package
+	npmCPU       string
+	wheelTags    string // separated by dots, as in the wheel's name
 }
 
+// A static binary runs with glibc and with musl. Go needs macOS 12.
 var platforms = []platform{
-	{"linux_amd64", "linux", "amd64", "amd64"},
-	{"linux_arm64", "linux", "arm64", "arm64"},
-	{"linux_armv7", "linux", "arm", "armhf"},
-	{"macos_amd64", "darwin", "amd64", ""},
-	{"macos_arm64", "darwin", "arm64", ""},
+	{"linux_amd64", "linux", "amd64", "amd64", "x64", "manylinux2014_x86_64.musllinux_1_1_x86_64"},
+	{"linux_arm64", "linux", "arm64", "arm64", "arm64", "manylinux2014_aarch64.musllinux_1_1_aarch64"},
+	{"linux_armv7", "linux", "arm", "armhf", "arm", "manylinux2014_armv7l.musllinux_1_1_armv7l"},
+	{"macos_amd64", "darwin", "amd64", "", "x64", "macosx_12_0_x86_64"},
+	{"macos_arm64", "darwin", "arm64", "", "arm64", "macosx_12_0_arm64"},
 }
 
 func (p platform) env() []string {
@@ -47,7 +50,7 @@ type release struct {
 	shell   files     // man pages and completions
 }
 
-const distDir = "dist"
+const distDir, noticesFile = "dist", "THIRD_PARTY_NOTICES.txt"
 
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
@@ -83,6 +86,12 @@ func build(ctx context.Context) (err error) {
 		if err := r.writeArchive(p, binary); err != nil {
 			return fmt.Errorf("write the archive for %s: %w", p.name, err)
 		}
+		if err := r.writeWheel(p, binary); err != nil {
+			return fmt.Errorf("write the wheel for %s: %w", p.name, err)
+		}
+		if err := r.writeNPM(p, binary); err != nil {
+			return fmt.Errorf("write the npm package for %s: %w", p.name, err)
+		}
 		if p.debArch != "" {
 			if err := r.writeDeb(ctx, p, binary, work); err != nil {
 				return fmt.Errorf("write the deb package for %s: %w", p.name, err)
@@ -107,7 +116,7 @@ func newRelease(ctx context.Context, binary string) (*release, error) {
 	if r.docs, err = readManual("."); err != nil {
 		return nil, err
 	}
-	if r.docs["THIRD_PARTY_NOTICES.txt"], err = licenseNotices(ctx); err != nil {
+	if r.docs[noticesFile], err = licenseNotices(ctx); err != nil {
 		return nil, fmt.Errorf("collect license notices: %w", err)
 	}
 	if r.shell, err = completions(); err != nil {

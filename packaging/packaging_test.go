@@ -178,3 +178,34 @@ func TestUnitFollowsMosquittoAndOnlyReadsTheClock(t *testing.T) {
 		}
 	}
 }
+
+// The packages must admit the versions that the adapters are tested with, and the two manifests for npm must agree.
+func TestPackagesDeclareTheTestedFrameworks(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile("../" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+
+	metadata, err := wheelMetadata("../"+pythonSDK+"/pyproject.toml", cli.Version)
+	requirements := regexp.MustCompile(`Requires-Dist: ([\w-]+)\S*~=(\S+); extra == `).FindAllStringSubmatch(string(metadata), -1)
+	if err != nil || len(requirements) != 2 {
+		t.Fatalf("%v:\n%s", err, metadata)
+	}
+	for _, r := range requirements {
+		if !strings.Contains(read(".ci/frameworks/requirements.txt"), r[1]+"=="+r[2]+"\n") {
+			t.Errorf("the tests do not use %s %s", r[1], r[2])
+		}
+	}
+
+	tested := regexp.MustCompile(`"ai": "(.*?)"`).FindStringSubmatch(read(".ci/frameworks/package.json"))[1]
+	for _, manifest := range []string{"package.json", javaScriptSDK + "/package.json"} {
+		for _, field := range []string{`"version": "` + cli.Version + `"`, `"ai": "^` + tested + `"`, `"ai": { "optional": true }`} {
+			if !strings.Contains(read(manifest), field) {
+				t.Errorf("%s lacks %s", manifest, field)
+			}
+		}
+	}
+}

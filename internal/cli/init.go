@@ -17,19 +17,21 @@ import (
 
 func (a *app) initCommand() *cobra.Command {
 	var lang string
-	var withSDK bool
+	var withSDK, withPackage bool
 	c := &cobra.Command{
 		Use:   "init DIR",
 		Short: "Write a working app or agent in Python, Node.js or Go, or an LLM agent",
 		Long: `Write a small program into DIR, and print the commands that run it from the current directory. It needs no network, and
 nothing to be installed but its language.
 
-With --sdk, it is an app with a workflow, two tools and an agent. DIR/postrider gets a copy of the SDK.
+With --sdk, it is an app with a workflow, two tools and an agent. DIR/postrider gets a copy of the SDK. With
+--package, it is the same app, but imports the SDK that pip, uv or npm has installed. DIR then gets a pyproject.toml or
+a package.json.
 
   --lang python   app.py and test_app.py, for Python 3.9 or later
   --lang node     app.mjs and app.test.mjs, for Node.js 18 or later
 
-Without --sdk, it is one agent that is named after DIR. In a programming language, it uses the agent protocol directly,
+Otherwise it is one agent that is named after DIR. In a programming language, it uses the agent protocol directly,
 counts the inputs of each run, and emits an event for each.
 
   --lang python   agent.py, for Python 3.9 or later
@@ -37,21 +39,26 @@ counts the inputs of each run, and emits an event for each.
   --lang go       main.go and go.mod, for Go 1.21 or later
   --lang llm      agent.md, an assistant for a model server such as Ollama
 
-DIR is created if it does not exist. No file is overwritten: an existing go.mod is kept, and so is an up-to-date copy
-of the SDK. If another of the files exists, the command writes nothing, and fails with exit code 4.`,
-		Example: "  postrider init shop --sdk\n  postrider init counter --lang python\n  postrider init . --lang go",
-		Args:    a.rejectFlags(a.args(1, "DIR"), "db", "tenant"),
-		RunE:    func(_ *cobra.Command, given []string) error { return a.initProject(given[0], lang, withSDK) },
+DIR is created if it does not exist. No file is overwritten: an existing go.mod, pyproject.toml or package.json is
+kept, and so is an up-to-date copy of the SDK. If another of the files exists, the command writes nothing, and fails
+with exit code 4.`,
+		Example: "  postrider init shop --sdk\n  postrider init . --package --lang node\n" +
+			"  postrider init counter --lang python\n  postrider init . --lang go",
+		Args: a.rejectFlags(a.args(1, "DIR"), "db", "tenant"),
+		RunE: func(_ *cobra.Command, given []string) error {
+			return a.initProject(given[0], lang, withSDK, withPackage)
+		},
 
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 	}
 	c.Flags().StringVar(&lang, "lang", "python", "`LANGUAGE` of the agent: python, node, go or llm")
 	c.Flags().BoolVar(&withSDK, "sdk", false, "write an app that uses the SDK, and its test; for python and node")
+	c.Flags().BoolVar(&withPackage, "package", false, "like --sdk, but use the installed pip or npm package instead of a copy")
 	config.AllowVariables(c.Flags(), "lang", "sdk")
 	return c
 }
 
-func (a *app) initProject(dir, lang string, withSDK bool) error {
+func (a *app) initProject(dir, lang string, withSDK, withPackage bool) error {
 	language, err := starter.Lookup(lang)
 	if err != nil {
 		return cmdkit.Usagef("--lang: %w", err)
@@ -60,8 +67,8 @@ func (a *app) initProject(dir, lang string, withSDK bool) error {
 		return err
 	}
 
-	if withSDK {
-		return a.initApp(dir, language)
+	if withSDK || withPackage {
+		return a.initApp(dir, language, withPackage)
 	}
 	return a.initAgent(dir, language)
 }
@@ -74,22 +81,27 @@ func checkProjectDir(command, dir string) error {
 	return nil
 }
 
-func (a *app) initApp(dir string, language starter.Language) error {
+func (a *app) initApp(dir string, language starter.Language, withPackage bool) error {
 	sdk, err := a.embeddedSDK(language)
 	if err != nil {
-		return cmdkit.WithHint(err, "leave out --sdk to write an agent that needs none")
+		return cmdkit.WithHint(err, "leave out --sdk and --package to write an agent that needs none")
 	}
-	files, err := sdk.WriteApp(dir)
+
+	project := starter.App{SDK: sdk, Dir: dir, Package: withPackage}
+	if bin := virtualEnvironmentBin(); withPackage && bin != "" {
+		project.Python = filepath.Join(bin, "python3")
+	}
+	files, err := project.Write()
 	if err != nil {
 		return fmt.Errorf("write the app: %w", err)
 	}
 
 	var words []string
-	for _, word := range sdk.TestCommand(dir) {
+	for _, word := range project.TestCommand() {
 		words = append(words, shellQuote(word)) // an interactive shell would expand a ! in double quotes
 	}
 	test := strings.Join(words, " ")
-	dev := programName() + " dev --app " + shellQuote(shellCommand(sdk.AppCommand(dir)))
+	dev := programName() + " dev --app " + shellQuote(shellCommand(project.Command()))
 	start := programName() + " send order order-1 --type start --data 1250"
 	deliver := programName() + " send order order-1 --type delivered"
 	show := programName() + " fold show order-1"
@@ -98,9 +110,14 @@ func (a *app) initApp(dir string, language starter.Language) error {
 			"send", start, "deliver", deliver, "show", show))
 	}
 
-	_, err = fmt.Fprintf(a.Stdout, "Created %s. Test the app:\n\n  %s\n\nStart a node that hosts it:\n\n  %s\n\n"+
+	next := "Test the app"
+	if withPackage {
+		next = "The app needs Postrider's " + sdk.Installer() + " package. Install that from its file if you have not,\n" +
+			"and test the app"
+	}
+	_, err = fmt.Fprintf(a.Stdout, "Created %s. %s:\n\n  %s\n\nStart a node that hosts it:\n\n  %s\n\n"+
 		"Then, in a second terminal in this directory, start an order, report its delivery, and list its events:\n\n"+
-		"  %s\n  %s\n  %s\n", strings.Join(files, ", "), test, dev, start, deliver, show)
+		"  %s\n  %s\n  %s\n", strings.Join(files, ", "), next, test, dev, start, deliver, show)
 	return err
 }
 

@@ -2,10 +2,13 @@ package cli
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	"postrider/internal/cli/cmdkit"
 )
 
 // plainWord matches a word that a shell passes on unchanged.
@@ -37,8 +40,42 @@ func programName() string {
 	switch dir := filepath.Dir(self); {
 	case strings.Contains(filepath.ToSlash(self), "/go-build"):
 		return "go run ."
+	case projectBin() != "":
+		self = filepath.Join(projectBin(), filepath.Base(self))
 	case filepath.IsAbs(self) && slices.Contains(filepath.SplitList(os.Getenv("PATH")), dir):
 		self = filepath.Base(self)
 	}
 	return shellQuote(self)
+}
+
+// projectBin returns the directory of this command if pip, uv or npm has installed it for a project, and otherwise "". Such
+// a directory is in the PATH only under uv run or npx, or in the one terminal that has activated it.
+func projectBin() string {
+	if dir := commandDir(); strings.HasSuffix("/"+dir, "/node_modules/.bin") {
+		return dir
+	}
+	return virtualEnvironmentBin()
+}
+
+// virtualEnvironmentBin returns the directory of this command if that belongs to a virtual environment of Python.
+func virtualEnvironmentBin() string {
+	if dir := commandDir(); dir != "" && cmdkit.Exists(filepath.Join(dir, "..", "pyvenv.cfg")) {
+		return dir
+	}
+	return ""
+}
+
+// commandDir returns the directory in which this command was found, or "". It is relative if it lies below the working directory.
+func commandDir() string {
+	path, err := exec.LookPath(os.Args[0])
+	if err != nil {
+		return ""
+	}
+
+	dir, _ := filepath.Abs(filepath.Dir(path))
+	here, _ := os.Getwd()
+	if relative, err := filepath.Rel(here, dir); err == nil && relative != "." && filepath.IsLocal(relative) {
+		return relative
+	}
+	return dir
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 )
 
@@ -23,33 +24,39 @@ var (
 
 // sdkSupport describes the SDK of a language.
 type sdkSupport struct {
-	title   string
-	read    func(sources fs.FS) (map[string][]byte, error) // returns the files of a copy
-	markers []string                                       // patterns for the files of a project in this language
-	app     file
-	test    file
-	runTest func(dir, test string) []string
+	title     string
+	installer string
+	read      func(sources fs.FS) (map[string][]byte, error) // returns the files of a copy
+	markers   []string                                       // patterns for the files of a project in this language
+	app       file
+	test      file
+	project   file // for an app that imports the installed package
+	runTest   func(interpreter, dir, test string) []string
 }
 
 var pythonSDK = &sdkSupport{
-	title:   "Python",
-	read:    readPythonSDK,
-	markers: []string{"*.py", "pyproject.toml", "requirements.txt"},
-	app:     file{"app.py", pythonApp},
-	test:    file{"test_app.py", pythonAppTest},
-	runTest: func(dir, test string) []string {
-		return []string{"python3", "-m", "unittest", "discover", operand(dir), test}
+	title:     "Python",
+	installer: "pip",
+	read:      readPythonSDK,
+	markers:   []string{"*.py", "pyproject.toml", "requirements.txt"},
+	app:       file{"app.py", pythonApp},
+	test:      file{"test_app.py", pythonAppTest},
+	project:   file{"pyproject.toml", pythonProject},
+	runTest: func(python, dir, test string) []string {
+		return []string{python, "-m", "unittest", "discover", operand(dir), test}
 	},
 }
 
 var nodeSDK = &sdkSupport{
-	title:   "JavaScript",
-	read:    func(sources fs.FS) (map[string][]byte, error) { return readTree(sources, "sdk/javascript") },
-	markers: []string{"*.[jt]s", "*.[cm][jt]s", "package.json"},
-	app:     file{"app.mjs", nodeApp},
-	test:    file{"app.test.mjs", nodeAppTest},
-	runTest: func(dir, test string) []string {
-		return []string{"node", "--test", operand(filepath.Join(dir, test))}
+	title:     "JavaScript",
+	installer: "npm",
+	read:      readNodeSDK,
+	markers:   []string{"*.[jt]s", "*.[cm][jt]s", "package.json"},
+	app:       file{"app.mjs", nodeApp},
+	test:      file{"app.test.mjs", nodeAppTest},
+	project:   file{"package.json", nodeProject},
+	runTest: func(node, dir, test string) []string {
+		return []string{node, "--test", operand(filepath.Join(dir, test))}
 	},
 }
 
@@ -67,6 +74,19 @@ func readPythonSDK(sources fs.FS) (map[string][]byte, error) {
 	const table = "[tool.setuptools]\n"
 	project, _, _ = bytes.Cut(project, []byte("\n[tool.ruff]\n")) // the rest is for developing the SDK
 	files["pyproject.toml"] = bytes.Replace(project, []byte(table), []byte(table+`package-dir = { postrider = "." }`+"\n"), 1)
+	return files, nil
+}
+
+var peerDependencies = regexp.MustCompile(`(?m)^  "peerDependencies(Meta)?": .*,\n`)
+
+// readNodeSDK leaves out the peer dependencies. With them, npm would refuse to update a copy in a project that has another
+// version of a framework.
+func readNodeSDK(sources fs.FS) (map[string][]byte, error) {
+	files, err := readTree(sources, "sdk/javascript")
+	if err != nil {
+		return nil, err
+	}
+	files["package.json"] = peerDependencies.ReplaceAll(files["package.json"], nil)
 	return files, nil
 }
 
@@ -108,54 +128,8 @@ func (l Language) SDK(sources fs.FS, version string) (SDK, error) {
 // Title returns the name of the SDK's language for a sentence.
 func (s SDK) Title() string { return s.Language.sdk.title }
 
-// AppCommand returns the program and arguments that run the app in dir from the current directory.
-func (s SDK) AppCommand(dir string) []string {
-	return s.Language.command(filepath.Clean(dir), s.Language.sdk.app.name)
-}
-
-// TestCommand is like AppCommand for the app's test.
-func (s SDK) TestCommand(dir string) []string {
-	return s.Language.sdk.runTest(filepath.Clean(dir), s.Language.sdk.test.name)
-}
-
-// WriteApp creates dir if necessary, and writes an app, its test and a copy of the SDK. It returns the paths that it has
-// created. An existing copy is kept if it is up to date. After an error, nothing has changed.
-func (s SDK) WriteApp(dir string) (created []string, err error) {
-	update, err := s.plan(dir)
-	if err != nil {
-		return nil, err
-	}
-	if update.Previous != "" && !update.UpToDate() {
-		return nil, fmt.Errorf("%s %w, and differs from this version of the SDK", update.Path, ErrExists)
-	}
-
-	undo, err := makeDir(dir)
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, removeEach(slices.Concat(undo, created)))
-			created = nil
-		}
-	}()
-	if err != nil {
-		return nil, err
-	}
-
-	for _, f := range []file{s.Language.sdk.app, s.Language.sdk.test} {
-		path := filepath.Join(dir, f.name)
-		if err := create(path, f.text); err != nil {
-			return created, err
-		}
-		created = append(created, path)
-	}
-
-	if update.UpToDate() {
-		return created, nil
-	}
-	if err := s.apply(update); err != nil {
-		return created, err
-	}
-	return append(created, update.Path), nil
-}
+// Installer returns the name of the language's package manager.
+func (s SDK) Installer() string { return s.Language.sdk.installer }
 
 // DetectLanguage returns the language of the SDK in a project, or else that of the files at its top level.
 func DetectLanguage(dir string) (Language, error) {

@@ -152,7 +152,7 @@ func TestFailedInitLeavesNothingBehind(t *testing.T) {
 	dir := t.TempDir()
 	unwritable := release("1", "a.py", "", strings.Repeat("x", 300), "")
 
-	if _, err := unwritable.WriteApp(filepath.Join(dir, "new", "app")); err == nil {
+	if _, err := (App{SDK: unwritable, Dir: filepath.Join(dir, "new", "app")}).Write(); err == nil {
 		t.Error("wrote a file whose name is too long")
 	}
 	if left := tree(t, dir); len(left) > 0 {

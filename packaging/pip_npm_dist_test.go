@@ -1,0 +1,218 @@
+//go:build dist
+
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"postrider/internal/cli"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
+	"postrider/internal/test/testkit"
+)
+
+// These tests install the wheels and the npm packages. They download only the frameworks and setuptools.
+
+func wheelFile(t *testing.T, p platform) string {
+	return fmt.Sprintf("%s/%s/postrider-%s-py3-none-%s.whl", checkout(t), distDir, cli.Version, p.wheelTags)
+}
+
+func npmFile(t *testing.T, p platform) string { return distFile(t, "npm_"+p.name+".tgz") }
+
+func uv(t *testing.T) string { return checkout(t) + "/.ci/uv/venv/bin/uv -q --no-python-downloads" }
+
+// installer is a package manager.
+type installer struct {
+	lang, install string
+	bin           string // where it puts the command
+	launcher      string // starts the command with bin in the PATH
+}
+
+func installers(t *testing.T) map[string]installer {
+	wheel, tarball := wheelFile(t, native(t)), npmFile(t, native(t))
+	return map[string]installer{
+		"pip": {"python", "python3 -m venv venv; venv/bin/pip install -q --no-index " + wheel, "venv/bin", ". venv/bin/activate;"},
+		"uv":  {"python", uv(t) + " init --bare --name shop; " + uv(t) + " add " + wheel, ".venv/bin", uv(t) + " run"},
+		"npm": {"node", "npm init -y; npm install --offline --no-audit --ignore-scripts " + tarball, "node_modules/.bin", "npx --no"},
+	}
+}
+
+// await repeats a command until its output contains a text.
+func (s *terminal) await(script, text string) {
+	s.t.Helper()
+	testkit.Eventually(s.t, "the output of "+script+" has "+text, func() bool {
+		out, _ := s.command(script).Output()
+		return strings.Contains(string(out), text)
+	})
+}
+
+// The commands that init prints must work in a second terminal, which has activated nothing.
+func TestDistPackageRunsAnApp(t *testing.T) {
+	t.Parallel()
+	for name, i := range installers(t) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, program := newTerminal(t), i.bin+"/postrider"
+			s.run(i.install)
+			s.run("tar -xzOf " + distFile(t, native(t).name+".tar.gz") + " --wildcards '*/postrider' | cmp - " + program)
+			s.expect(i.launcher+" postrider runs ls || echo exit $?", "exit 3")
+
+			var printed struct{ Test, Dev, Send, Deliver, Show string }
+			out := s.run(i.launcher + " postrider init . --package -o json --lang " + i.lang)
+			if err := json.Unmarshal([]byte(out), &printed); err != nil {
+				t.Fatal(err)
+			}
+			s.run("test ! -e postrider\n" + printed.Test)
+
+			_, stop := s.startNode(printed.Dev)
+			s.run(printed.Send + "\n" + printed.Deliver)
+			s.await(printed.Show, `"charged 1250"`)
+			stop()
+		})
+	}
+}
+
+func TestDistPackageIntoTheProjectOfInit(t *testing.T) {
+	t.Parallel()
+	s, p := newTerminal(t), native(t)
+	s.unpack(p.name)
+	s.run("./postrider init a --package; cd a\n" + uv(t) + " add " + wheelFile(t, p) + "\n" + uv(t) + " run python -m unittest")
+	s.run("./postrider init b --package --lang node; cd b; npm install --offline --no-audit " + npmFile(t, p) + "; node --test")
+}
+
+// Python imports some modules of the SDK at their first use, so its processes must not outlive an update.
+func TestDistNodeNoticesAnUpdatedWheel(t *testing.T) {
+	t.Parallel()
+	s := newTerminal(t)
+	s.run(installers(t)["pip"].install + "\nvenv/bin/postrider init . --package")
+	log, stop := s.startNode("venv/bin/postrider serve --broker off --node a --app 'venv/bin/python3 app.py'")
+	s.run("venv/bin/postrider send order o --type start --data 1")
+	s.await("venv/bin/postrider runs show o", "receive delivered")
+
+	s.run(`echo 'import sys; print("the next version", file=sys.stderr)' | tee -a venv/lib/*/site-packages/postrider/__init__.py`)
+	s.run("venv/bin/postrider send order o --type delivered --wait")
+	stop()
+	if !strings.Contains(log.String(), "the next version") {
+		t.Errorf("the step has used the old SDK:\n%s", log.String())
+	}
+}
+
+func TestDistPackagesNameTheirPlatforms(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ pip, npm string }{
+		"linux_amd64": {"musllinux_1_1_x86_64", "linux x64"},
+		"linux_arm64": {"manylinux2014_aarch64", "linux arm64"},
+		"linux_armv7": {"manylinux2014_armv7l", "linux arm"},
+		"macos_amd64": {"macosx_14_0_x86_64", "darwin x64"},
+		"macos_arm64": {"macosx_14_0_arm64", "darwin arm64"},
+	} {
+		s := newTerminal(t)
+		s.unpack(name)
+		s.run(checkout(t) + "/.ci/uv/venv/bin/pip install -q --no-index --only-binary :all: --target wheel" +
+			" --platform " + c.pip + " --find-links " + checkout(t) + "/dist postrider; cmp postrider wheel/bin/postrider")
+
+		s.run("tar -xzf " + npmFile(t, platform{name: name}) + "; cmp postrider package/bin/postrider")
+		s.expect(`node -p 'const p = require("./package/package.json"); p.os + " " + p.cpu'`, c.npm+"\n")
+	}
+}
+
+func TestDistPackagesInstallTheFrameworks(t *testing.T) {
+	t.Parallel()
+	for extra, module := range map[string]string{"pydantic-ai": "pydantic_ai", "openai-agents": "openai_agents"} {
+		t.Run(extra, func(t *testing.T) {
+			t.Parallel()
+			newTerminal(t).run(uv(t) + " venv; " + uv(t) + " pip install '" + wheelFile(t, native(t)) + "[" + extra + "]'\n" +
+				".venv/bin/python -c 'from postrider." + module + " import durable'")
+		})
+	}
+
+	t.Run("ai", func(t *testing.T) {
+		t.Parallel()
+		s := newTerminal(t)
+		s.run(installers(t)["npm"].install + "; test ! -e node_modules/ai\n" +
+			`npm install --no-audit --ignore-scripts "ai@$(node -p 'require("./node_modules/postrider/package.json").peerDependencies.ai')"`)
+		s.expect(checkout(t)+`/.ci/frameworks/venv/bin/node -p 'typeof require("postrider/ai").durable'`, "function")
+	})
+}
+
+func TestDistSDKAloneFromAGitURL(t *testing.T) {
+	t.Parallel()
+	url := "git+file://" + checkout(t)
+	for lang, install := range map[string]string{
+		"python": "python3 -m venv venv; venv/bin/pip install -q '" + url + "#subdirectory=sdk/python'\n" +
+			"test ! -e venv/bin/postrider; venv/bin/python -m unittest",
+		"node": "npm install --offline --no-audit " + url + "; test ! -e node_modules/.bin; node --test",
+	} {
+		t.Run(lang, func(t *testing.T) {
+			t.Parallel()
+			s := newTerminal(t)
+			s.unpack(native(t).name)
+			s.run("./postrider init app --package --lang " + lang + "; cd app\n" + install)
+		})
+	}
+}
+
+// The uplink has been down for the whole life of the old node. Order 1 waits, order 2 has an input that no step has taken,
+// and the charge of order 3 is in flight when the node is killed.
+func TestDistPackageUpgradesAKilledGateway(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ file, interpreter string }{
+		"pip": {"app.py", "venv/bin/python3"},
+		"npm": {"app.mjs", "node"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, i, old := newTerminal(t), installers(t)[name], released.V040.Binary(t)
+			s.run(old + " sdk . --lang " + i.lang + "\nsed 's|../../../sdk/javascript|./postrider|' " +
+				checkout(t) + "/packaging/testdata/gateway/" + c.file + " >" + c.file)
+
+			before := s.command("exec " + old + " serve --node gw --broker tcp://" + mqtttest.Port(t) +
+				" --app '" + filepath.Base(c.interpreter) + " " + c.file + "'")
+			if err := before.Start(); err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { before.Wait() })
+
+			s.await(old+" status", "order")
+			for _, n := range []string{"1", "2", "3"} {
+				s.run(old + " send order order-" + n + " --type start --data " + n)
+				s.await("cat ledger", "charge "+n)
+			}
+			s.await(old+" runs show order-1", "receive delivered")
+			s.await(old+" runs show order-2", "receive delivered")
+			before.Process.Signal(syscall.SIGKILL)
+			before.Wait()
+			s.run(old + " send order order-2 --type delivered")
+
+			program, app := i.bin+"/postrider", " --app '"+c.interpreter+" "+c.file+"'"
+			s.run(i.install + "\nrm -r postrider; sed -i 's|./postrider/index.js|postrider|' " + c.file)
+			s.run(program + " replay --all" + app)
+			_, stop := s.startNode(program + " dev" + app)
+
+			s.run(program + " runs cancel order-1")
+			s.await(program+" calls ls --status uncertain", "order-3")
+			var calls []struct{ ID string }
+			if err := json.Unmarshal([]byte(s.run(program+" calls ls --status uncertain -o json")), &calls); err != nil {
+				t.Fatal(err)
+			}
+			s.run(program + " calls resolve " + calls[0].ID + " --result 3 --reason 'the bank has it'\n" +
+				program + " send order order-3 --type delivered")
+
+			for run, event := range map[string]string{"1": "workflow.failed", "2": "workflow.done", "3": "workflow.done"} {
+				s.await(program+" fold show order-"+run, event)
+			}
+			stop()
+
+			ledger, err := os.ReadFile(filepath.Join(s.dir, "ledger"))
+			if string(ledger) != "charge 1\ncharge 2\ncharge 3\nrefund 1\n" {
+				t.Errorf("the bank saw %q (%v)", ledger, err)
+			}
+		})
+	}
+}
