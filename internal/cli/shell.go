@@ -2,7 +2,6 @@ package cli
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -67,12 +66,17 @@ func virtualEnvironmentBin() string {
 
 // commandDir returns the directory in which this command was found, or "". It is relative if it lies below the working directory.
 func commandDir() string {
-	path, err := exec.LookPath(os.Args[0])
-	if err != nil {
-		return ""
+	dir, name := filepath.Split(os.Args[0])
+	if dir == "" {
+		path := filepath.SplitList(os.Getenv("PATH"))
+		i := slices.IndexFunc(path, func(dir string) bool { return cmdkit.Exists(filepath.Join(dir, name)) })
+		if i < 0 {
+			return ""
+		}
+		dir = path[i]
 	}
 
-	dir, _ := filepath.Abs(filepath.Dir(path))
+	dir, _ = filepath.Abs(dir)
 	here, _ := os.Getwd()
 	if relative, err := filepath.Rel(here, dir); err == nil && relative != "." && filepath.IsLocal(relative) {
 		return relative
