@@ -55,21 +55,23 @@ func (a *app) logExampleSend(declared []hostapp.Agent, specs []string) {
 	}
 	e := examples[max(slices.IndexFunc(examples, func(e exampleSend) bool { return !e.lacksData() }), 0)]
 
-	message, command := "to send an input, run this command in another terminal", programName()+" send "+e.agent+" run-1"
+	command := programName() + " send " + e.agent + " run-1"
 	if e.Type != "" {
 		command += " --type " + shellQuote(e.Type)
 	}
-
 	var data bytes.Buffer
 	if e.lacksData() {
-		message += ", with the input's data in place of JSON"
 		command += " --data JSON"
 	} else if json.Compact(&data, e.Example) == nil {
 		command += " --data " + shellQuote(data.String())
 	}
-
 	if a.db != "postrider.db" {
 		command += " --db " + shellQuote(a.db)
 	}
-	a.Log.Info(message, "command", command)
+
+	if e.lacksData() {
+		a.Log.Info("to send an input, run this command in another terminal, with your data for JSON", "command", command)
+		return
+	}
+	a.Log.Info("to send an input, run this command in another terminal", "command", command)
 }
