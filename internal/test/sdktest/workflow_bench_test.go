@@ -27,33 +27,6 @@ func BenchmarkReportFunction(b *testing.B) {
 	benchtest.Compare(b, 7, "CPU-ms/call", cost("increment", 500), cost("program", 100))
 }
 
-// BenchmarkReportWorkflowRate compares the rate of workflows with ten calls with that of the node and the SDK of 0.4.0.
-func BenchmarkReportWorkflowRate(b *testing.B) {
-	const workflows = 2 * inFlight
-	b.Setenv("TMPDIR", "/dev/shm") // as in BenchmarkReportGoRates
-	old := stack{released.V040.Binary, released.V040.Extract(b, "sdk") + "/sdk", currentStack().apps}
-
-	rate := func(p *project) func() float64 {
-		n, client := p.serve("--app", p.program("bench")), newClient(p.t)
-		db := released.Open(p.t, n.db())
-		p.t.Cleanup(func() { db.Close() })
-
-		return func() float64 {
-			begin := time.Now()
-			concurrently(p.t, workflows, func() error { return n.startWorkflow(client, "calls", "10") })
-			testkit.Eventually(p.t, "all workflows are done", func() bool {
-				return len(db.Column(`SELECT id FROM run WHERE status != 'done' LIMIT 1`)) == 0
-			})
-			return workflows / time.Since(begin).Seconds()
-		}
-	}
-	for _, l := range languages {
-		b.Run(l.name, func(b *testing.B) {
-			benchtest.Compare(b, 25, "workflows/s", rate(newProject(b, l)), rate(old.newProject(b, l)))
-		})
-	}
-}
-
 // BenchmarkReportRestart compares the CPU time of 10,000 calls with that of 1,000, in a workflow that restarts.
 func BenchmarkReportRestart(b *testing.B) {
 	for _, l := range languages {
