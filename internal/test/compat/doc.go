@@ -1,5 +1,6 @@
-// Package compat contains only tests. They check that programs, scripts, peers and databases that worked with a released
-// version still work. The releases are listed in package released and in release_test.go.
+// Package compat contains only tests and benchmarks. The tests check that programs, scripts, peers and databases that worked
+// with a released version still work. The releases are listed in package released and in release_test.go. The benchmarks
+// share the tests' helpers, but run only the current binary.
 //
 // The text files in testdata/compat/VERSION record what that version offers, one fact per line. A later version may offer
 // more, but may not remove or change anything. Each test named TestPin collects facts from the current tree, and compares

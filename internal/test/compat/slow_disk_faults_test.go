@@ -14,23 +14,23 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// BenchmarkReportSlowDisk compares the steps per second of one pure run with those of 0.2.0, from the sensor's first publish
+// BenchmarkReportSlowDisk compares the steps per second of one run with and without --pure, from the sensor's first publish
 // until the fold has stored every event.
 //
 // The fold's disk is not slowed. strace adds some tens of microseconds to every system call of a child process that has
-// never synced, such as the agent, which weighs more on the faster version. The benchmark fails unless strace reports
+// never synced, such as the agent, which weighs more on the faster node. The benchmark fails unless strace reports
 // delayed calls, the mean commit takes at least 10 ms, and the fold has each reading once and in order.
 func BenchmarkReportSlowDisk(b *testing.B) {
 	for _, name := range []string{"steps", "watchdog"} {
 		b.Run(name, func(b *testing.B) {
 			o := stationOptions{slowDisk: true, watchdog: name == "watchdog"}
-			released := startStation(b, v020.in(b, b.TempDir()), o)
+			plain := startStation(b, current(b, b.TempDir()), o)
 			o.flags = "--pure sensor"
-			now := startStation(b, current(b, b.TempDir()), o)
+			pure := startStation(b, current(b, b.TempDir()), o)
 
-			benchtest.Compare(b, 5, "steps/s", now.rounds(), released.rounds())
+			benchtest.Compare(b, 5, "steps/s", pure.rounds(), plain.rounds())
 
-			for _, s := range []*station{now, released} {
+			for _, s := range []*station{pure, plain} {
 				s.expectSlowDisk()
 				s.expect("runs show -o json "+sensorRun, fmt.Sprintf(`"state":{"n":%d}`, len(s.sent)))
 				if o.watchdog {
@@ -68,35 +68,33 @@ func (s *station) expectWatchdog() {
 	}
 }
 
-// BenchmarkReportButton compares the time from button to lamp on a slow disk with that of 0.2.0. In the case "busy", the
-// sensor's run works through a backlog on both nodes.
+// BenchmarkReportButton measures the time from button to lamp on a slow disk. The case "busy" compares the time while the
+// sensor's run works through a backlog with the time on the idle node.
 func BenchmarkReportButton(b *testing.B) {
-	now := startLamp(b, current(b, b.TempDir()), "--pure lamp --pure sensor --batch 5m")
-	released := startLamp(b, v020.in(b, b.TempDir()), "")
+	l := startLamp(b)
 
-	b.Run("idle", func(b *testing.B) { benchtest.Compare(b, 9, "ms", now.latency, released.latency) })
-	b.Run("busy", func(b *testing.B) { benchtest.Compare(b, 5, "ms", now.busyLatency(6000), released.busyLatency(300)) })
+	b.Run("idle", func(b *testing.B) { b.ReportMetric(benchtest.Median(benchtest.Alternate(9, l.latency)[0]), "ms") })
+	b.Run("busy", func(b *testing.B) { benchtest.Compare(b, 5, "ms", l.busyLatency(6000), l.latency) })
 
-	for _, l := range []*lamp{now, released} {
-		l.expectSlowDisk()
-		l.node.stop() // ships the last batch
-		l.awaitEvents()
-		testkit.Eventually(b, "one event for each press", func() bool {
-			return len(l.folded.Column(`SELECT id FROM record WHERE type = 'pressed'`)) == l.presses
-		})
-	}
+	l.expectSlowDisk()
+	l.node.stop() // ships the last batch
+	l.awaitEvents()
+	testkit.Eventually(b, "one event for each press", func() bool {
+		return len(l.folded.Column(`SELECT id FROM record WHERE type = 'pressed'`)) == l.presses
+	})
 }
 
 // lamp is a station with a second run, which answers a button with a message for a lamp. The devices use the node's only
-// broker, because 0.2.0 has no device broker.
+// broker.
 type lamp struct {
 	*station
 	messages *mqtt.Subscriber
 	presses  int
 }
 
-func startLamp(b *testing.B, bin binary, flags string) *lamp {
-	flags += " --subscribe home/button=lamp/hall" + agentFlag(bin, "lamp", "lamp.py pid")
+func startLamp(b *testing.B) *lamp {
+	bin := current(b, b.TempDir())
+	flags := "--pure lamp --pure sensor --batch 5m --subscribe home/button=lamp/hall" + agentFlag(bin, "lamp", "lamp.py pid")
 	l := &lamp{station: startStation(b, bin, stationOptions{slowDisk: true, flags: flags})}
 
 	var err error
@@ -148,7 +146,7 @@ func (l *lamp) busyLatency(backlog int) func() float64 {
 
 			median := l.latency()
 			if l.steps() < len(l.sent) {
-				l.awaitStep(sensorRun, len(l.sent)) // leaves the machine to the other version
+				l.awaitStep(sensorRun, len(l.sent)) // leaves the node idle
 				return median
 			}
 		}

@@ -28,8 +28,8 @@ const (
 	sensorRun = "weather"
 )
 
-// station is what the benchmarks of --pure and --batch compare with 0.2.0: Mosquitto, a sensor with varying readings, a node
-// whose Python agent emits each reading as an event of one run, and a fold.
+// station serves the benchmarks of --pure and --batch. It is Mosquitto, a sensor with varying readings, a node whose Python
+// agent emits each reading as an event of one run, and a fold.
 type station struct {
 	binary
 	options    stationOptions

@@ -17,8 +17,8 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// system is what the benchmarks compare between versions: Mosquitto, a device that publishes readings, a node that turns each
-// reading into a step of a Python agent with one event, and a fold.
+// system is Mosquitto, a device that publishes readings, a node that turns each reading into a step of a Python agent with
+// one event, and a fold.
 type system struct {
 	binary
 	node, fold *process
@@ -34,8 +34,9 @@ type systemOptions struct {
 }
 
 // startSystem returns when the fold has stored the event of one reading for each run.
-func startSystem(b *testing.B, bin binary, o systemOptions) *system {
+func startSystem(b *testing.B, o systemOptions) *system {
 	b.Helper()
+	bin := current(b, b.TempDir())
 	s := &system{binary: bin, runs: o.runs}
 	broker := benchtest.Mosquitto(b, "max_queued_messages 0") // the default limit would drop readings
 	nodeBroker := broker

@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// BenchmarkReportUplinkDrain compares the time and the MQTT bytes in which a node with --batch and one of 0.2.0 ship a backlog
+// BenchmarkReportUplinkDrain compares the time and the MQTT bytes in which nodes with and without --batch ship a backlog
 // over 64 kbit/s with a round trip of 600 ms. Both run at the same time, each on its own link.
 func BenchmarkReportUplinkDrain(b *testing.B) {
 	const readings = 3000
-	now := startStation(b, current(b, b.TempDir()), stationOptions{metered: true, flags: "--batch 5m"})
-	released := startStation(b, v020.in(b, b.TempDir()), stationOptions{metered: true})
-	all := []*station{now, released}
+	batched := startStation(b, current(b, b.TempDir()), stationOptions{metered: true, flags: "--batch 5m"})
+	plain := startStation(b, current(b, b.TempDir()), stationOptions{metered: true})
+	all := []*station{batched, plain}
 
 	for _, s := range all {
 		s.storeBacklog(readings)
@@ -35,7 +35,7 @@ func BenchmarkReportUplinkDrain(b *testing.B) {
 	for i, s := range all {
 		seconds[i] = s.awaitEvents().Sub(begin).Seconds()
 		s.awaitShipped()
-		bytes[i] = s.takeTraffic(readings, s == now)
+		bytes[i] = s.takeTraffic(readings, s == batched)
 	}
 
 	b.Run("time", func(b *testing.B) { reportRatio(b, "s", seconds[0], seconds[1]) })
@@ -60,14 +60,14 @@ func (s *station) storeBacklog(readings int) {
 }
 
 // BenchmarkReportUplinkLive compares all MQTT traffic of a node with --batch 5m, which gets a reading every 10 s, with that of
-// 0.2.0. Both run at the same time, and mostly wait.
+// a node without it. Both run at the same time, and mostly wait.
 func BenchmarkReportUplinkLive(b *testing.B) {
 	// A fold sends more requests during the first 135 s. The window after that is one batch period, with the first full batch
 	// near its middle, so it also has the control messages that follow the batch.
 	const interval, settling, measured = 10 * time.Second, 15, 30
-	released := startStation(b, v020.in(b, b.TempDir()), stationOptions{metered: true})
-	now := startStation(b, current(b, b.TempDir()), stationOptions{metered: true, flags: "--batch 5m"})
-	all := []*station{now, released}
+	plain := startStation(b, current(b, b.TempDir()), stationOptions{metered: true})
+	batched := startStation(b, current(b, b.TempDir()), stationOptions{metered: true, flags: "--batch 5m"})
+	all := []*station{batched, plain}
 
 	tick := time.NewTicker(interval / 2)
 	defer tick.Stop()
@@ -75,8 +75,8 @@ func BenchmarkReportUplinkLive(b *testing.B) {
 	sense := func(readings int) { // starts and ends halfway between two readings
 		for range readings {
 			<-tick.C
-			now.send(1)
-			released.send(1)
+			batched.send(1)
+			plain.send(1)
 			<-tick.C
 		}
 	}
@@ -91,11 +91,11 @@ func BenchmarkReportUplinkLive(b *testing.B) {
 	var bytes [2]float64
 	sense(measured)
 	for i, s := range all {
-		bytes[i] = s.takeTraffic(measured, s == now)
+		bytes[i] = s.takeTraffic(measured, s == batched)
 
 		// A batch period is a whole number of readings only to within one.
 		if after, _ := s.foldedSteps(); after-before[i] < measured-1 || after-before[i] > measured+1 {
-			b.Fatalf("%s shipped %d events while it got %d readings", s.path, after-before[i], measured)
+			b.Fatalf("the node with the flags %q shipped %d events for %d readings", s.options.flags, after-before[i], measured)
 		}
 	}
 

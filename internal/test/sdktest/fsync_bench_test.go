@@ -3,7 +3,6 @@
 package sdktest
 
 import (
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,23 +11,21 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/test/benchtest"
 	"postrider/internal/test/mqtttest"
-	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
-// BenchmarkReportFsyncs counts the fsyncs of a node with a pure handler and a broker, and those of 0.3.0.
+// BenchmarkReportFsyncs counts the fsyncs of a node with a pure handler and a broker.
 //
-// "reading" is a mean, and includes the time between the readings. "button" is a median. 0.3.0 runs with its own SDK.
+// "reading" is a mean, and includes the time between the readings. "button" is a median.
 func BenchmarkReportFsyncs(b *testing.B) {
-	old := stack{released.V030.Binary, filepath.Join(released.V030.Extract(b, "sdk"), "sdk"), currentStack().apps}
 	var rooms []*room
 	for _, l := range languages {
-		rooms = append(rooms, startRoom(newProject(b, l)), startRoom(old.newProject(b, l)))
+		rooms = append(rooms, startRoom(newProject(b, l)))
 	}
 
 	report := func(name string, results [][]float64) {
 		for i, l := range languages {
-			b.Run(name+"/"+l.name, func(b *testing.B) { benchtest.Report(b, "fsyncs", results[2*i], results[2*i+1]) })
+			b.Run(name+"/"+l.name, func(b *testing.B) { b.ReportMetric(benchtest.Median(results[i]), "fsyncs") })
 		}
 	}
 
