@@ -12,6 +12,7 @@ FILENAME != ARGV[2] && FILENAME != ARGV[3] {
 		sub(/-[0-9]+$/, "", $1)
 		for (i = 4; i <= NF; i += 2) {
 			value[$1, $i] = $(i - 1)
+			if (!($1 in firstUnit) && $i != "ns/op") firstUnit[$1] = $i
 			if ($i ~ /^against-/) unit[$1] = substr($i, 9)
 		}
 	}
@@ -29,7 +30,7 @@ function rounded(v,    parts) {
 	return v
 }
 
-# result formats a cell of the second page. The argument of is "ratio", or the unit of an absolute target.
+# result formats a cell of the second page. The argument of is "ratio", or the unit of an absolute result.
 function result(name, of,    text, u) {
 	u = unit[name]
 	if (of != "ratio") {
@@ -80,6 +81,7 @@ isRow && section == "## Figures" {
 isRow && section == "## Results" {
 	split(cell[4], target, " ") # a dash, or else ≥ or ≤, the limit, and its unit unless it is a ratio
 	of = (3 in target) ? target[3] : "ratio"
+	if (cell[3] == "–" && cell[4] == "–") of = firstUnit[name] # neither a baseline nor a target
 	if ((name, of) in value) {
 		miss = misses(value[name, of], target[1], target[2]) # rounding could hide it
 		setCell(5, result(name, of) (miss ? "; **missed**" : ""))
