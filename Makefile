@@ -108,7 +108,7 @@ bench: ## the short benchmarks, with their ratios and targets
 		END { print ""; for (i = 0; i < n; i++) print list[i]; if (!mosquitto) print "mosquitto was not measured: it is not installed"; \
 			exit failed || !ok }'
 
-# BENCH selects benchmarks as -bench does, for example BENCH='Pipeline/50|Peer'. The -skip pattern excludes all but BenchmarkReport*.
+# BENCH selects benchmarks as -bench does, for example BENCH='Pipeline|Peer'. The -skip pattern excludes all but BenchmarkReport*.
 RUN_REPORT = test -tags faults,sdk -run '^$$' -bench '$(or $(value BENCH),.)' -skip '^Benchmark([^R]|R[^e]|Re[^p])' -benchtime 1x -p 1 -timeout 1h
 
 bench-report: # measures and rewrites the table in docs/internals/benchmarks.md; takes about an hour

@@ -82,8 +82,29 @@ func TestDistPackageIntoTheProjectOfInit(t *testing.T) {
 	t.Parallel()
 	s, p := newTerminal(t), native(t)
 	s.unpack(p.name)
-	s.run("./postrider init a --package; cd a\n" + uv(t) + " add " + wheelFile(t, p) + "\n" + uv(t) + " run python -m unittest")
+	s.run("./postrider init a --package; cd a\n" + uv(t) + " add '" + wheelFile(t, p) + "[pydantic-ai]'\n" +
+		uv(t) + " run python -m unittest")
 	s.run("./postrider init b --package --lang node; cd b; npm install --offline --no-audit " + npmFile(t, p) + "; node --test")
+}
+
+func TestDistSignalToALauncherStopsTheNode(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"uv", "npm"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, i := newTerminal(t), installers(t)[name]
+			s.run(i.install)
+			launcher := s.command("exec " + i.launcher + " postrider dev")
+			if err := launcher.Start(); err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { launcher.Wait() })
+
+			s.await(i.bin+"/postrider status", " is running.")
+			launcher.Process.Signal(syscall.SIGTERM)
+			s.await(i.bin+"/postrider status", " is stopped.")
+		})
+	}
 }
 
 // Python imports some modules of the SDK at their first use, so its processes must not outlive an update.

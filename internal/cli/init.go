@@ -110,12 +110,11 @@ func (a *app) initApp(dir string, language starter.Language, withPackage bool) e
 			"send", start, "deliver", deliver, "show", show))
 	}
 
-	next := "Test the app"
-	if withPackage {
-		next = "The app needs Postrider's " + sdk.Installer() + " package. Install that from its file if you have not,\n" +
-			"and test the app"
+	next := " Test the app"
+	if withPackage && projectBin() == "" {
+		next = "\nInstall Postrider's " + sdk.Installer() + " package in this project, from its file. Then test the app"
 	}
-	_, err = fmt.Fprintf(a.Stdout, "Created %s. %s:\n\n  %s\n\nStart a node that hosts it:\n\n  %s\n\n"+
+	_, err = fmt.Fprintf(a.Stdout, "Created %s.%s:\n\n  %s\n\nStart a node that hosts it:\n\n  %s\n\n"+
 		"Then, in a second terminal in this directory, start an order, report its delivery, and list its events:\n\n"+
 		"  %s\n  %s\n  %s\n", strings.Join(files, ", "), next, test, dev, start, deliver, show)
 	return err

@@ -109,7 +109,7 @@ shows at most 20 outputs per step; -o json has them all.
 After a failed step, ERROR DETAIL has the agent's traceback, or the last lines of the step's stderr.
 
 In place of its state, a workflow shows what it is waiting for, the inputs that it has not read, its result or failure,
-and its last 30 operations. -o json has its whole journal.
+its last 30 operations, and earlier ones that still wait. -o json has its whole journal.
 
 A run with unfinished tool calls also shows the oldest 50 of them; while it waits for them, its status is idle. The run
 of an LLM agent also shows its usage: model turns and tokens on the live lineage.

@@ -111,9 +111,9 @@ func (a *app) printOperations(ctx context.Context, store *sqlite.Store, d *query
 		return nil
 	}
 	var rows [][]string
-	if earlier := len(operations) - shownOperations; earlier > 0 {
-		rows = append(rows, []string{"", fmt.Sprintf("%d earlier", earlier), "", "", "", ""})
-		operations = operations[earlier:]
+	operations, omitted := newestOperations(operations)
+	if omitted > 0 {
+		rows = append(rows, []string{"", fmt.Sprintf("%d omitted", omitted), "", "", "", ""})
 	}
 
 	lineage, err := ops.LineageOf(d, d.Branch)
@@ -129,6 +129,17 @@ func (a *app) printOperations(ctx context.Context, store *sqlite.Store, d *query
 		rows = append(rows, operationRow(op, calls[op.ID]))
 	}
 	return cmp.Or(a.blank(), a.table([]string{"STEP", "OPERATION", "NAME", "ARGUMENTS", "STATUS", "RESULT"}, rows))
+}
+
+// newestOperations returns the newest operations, and up to as many earlier ones that still wait.
+func newestOperations(all []*journal.Operation) (shown []*journal.Operation, omitted int) {
+	first := max(len(all)-shownOperations, 0)
+	for _, op := range all[:first] {
+		if op.Status == journal.Waiting && len(shown) < shownOperations {
+			shown = append(shown, op)
+		}
+	}
+	return append(shown, all[first:]...), first - len(shown)
 }
 
 // operationRow takes the operation's call, or nil.

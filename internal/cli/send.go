@@ -127,8 +127,14 @@ agent, use postrider chat.`,
 	return c
 }
 
-// warnAboutType explains why an input has no effect yet. It is no error, because the workflow may read it later.
+// warnAboutType explains why a stored input has no effect on a workflow that waits for other types.
 func (a *app) warnAboutType(run, sent string, missing []string) {
+	if sent == journal.Start {
+		fmt.Fprintf(a.warningOutput(), "warning: the workflow of run %s has already started, so this input becomes a dead letter\n"+
+			"hint: to start the workflow again, use another run name\n", run)
+		return
+	}
+
 	waits := "waits for an input of the type " + record.Shorten(strings.Join(missing, " or "), 200)
 	if slices.Equal(missing, []string{journal.Start}) {
 		waits = "has not started"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -38,9 +39,10 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 	}
 
 	var watcher sync.WaitGroup
-	finished := make(chan struct{})
+	finished, orphaned := make(chan struct{}), make(chan struct{})
+	watcher.Go(func() { watchNPX(orphaned, finished) })
 	watcher.Go(func() {
-		if a.watchSignals(signals, stop, finished, shutdownTimeout(options)) {
+		if a.watchSignals(signals, stop, orphaned, finished, shutdownTimeout(options)) {
 			os.Exit(cmdkit.ExitFailure) //nolint:forbidigo // the command is stuck, so it cannot return an exit code
 		}
 	})
@@ -65,16 +67,35 @@ func shutdownTimeout(options any) time.Duration {
 	return max(cmdkit.ShutdownTimeout, cmdkit.ShutdownTimeout+extra, f.Calls.StopTimeout) // the sum may overflow
 }
 
-// watchSignals calls cancel at the first signal, and reports whether the process must exit before the command has finished.
+// watchNPX closes orphaned if npx has started this process, and its parent ends. npx passes SIGTERM only to the shell that
+// it has put in between, which dies without passing it on.
+func watchNPX(orphaned chan<- struct{}, finished <-chan struct{}) {
+	if os.Getenv("npm_lifecycle_event") != "npx" || strings.Trim(os.Getenv("npm_lifecycle_script"), `"'`) != "postrider" {
+		return
+	}
+
+	for parent := os.Getppid(); os.Getppid() == parent; {
+		select {
+		case <-finished:
+			return
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+	close(orphaned)
+}
+
+// watchSignals calls cancel at the first signal, or when orphaned is closed. It reports whether the process must exit before
+// the command has finished.
 // Restoring the default action for the second signal would not work, because a shell starts background jobs with SIGINT ignored.
 func (a *app) watchSignals(
-	signals <-chan os.Signal, cancel func(), finished <-chan struct{}, limit time.Duration,
+	signals <-chan os.Signal, cancel func(), orphaned, finished <-chan struct{}, limit time.Duration,
 ) (exit bool) {
 	var first os.Signal
 	select {
 	case <-finished:
 		return false
 	case first = <-signals:
+	case <-orphaned:
 	}
 	cancel()
 	start, timeout := time.Now(), time.After(limit)
@@ -84,7 +105,7 @@ func (a *app) watchSignals(
 			return false
 		case s := <-signals:
 			// timeout(1) sends the same signal to its child and to the child's process group. That counts as one.
-			if s != first || time.Since(start) > 200*time.Millisecond {
+			if first != nil && s != first || time.Since(start) > 200*time.Millisecond {
 				return true
 			}
 		case <-timeout:

@@ -29,7 +29,7 @@ func TestSecondSignal(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			limit := shutdownTimeout(config.Settings{Options: node.Defaults()})
-			go func() { exit <- (&app{Stderr: io.Discard}).watchSignals(signals, cancel, finished, limit) }()
+			go func() { exit <- (&app{Stderr: io.Discard}).watchSignals(signals, cancel, nil, finished, limit) }()
 			signals <- syscall.SIGINT
 			<-ctx.Done()
 			<-time.After(c.after)

@@ -29,7 +29,8 @@ func OpenApps(ctx context.Context, commands []string, o app.Options) (*app.Set, 
 	case errors.Is(err, tool.ErrNoApp):
 		return nil, WithHint(&UsageError{err}, "an app ends with a call of app.main(); see docs/reference/apps.md")
 	case failedStart && missingSDK.MatchString(err.Error()):
-		return nil, WithHint(err, "the app needs its copy of the SDK beside it; add one with postrider sdk DIR")
+		return nil, WithHint(err, "if the project has Postrider's package in a virtual environment, name that Python in "+
+			"--app; otherwise install the package in the project, or add a copy of the SDK with postrider sdk DIR")
 	case failedStart && len(o.Tools.HiddenEnv) > 0:
 		return nil, WithHint(err, "an app's tool process does not get the API keys of llm agents (%s); "+
 			"if the app needs one, give the agent another variable with api_key_env", strings.Join(o.Tools.HiddenEnv, ", "))

@@ -9,12 +9,13 @@ import (
 	"strings"
 )
 
-// Neither project depends on postrider by name, because a registry would serve somebody else's package.
+// Neither project depends on postrider by name, because a registry would serve somebody else's package. uv adds a framework
+// only if that supports every version of Python that the project admits.
 const (
 	pythonProject = `[project]
 name = "shop"
 version = "0.1.0"
-requires-python = ">=3.9"
+requires-python = ">=3.11"
 dependencies = []
 `
 	nodeProject = `{

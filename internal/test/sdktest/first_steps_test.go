@@ -121,6 +121,7 @@ func TestSendWarnsOfAnInputThatStaysUnread(t *testing.T) {
 		send("order Küche --type start --data 1250", "")
 		n.settle()
 		send("order Küche --type deliverd", "use --type delivered")
+		send("order Küche --type start --data 1", "has already started")
 		send("order Küche --type delivered", "")
 
 		n.stop(syscall.SIGKILL)
@@ -160,6 +161,31 @@ func TestRunsShowWhatAWorkflowHasDone(t *testing.T) {
 			t.Errorf("after a rewind, runs show prints:\n%s", shown)
 		}
 	})
+}
+
+func TestRunsShowKeepsAnOldOperationThatWaits(t *testing.T) {
+	t.Parallel()
+	p := newProject(t, python)
+	p.write("long.py", `from postrider import App
+app = App(strict=True)
+
+@app.workflow
+async def long(ctx):
+    answer = ctx.receive("answer")
+    for n in range(40):
+        await ctx.run(abs, n)
+    await answer
+
+app.main()`)
+	n := p.dev("long")
+	n.send("long", "l", "start", nil)
+	n.settle()
+
+	shown := n.table(0, "runs", "show", "l")
+	wantText(t, "runs show", shown, "\n- 11 omitted - - - -\n1 receive answer - waiting -\n", " ok 10\n", " ok 39\n")
+	if strings.Contains(shown, " ok 9\n") {
+		t.Errorf("runs show prints more than 30 finished operations:\n%s", shown)
+	}
 }
 
 func TestTablesShowAnErrorInTheAgentsWords(t *testing.T) {
