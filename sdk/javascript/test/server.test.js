@@ -135,8 +135,8 @@ test("declarations", async (t) => {
     version: 1,
     strict: false,
     agents: [
-      { name: "light", kind: "handler", pure: true, results: [] },
-      { name: "chatty", kind: "workflow", pure: false, journal: 4 },
+      { name: "light", kind: "handler", pure: true, inputs: [], results: [] },
+      { name: "chatty", kind: "workflow", pure: false, inputs: [{ type: "start", needs_data: false }], journal: 4 },
     ],
     subscriptions: [{ filter: "hall/+", agent: "light", run: "{1}" }],
     schedules: [{ spec: "@every 1s", agent: "light", run: "light" }],
