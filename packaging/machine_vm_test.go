@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -86,10 +87,18 @@ func newMachine(t *testing.T, server string) *machine {
 
 // accelerator returns QEMU's flags for KVM, or else for emulation in which a busy guest's time advances by a nanosecond
 // for each instruction. A slow host then causes no timeouts in the guest.
-func accelerator() string {
+func accelerator(t *testing.T) string {
+	const emulation = "-accel tcg -icount shift=0 -cpu qemu64,-svm"
+
+	// Some virtual machines offer /dev/kvm without the processor's support, and an ordinary kernel does not boot on that.
+	flags := strings.Fields(readFile(t, "/proc/cpuinfo"))
+	if !slices.Contains(flags, "vmx") && !slices.Contains(flags, "svm") {
+		return emulation
+	}
+
 	kvm, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0)
 	if err != nil {
-		return "-accel tcg -icount shift=0 -cpu qemu64,-svm"
+		return emulation
 	}
 	kvm.Close()
 	return "-accel kvm"
@@ -98,7 +107,7 @@ func accelerator() string {
 // boot starts the machine with its hardware clock at the given time, and waits until it accepts commands.
 func (m *machine) boot(clock time.Time) {
 	m.t.Helper()
-	cmd := m.host.command(`exec qemu-system-x86_64 ` + accelerator() + ` -m 1024 -nodefaults -no-reboot \
+	cmd := m.host.command(`exec qemu-system-x86_64 ` + accelerator(m.t) + ` -m 1024 -nodefaults -no-reboot \
 		-display none -chardev stdio,id=console,logfile=console.log -serial chardev:console \
 		-rtc clock=vm,base=` + clock.UTC().Format("2006-01-02T15:04:05") + ` \
 		-kernel vmlinuz -append '` + kernelArguments + `' -device virtio-rng \
