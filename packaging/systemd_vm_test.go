@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -19,9 +20,8 @@ const (
 
 func TestSystemdRunsAGateway(t *testing.T) {
 	s := newShop(t)
-	s.upload(distFile(t, "amd64.deb"), "/root/dist/postrider_new_amd64.deb")
-	// TestDistDeb runs the demo, which takes minutes to emulate.
-	s.run(strings.NewReplacer("make dist\n", "", "postrider demo\n", "").Replace(s.manual("install.md", "apt install")))
+	s.upload(distFile(t, "amd64.deb"), "/root/postrider_new_amd64.deb")
+	s.run(regexp.MustCompile(`.*apt install.*`).FindString(s.manual("install.md", "apt install"))) // not pip or npm
 	s.run(s.manual("operating/brokers.md", "gateway.conf"))
 	s.startServices()
 	s.openDoor()
@@ -69,7 +69,7 @@ func (s *shop) stopDuringACall(order string, stop func()) {
 }
 
 func (s *shop) reinstallDuringACall() {
-	s.stopDuringACall("slow-upgrade", func() { s.start("dpkg --install dist/*.deb") })
+	s.stopDuringACall("slow-upgrade", func() { s.start("dpkg --install postrider_*.deb") })
 	s.sees("display paid slow-upgrade")
 }
 

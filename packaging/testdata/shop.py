@@ -1,4 +1,4 @@
-"""The app of the systemd tests. It also runs on the SDK of 0.3.0. The bank is outside the machine."""
+"""The app of the systemd tests. The bank is outside the machine."""
 
 import sys
 import time
@@ -8,7 +8,7 @@ from postrider import App, Context, Workflow, on
 
 EDITION = "first"
 
-app = App(strict=True)
+app = App()  # not strict, because it also runs on the SDK of 0.4.0
 
 
 @app.tool
