@@ -4,9 +4,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"postrider/executor/admin"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/restored"
 )
 
@@ -106,6 +109,36 @@ func TestChildCancelledInTheAskingStepNeverStarts(t *testing.T) {
 		n.wantAnswers(answer)
 		n.wantCount(0, startedQuestions)
 		remote.wantCount(0, "run")
+	}
+}
+
+// A step would make the child a workflow that waits for its start forever, and that retention keeps.
+func TestParentsNoticeReachesOnlyAChildThatHasStarted(t *testing.T) {
+	t.Parallel()
+	const notice = `{"agent":"b","run":"c","type":"reply.cancel","reply_to":"ask:1","data":{"no_approvals":true}}`
+
+	for name, tc := range map[string]struct {
+		question string
+		then     func(*node)
+		steps    int
+	}{
+		"started":   {startedChild, func(*node) {}, 2},
+		"withdrawn": {startedChild, func(n *node) { n.cancelChild("b") }, 0},
+		"expired":   {startedChild + `,"expires_in":"1s"`, func(*node) { advance(time.Minute) }, 0},
+		"invalid":   {invalidData, func(*node) {}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t, familyAgents(), noBackoff)
+				n.parentDoes(`{"commands":[` + questionFor("b", "start", tc.question) + "," + notice + `]}`)
+				tc.then(n)
+				n.settle()
+
+				n.wantCount(tc.steps, "inbox WHERE run_name = 'c' AND consumed_step IS NOT NULL")
+				n.wantCount(0, "inbox i WHERE "+inbox.PendingSQL)
+				n.wantCount(0, deadLetters+" AND type <> 'start'")
+			})
+		})
 	}
 }
 

@@ -336,17 +336,17 @@ func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, e
 	return c, nil
 }
 
-// nextInput returns the first due input of a run, ordered by due time and then by arrival. If none is due, it
+// nextInput returns the first due input of c's run, ordered by due time and then by arrival. If none is due, it
 // returns the next due time, or 0. Expired inputs that it passes become dead letters. An input that waits for the
 // clock is due at the end of that wait.
-func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, int64, error) {
+func nextInput(ctx context.Context, tx *sqlite.Tx, c *claim) (*claimedInput, int64, error) {
 	for {
 		in := claimedInput{}
 		err := tx.Get(ctx, `SELECT `+inputColumns+`
 			FROM inbox
 			WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
 			ORDER BY due_us, id LIMIT 1`,
-			[]any{run}, in.dest()...)
+			[]any{c.run}, in.dest()...)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, 0, nil
 		}
@@ -360,12 +360,18 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 		if waitUS := tx.Downtime().InputWaitUS(in.row, in.expiresUS); waitUS != 0 {
 			return nil, waitUS, nil
 		}
-		if !in.expired(tx.SteadyUS) {
-			return &in, 0, nil
-		}
 
-		if err := inbox.MarkDead(ctx, tx, in.row, "expired before its step"); err != nil {
+		var passed bool
+		if in.expired(tx.SteadyUS) {
+			passed, err = true, inbox.MarkDead(ctx, tx, in.row, "expired before its step")
+		} else if c.step == 1 {
+			passed, err = inbox.DropIfUnstarted(ctx, tx, in.row, inbox.Arrival{Type: in.Type, Attributes: in.attributes})
+		}
+		if err != nil {
 			return nil, 0, err
+		}
+		if !passed {
+			return &in, 0, nil
 		}
 	}
 }

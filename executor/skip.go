@@ -14,7 +14,7 @@ func (e *Executor) nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) 
 	var verdict inbox.Verdict
 	skipped := 0
 	for {
-		if in, due, err = nextInput(ctx, tx, c.run); err != nil || in == nil {
+		if in, due, err = nextInput(ctx, tx, c); err != nil || in == nil {
 			break
 		}
 		if verdict, err = e.skip.Apply(ctx, tx, c.run, in.row); err != nil || verdict.Skipped == 0 {

@@ -103,6 +103,15 @@ func dropIfLate(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err e
 	return insertDropped(ctx, tx, run, a, unneededAnswer)
 }
 
+// DropIfUnstarted drops the input that a run would take as its first, if that is a parent's notice to its child. The question
+// has then been withdrawn, has expired or was refused, and a step would leave a workflow that waits for its start forever.
+func DropIfUnstarted(ctx context.Context, tx *sqlite.Tx, row int64, a Arrival) (dropped bool, err error) {
+	if a.Type != typeCancelAnswer || !a.isAnswer() {
+		return false, nil
+	}
+	return true, inputstate.Drop(ctx, tx, row, "the question has not started this run")
+}
+
 // insertDropped stores an input that no agent needs, so that it can be looked up and its ID counts.
 func insertDropped(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, reason string) (row int64, err error) {
 	if row, err = Insert(ctx, tx, run, a, ""); err != nil {
