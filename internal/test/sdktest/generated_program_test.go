@@ -181,7 +181,7 @@ func (g *generator) fillWorkflow(w *statement, depth int) {
 	w.Agent = g.oneOf("attended", "attended", "unattended")
 	w.Body = append([]*statement{g.mostlyWithUndo(g.call())}, g.block(depth)...)
 	if g.oneIn(2 + 2*depth) {
-		w.Body = append(w.Body, g.ending())
+		w.Body = append(w.Body, g.ending(depth))
 	}
 
 	// Even after a cancellation, an attended run with a bug and an empty undo list waits for a fix.
@@ -237,7 +237,7 @@ func (g *generator) compound(depth int) *statement {
 	case "gather", "all":
 		s.Body = []*statement{g.add("sequence", g.block(depth)...), g.add("sequence", g.block(depth)...)}
 		if g.oneIn(3) {
-			s.Body = append(s.Body, g.add("sequence", g.simple(), g.ending()))
+			s.Body = append(s.Body, g.add("sequence", g.simple(), g.ending(depth)))
 		}
 		s.FailFast = g.oneOf("", "", "always")
 	case "race":
@@ -256,10 +256,14 @@ func (g *generator) compound(depth int) *statement {
 }
 
 // ending returns a statement that keeps the workflow from succeeding.
-func (g *generator) ending() *statement {
+func (g *generator) ending(depth int) *statement {
 	switch kind := g.oneOf("fail", "bug", "gather", "wait"); kind {
 	case "gather": // ends only if the failure stops the other branch
-		both := g.add(g.oneOf("gather", "all"), g.endless(), g.add("sequence", g.call(), g.add("fail")))
+		kind, endless, last := g.oneOf("gather", "all"), g.endless(), g.call()
+		if depth > 0 && last.Tool == "approved" { // a failure in an outer gather would withdraw it, and skip the failure
+			last.Tool, last.Decision = "plain", ""
+		}
+		both := g.add(kind, endless, g.add("sequence", last, g.add("fail")))
 		both.FailFast = g.oneOf("strict", "strict", "always")
 		return g.add("sequence", g.withUndo(g.add("publish")), g.call(), both) // a call from the failing step would stay
 	case "wait": // ends only if the cancellation reaches this run
