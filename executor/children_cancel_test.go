@@ -2,6 +2,8 @@ package executor
 
 import (
 	"errors"
+	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/restored"
+	"postrider/internal/sqlite"
 )
 
 const (
@@ -115,31 +118,52 @@ func TestChildCancelledInTheAskingStepNeverStarts(t *testing.T) {
 // A step would make the child a workflow that waits for its start forever, and that retention keeps.
 func TestParentsNoticeReachesOnlyAChildThatHasStarted(t *testing.T) {
 	t.Parallel()
-	const notice = `{"agent":"b","run":"c","type":"reply.cancel","reply_to":"ask:1","data":{"no_approvals":true}}`
+	expiring := startedChild + `,"expires_in":"1s"`
 
 	for name, tc := range map[string]struct {
-		question string
-		then     func(*node)
-		steps    int
+		to, question string
+		then         string
+		steps        int
 	}{
-		"started":   {startedChild, func(*node) {}, 2},
-		"withdrawn": {startedChild, func(n *node) { n.cancelChild("b") }, 0},
-		"expired":   {startedChild + `,"expires_in":"1s"`, func(*node) { advance(time.Minute) }, 0},
-		"invalid":   {invalidData, func(*node) {}, 0},
+		"started":              {"b", startedChild, "", 2},
+		"withdrawn":            {"b", startedChild, "cancel", 0},
+		"expired":              {"b", expiring, "wait", 0},
+		"invalid":              {"b", invalidData, "", 0},
+		"restored and started": {"b", startedChild, "restore", 2},
+		"restored and invalid": {"b", invalidData, "restore", 0},
+		"remote and started":   {"b@n2", startedChild, "", 2},
+		"remote and withdrawn": {"b@n2", startedChild, "cancel", 0},
+		"remote and expired":   {"b@n2", expiring, "wait", 0},
+		"remote and invalid":   {"b@n2", invalidData, "", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := newNode(t, familyAgents(), noBackoff)
-				n.parentDoes(`{"commands":[` + questionFor("b", "start", tc.question) + "," + notice + `]}`)
-				tc.then(n)
-				n.settle()
+				n, remote := newNode(t, familyAgents(), noBackoff), newSecondNode(t)
+				n.parentDoes(`{"commands":[` + questionFor(tc.to, "start", tc.question) + "," + noticeFor(tc.to) + `]}`)
 
-				n.wantCount(tc.steps, "inbox WHERE run_name = 'c' AND consumed_step IS NOT NULL")
-				n.wantCount(0, "inbox i WHERE "+inbox.PendingSQL)
-				n.wantCount(0, deadLetters+" AND type <> 'start'")
+				switch tc.then {
+				case "cancel":
+					n.cancelChild(tc.to)
+				case "wait":
+					advance(time.Minute)
+				case "restore":
+					backup := filepath.Join(t.TempDir(), "backup.db")
+					n.must(sqlite.Backup(t.Context(), n.path, backup, nil))
+					n.restore(t, backup, familyAgents(), noBackoff)
+				}
+				remote.take(n.outgoing())
+
+				host := map[string]*node{"b": n, "b@n2": remote}[tc.to]
+				host.wantCount(tc.steps, "inbox WHERE run_name = 'c' AND consumed_step IS NOT NULL")
+				host.wantCount(0, "inbox i WHERE "+inbox.PendingSQL)
+				host.wantCount(0, deadLetters+" AND type <> 'start'")
 			})
 		})
 	}
+}
+
+func noticeFor(to string) string {
+	return fmt.Sprintf(`{"agent":%q,"run":"c","type":"reply.cancel","reply_to":"ask:1","data":{"no_approvals":true}}`, to)
 }
 
 func TestCancellationWithdrawsADeadQuestion(t *testing.T) {
