@@ -144,9 +144,9 @@ func TestHangingReportsDoNotHoldUpATimer(t *testing.T) {
 				[]string{"level=2"})...)
 			advance(40 * time.Second)
 			n.report("a", "r", "flow=later")
-			advance(2 * stepTimeout)
+			advance(3 * stepTimeout)
 
-			d.mustFinish(t, "r close", begin, 2)
+			d.mustFinish(t, "r close", begin, 3) // two attempts of the first report, and one of the second
 			d.mustHaveTaken(t, "1 2 close later")
 			n.wantValue(deadCount, fmt.Sprint(c.reports))
 			if got := strings.Join(n.Failures(), "; "); !strings.Contains(got, stalledCause) {
@@ -158,6 +158,30 @@ func TestHangingReportsDoNotHoldUpATimer(t *testing.T) {
 			n.must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
 			advance(5 * time.Second)
 			d.mustHaveTaken(t, strings.TrimSpace(strings.Repeat("hang ", c.reports)))
+		})
+	}
+}
+
+func TestOneHangingReportTakesNoOtherWithIt(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		pure    []string
+		timeout time.Duration
+	}{
+		"two attempts":                         {timeout: stepTimeout},
+		"a pure agent":                         {timeout: stepTimeout, pure: []string{"a"}},
+		"a short timeout, which leaves others": {timeout: 4 * time.Second},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			d, o := &driver{slots: 2}, unattendedDrivers()
+			o.Pure, o.StepDeadline = c.pure, c.timeout
+			n, _ := startDriver(t, d, o)
+			n.openValve("a", "r", "1s")
+			n.report("a", "r", "flow=hang", "flow=1", "flow=2", "flow=3", "flow=4", "flow=5")
+			advance(2*c.timeout + 3500*time.Millisecond) // with the delays of two retries
+
+			d.mustHaveTaken(t, "1 2 3 4 5 close")
+			n.wantValue(deadCount, "1")
 		})
 	}
 }
@@ -240,8 +264,8 @@ func TestStalledTopicIsFoundAgainAfterARestart(t *testing.T) {
 		n.restart(t, n.agents, n.o)
 		begin := time.Now()
 		n.start(t)
-		advance(3 * stepTimeout)
-		d.mustFinish(t, "r close", begin, 2)
+		advance(4 * stepTimeout)
+		d.mustFinish(t, "r close", begin, 3)
 	})
 }
 
@@ -301,16 +325,16 @@ func TestTimersAndCancellationsOfHangingRunsDoNotWaitForEachOther(t *testing.T) 
 		d := &driver{slots: 2}
 		n, _ := startDriver(t, d, unattendedDrivers())
 		n.send("a", "cancelled", "1", `{"cancellable":true}`)
-		due := time.Now().Add(15 * time.Minute)
+		due := time.Now().Add(22 * time.Minute) // each run has then had three timeouts
 		for i := range runs {
-			n.openValve("a", fmt.Sprint("r", i), "15m")
+			n.openValve("a", fmt.Sprint("r", i), "22m")
 		}
 		n.report("a", "cancelled", hangingReports(12)...)
 		for i := range runs {
 			n.report("a", fmt.Sprint("r", i), hangingReports(12)...)
 		}
 
-		advance(16*time.Minute + 5*time.Second)
+		advance(23*time.Minute + 5*time.Second)
 		for i := range runs {
 			d.mustFinish(t, fmt.Sprint("r", i, " close"), due, 1)
 		}

@@ -22,7 +22,7 @@ import (
 // the steps that may time out again; see stall.go.
 
 const (
-	stalledAfter   = 2              // timeouts in a row on one topic
+	stalledAfter   = 2              // timeouts of one message, or messages in a row that time out on one topic
 	forgetTimeouts = 24 * time.Hour // after a run's last one
 
 	// timerOverlap is how far a search for a due timer repeats the previous one, because a tick is stored after its due
@@ -43,9 +43,24 @@ func stepKindOf(topic, inputType string) stepKind {
 	return stepKind{inputType: inputType}
 }
 
+// timeoutSeries describes the timeouts in a row of one kind of step.
+type timeoutSeries struct {
+	inputs    int   // that have timed out
+	lastInput int64 // inbox.id of the latest
+	attempts  int   // of that input
+}
+
+func (s timeoutSeries) with(input int64) timeoutSeries {
+	if s.inputs == 0 || input != s.lastInput {
+		return timeoutSeries{inputs: s.inputs + 1, lastInput: input, attempts: 1}
+	}
+	s.attempts++
+	return s
+}
+
 // runTimeouts is the record of one run. Only the run's worker and, while there is none, the scheduler use it.
 type runTimeouts struct {
-	inARow      map[stepKind]int
+	inARow      map[stepKind]timeoutSeries
 	lastStep    bool  // has timed out
 	cleared     bool  // since that step, messages were refused for the sake of a timer
 	timerFromUS int64 // no timer is due before this steady time, so a long queue is searched only once
@@ -62,18 +77,18 @@ func (l *timeoutLog) of(run int64) *runTimeouts {
 }
 
 // note records how a step has ended.
-func (l *timeoutLog) note(run int64, kind stepKind, timedOut bool) {
+func (l *timeoutLog) note(run int64, kind stepKind, input int64, timedOut bool) {
 	old := l.of(run)
 	if old == nil && !timedOut {
 		return
 	}
 
-	r := &runTimeouts{inARow: map[stepKind]int{}, lastStep: timedOut, timerFromUS: math.MinInt64}
+	r := &runTimeouts{inARow: map[stepKind]timeoutSeries{}, lastStep: timedOut, timerFromUS: math.MinInt64}
 	if old != nil {
 		r.inARow, r.at = maps.Clone(old.inARow), old.at
 	}
 	if timedOut {
-		r.inARow[kind]++
+		r.inARow[kind] = r.inARow[kind].with(input)
 		r.at = time.Now()
 	} else {
 		delete(r.inARow, kind)
@@ -108,7 +123,7 @@ func (e *Executor) observeTimeout(a *attempt) {
 	if timedOut {
 		a.worker.pool.slow.noteTimeout(took, e.timeouts.of(a.claim.run) == nil)
 	}
-	e.timeouts.note(a.claim.run, kind, timedOut)
+	e.timeouts.note(a.claim.run, kind, a.claim.inputRow(), timedOut)
 }
 
 // failedSlowly reports whether a failure has held up an unattended run as a timeout does, for example because a driver
@@ -145,23 +160,33 @@ func (e *Executor) assess(ctx context.Context, run int64, agentName string) (out
 	if err != nil {
 		return ordinaryStep, err
 	}
-	inARow := r.inARow[stepKindOf(next.Topic, next.Type)]
+	series := r.inARow[stepKindOf(next.Topic, next.Type)]
+	topicHangs, messageHangs := series.inputs >= stalledAfter, series.attempts >= stalledAfter
 
-	if t := e.traitsOf(agentName); next.Topic != "" && inARow >= stalledAfter && t.unattended && !t.workflow {
+	if t := e.traitsOf(agentName); next.Topic != "" && (topicHangs || messageHangs) && t.unattended && !t.workflow {
 		nowUS := e.store.SteadyUS()
 		timer, err := inbox.FirstDueTimer(ctx, e.store, run, r.timerFromUS)
 		if err != nil {
 			return ordinaryStep, err
 		}
-		if timer != 0 {
+
+		stalled := inbox.Stalled{Run: run, Timer: timer, Topic: next.Topic}
+		switch {
+		case timer == 0:
+			r.timerFromUS = nowUS - timerOverlap.Microseconds()
+		case !topicHangs && next.Row != series.lastInput: // its attempt shows whether the topic hangs
+			return precedesTimer, nil
+		case !topicHangs:
+			stalled.Only = next.Row
+			fallthrough
+		default:
 			r.cleared = true
-			return e.refuseStalled(ctx, run, agentName, timer, next.Topic)
+			return e.refuseStalled(ctx, agentName, stalled)
 		}
-		r.timerFromUS = nowUS - timerOverlap.Microseconds()
 	}
 
 	switch {
-	case inARow > 0:
+	case series.inputs > 0:
 		return mayTimeOut, nil
 	case !r.lastStep || next.Urgent:
 		return ordinaryStep, nil
@@ -171,15 +196,14 @@ func (e *Executor) assess(ctx context.Context, run int64, agentName string) (out
 	return mayTimeOut, nil
 }
 
-// refuseStalled makes dead letters of the messages on a topic that are ahead of a timer, and reports that as a failure.
-func (e *Executor) refuseStalled(
-	ctx context.Context, run int64, agentName string, timer int64, topic string,
-) (outlook, error) {
+// refuseStalled makes dead letters of messages that are ahead of a timer, and reports that as a failure.
+func (e *Executor) refuseStalled(ctx context.Context, agentName string, stalled inbox.Stalled) (outlook, error) {
+	run := stalled.Run
 	cause, id := retry.Cause{Subject: "agent " + agentName, Text: stalledCause}, fmt.Sprint(run, e.store.SteadyUS())
 
 	var refused int
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		if refused, err = inbox.RefuseAhead(ctx, tx, run, timer, topic, stalledReason); err != nil || refused == 0 {
+		if refused, err = inbox.RefuseAhead(ctx, tx, stalled, stalledReason); err != nil || refused == 0 {
 			return err
 		}
 		if count, report := e.failures.Peek(cause, id); report {
