@@ -207,6 +207,10 @@ func (e *Executor) claimStep(ctx context.Context, tx *sqlite.Tx, run int64, w *w
 	e.states.load(c)
 	early := e.mayStartEarly(w, c)
 	c.alone = c.alone && !early
+	if w.isolated { // the steps beside a retry have claims of their own, which a crash would show
+		c.grouped = false
+		c.alone = c.isolated && !e.stopping.Load() && e.deferrals.waiting() == 0
+	}
 	if err := runstate.Claim(ctx, tx, c.fence(), c.claimedStep(), e.boot); err != nil {
 		return nil, err
 	}

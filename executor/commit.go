@@ -54,6 +54,11 @@ func (e *Executor) commitStep(ctx context.Context, tx *sqlite.Tx, a *attempt, yi
 	if after.deferral = e.deferNext(tx, a); after.deferral != nil {
 		after.continues = 0
 	}
+	if after.deferral != nil && a.worker.isolated { // the agent's work has no claim, and may crash the node too
+		if err := runstate.Excuse(ctx, tx); err != nil {
+			return nil, err
+		}
+	}
 	return e.claimNext(ctx, tx, a, after, yield)
 }
 

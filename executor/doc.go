@@ -48,7 +48,7 @@
 //	timeouts.go     keeps messages that time out from holding up a timer; stall.go limits the steps that may time out
 //	reserve.go      chooses the runs that may use the last disk space
 //	register.go     stores the agents, routes and limits at startup
-//	recovery.go     retries steps after a crash
+//	recovery.go     finds the step that has caused a crash; isolation.go schedules the retries for that
 //	restore.go      forks runs after a restore, and asks package restored which steps may repeat the lost history
 //	maintenance.go  schedules, routing and retention
 //	unsent.go       reports the messages and commands that expire unsent

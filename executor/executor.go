@@ -36,7 +36,7 @@ type Options struct {
 	MaxContinue  int64         // maximum consecutive steps without input; 0: 10,000
 	MaxRecord    int           // maximum bytes of one record's data; 0: 256 KiB
 
-	// Alone is, after a crash, how long isolated retries may start, and how long each runs alone; 0: 1 min.
+	// Alone is, after a crash, how long isolated retries may start, and how long other runs wait for each; 0: 1 min.
 	Alone time.Duration
 
 	// Crashed says that the previous process did not shut down cleanly, which the database does not always show. For a
@@ -143,6 +143,7 @@ type Executor struct {
 	wakeMaintenance retry.Wake
 	stopping        atomic.Bool               // workers release their run after the current step
 	lookaheads      atomic.Int64              // runs that are computing steps ahead of their commits
+	heldByIsolation atomic.Int64              // due runs that wait for the isolated retries
 	lastScan        atomic.Pointer[time.Time] // last successful scan for ready runs; nil: none yet
 	loop            retry.Heartbeat           // also beats when a scan fails
 
@@ -335,3 +336,7 @@ func (e *Executor) Health() error {
 func (e *Executor) CheckProgress() error { return e.loop.Check("the scheduler") }
 
 func (e *Executor) hosted(name string) bool { return e.agents[name] != nil }
+
+// poolOf returns the pool of an agent. If that is not hosted, a worker only marks its run as unhosted or unassigns its
+// inputs.
+func (e *Executor) poolOf(name string) *pool { return cmp.Or(e.pools[name], e.unhosted) }

@@ -18,13 +18,13 @@ import (
 // Therefore:
 //
 //   - Each claim records the machine's boot ID and whether any other step was in flight.
-//   - After a crash within the same boot, each step that was in flight gets an isolated retry: it runs alone, before
-//     anything else is scheduled. A different boot ID suggests a power cut, so no step is suspected.
-//   - A crash counts as a failed attempt only if the step was claimed alone and was the only one in flight. So only the
-//     step that causes the crashes reaches Options.MaxAttempts, and the others commit in their isolated retries.
-//   - Isolation must not become an outage. No retry starts later than Options.Alone after startup, and normal
-//     scheduling resumes if one takes longer than that. The least recently isolated run goes first, so repeated crashes
-//     reach them all.
+//   - After a crash within the same boot, each step that was in flight gets an isolated retry: these run one at a time,
+//     while other runs wait. A different boot ID suggests a power cut, so no step is suspected.
+//   - A crash counts as a failed attempt only if the step was the only one in flight, and was claimed alone or as an
+//     isolated retry. So only the step that causes the crashes reaches Options.MaxAttempts, and the others commit.
+//   - Isolation must not become an outage. Timers and devices take their steps beside a slow retry; see isolation.go.
+//     No retry starts later than Options.Alone after startup, and normal scheduling resumes if one takes longer than
+//     that. The least recently isolated step goes first, so repeated crashes reach them all.
 //   - The claim of a pure run stands for all steps of its lookahead, so it never counts as alone. After a crash, the run
 //     takes single steps until it has passed those, and the rules above find the cause.
 //   - A step that starts early may crash the node before its claim or even its input is stored. It never counts as alone,
@@ -107,6 +107,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	var suspect *claim
 	var f failure
 	var retries []int64
+	var unexplained []string
 	err = e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if err := e.register(ctx, tx); err != nil {
 			return err
@@ -127,6 +128,8 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 			if err := e.storeFailure(ctx, tx, suspect, f); err != nil {
 				return err
 			}
+		} else if unexplained, err = agentsBesideRetry(ctx, tx, e.boot); err != nil {
+			return err
 		}
 
 		retries, err = runstate.Isolate(ctx, tx, e.boot, blamed)
@@ -140,7 +143,9 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		e.recoveredAt = time.Now()
 	}
 	e.suspects.set(retries)
-	e.isolation = isolation{active: len(retries) > 0, started: time.Now()}
+	e.isolation = isolation{
+		active: len(retries) > 0, started: time.Now(), unexplained: unexplained, held: map[int64]time.Time{},
+	}
 	if suspect != nil {
 		e.m.steps.WithLabelValues(suspect.agent, string(f.status)).Inc()
 		e.announceFailure(ctx, suspect, errCrashed, f)
@@ -179,57 +184,4 @@ func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, erro
 		c.input = &claimedInput{row: input.Int64}
 	}
 	return &c, nil
-}
-
-// isolation tracks the isolated retries after a crash. Only Run's goroutine uses it.
-type isolation struct {
-	active   bool
-	started  time.Time
-	deadline time.Time // until when the current retry may run alone
-}
-
-// nextIsolatedQuery selects the run for the next isolated retry.
-const nextIsolatedQuery = `SELECT id, agent
-	FROM run
-	WHERE status = 'running' AND claim_alone IS NULL
-	ORDER BY alone_us, id LIMIT 1`
-
-// scheduleIsolated starts the next isolated retry once the previous one has finished. It ends isolation when no retry
-// is left or the time is up. It returns the delay until the next scan.
-func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGroup) (time.Duration, error) {
-	now := time.Now()
-	e.mu.Lock()
-	busy := len(e.active) > 0
-	e.mu.Unlock()
-	if busy && now.Before(e.isolation.deadline) {
-		return min(e.o.Poll, e.isolation.deadline.Sub(now)), nil
-	}
-
-	var run int64
-	var name string
-	err := e.store.Get(ctx, nextIsolatedQuery, nil, &run, &name)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return e.o.Poll, fmt.Errorf("find the next isolated retry: %w", err)
-	}
-	found := err == nil
-
-	if found && !busy && now.Sub(e.isolation.started) < e.o.Alone {
-		p := e.pools[name]
-		if p == nil {
-			p = e.unhosted
-		}
-		e.isolation.deadline = now.Add(e.o.Alone)
-		e.start(steps, &worker{run: run, pool: p}, wg)
-		return min(e.o.Poll, e.o.Alone), nil
-	}
-
-	if found {
-		if err := e.store.Write(ctx, runstate.ReleaseIsolated); err != nil {
-			return e.o.Poll, fmt.Errorf("end isolated retries: %w", err)
-		}
-	}
-
-	e.isolation.active = false
-	e.log.Info("isolated retries ended; normal scheduling resumed", "took", now.Sub(e.isolation.started))
-	return 0, nil
 }

@@ -176,6 +176,12 @@ const (
 		WHERE r.id = ?1`
 )
 
+func (e *Executor) readDueWork(ctx context.Context, run int64) (w dueWork, err error) {
+	err = e.store.Get(ctx, dueWorkQuery, []any{run, e.store.SteadyUS(), restTime.Microseconds(), "/" + e.node + "/"},
+		&w.first, &w.cancels, &w.continues, &w.retries, &w.hasInput, &w.ownDueUS, &w.timerDueUS)
+	return w, err
+}
+
 // mayUseReserve reports whether a ready run of an agent may take a step on a low disk.
 func (e *Executor) mayUseReserve(ctx context.Context, run int64, agent string) bool {
 	e.mu.Lock()
@@ -185,9 +191,7 @@ func (e *Executor) mayUseReserve(ctx context.Context, run int64, agent string) b
 		return false
 	}
 
-	var w dueWork
-	err := e.store.Get(ctx, dueWorkQuery, []any{run, e.store.SteadyUS(), restTime.Microseconds(), "/" + e.node + "/"},
-		&w.first, &w.cancels, &w.continues, &w.retries, &w.hasInput, &w.ownDueUS, &w.timerDueUS)
+	w, err := e.readDueWork(ctx, run)
 	return err != nil || e.reserve.admit(run, agent, w) // the claim reads the same rows, and handles the error
 }
 

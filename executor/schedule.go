@@ -32,33 +32,35 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	if e.checkDisk(ctx) == inbox.DiskFull {
 		return e.o.Poll, nil
 	}
+
+	delay := sqlite.Forever
 	if e.isolation.active {
-		if delay, err := e.scheduleIsolated(ctx, steps, wg); err != nil || e.isolation.active {
-			return delay, err
+		next, err := e.scheduleIsolated(ctx, steps, wg)
+		if err != nil || e.isolation.holdsAll() {
+			return next, err
 		}
+		delay = next
+	}
+	if !e.isolation.active {
+		e.allowEarlyClaims(&workerGroup{steps, wg})
 	}
 
-	e.allowEarlyClaims(&workerGroup{steps, wg})
 	agents, err := e.knownAgents(ctx)
 	if err != nil {
 		return e.o.Poll, err
 	}
 
-	delay := sqlite.Forever
 	e.firstAgent++
 	for i := range agents {
 		a := agents[(e.firstAgent+i)%len(agents)]
-		p := e.pools[a.name]
-		if p == nil {
-			p = e.unhosted // this worker only marks the run as unhosted or unassigns its inputs
-		}
-
-		next, err := e.scheduleAgent(ctx, steps, a, p, wg)
+		next, err := e.scheduleAgent(ctx, steps, a, e.poolOf(a.name), wg)
 		if err != nil {
 			return e.o.Poll, err
 		}
 		delay = min(delay, next)
 	}
+
+	e.heldByIsolation.Store(e.isolation.waiting)
 	return delay, nil
 }
 
@@ -88,6 +90,10 @@ func (e *Executor) scheduleAgent(
 
 	var slow, refused []dueRun
 	for i, r := range due {
+		if e.isolation.active && !e.mayRunBesideRetry(ctx, r.id, name, false) {
+			continue
+		}
+
 		next, err := e.assess(ctx, r.id, name)
 		if err != nil && e.throttle.Allow("assess") { // the run's worker deals with damage
 			e.log.Error("cannot check the queue of a run whose steps time out", "run_id", r.id, "err", err)
@@ -141,7 +147,7 @@ func (e *Executor) dueRuns(ctx context.Context, a knownAgent, p *pool) (due []du
 	}
 
 	delay = sqlite.Forever
-	now, low := e.store.SteadyUS(), e.reserve.low()
+	now, selective := e.store.SteadyUS(), e.reserve.low() || e.isolation.active
 	wanted := 2*p.capacity() + 1
 
 	err = sqlite.EachRow(ctx, e.store, "", readyQuery, []any{a.name}, func(rows *sql.Rows) error {
@@ -156,7 +162,9 @@ func (e *Executor) dueRuns(ctx context.Context, a knownAgent, p *pool) (due []du
 
 		delay = e.o.Poll // no commit announces the end of an outage, or that a worker has released its run
 		due = append(due, r)
-		if !low && e.timeouts.of(r.id) == nil { // any number of runs may be waiting for space, or for the slow lane
+
+		// Any number of runs may be waiting for space, for the isolated retries or for the slow lane.
+		if !selective && e.timeouts.of(r.id) == nil {
 			wanted--
 		}
 		if wanted == 0 {

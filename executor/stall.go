@@ -104,7 +104,7 @@ const newestQuery = `SELECT id
 // those runs before their first timeouts, so a later run would wait for all of them. The other slots keep the order, so
 // that no run starves.
 func (e *Executor) startNewest(ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup) error {
-	if !p.keepsSlotForNewest() || e.reserve.low() {
+	if !p.keepsSlotForNewest() || e.reserve.low() || e.isolation.active {
 		return nil
 	}
 
@@ -119,9 +119,13 @@ func (e *Executor) startNewest(ctx, steps context.Context, name string, p *pool,
 		})
 }
 
-// Stalls describes the agents whose due runs wait behind steps that time out. It returns "" if there are none.
+// Stalls describes the due runs that wait behind steps that time out, or for the isolated retries after a crash. It
+// returns "" if there are none.
 func (e *Executor) Stalls() string {
 	var all []string
+	if held := e.heldByIsolation.Load(); held > 0 {
+		all = append(all, fmt.Sprintf("crash isolation is retrying the interrupted steps; due runs waiting: %d", held))
+	}
 	for _, name := range slices.Sorted(maps.Keys(e.pools)) {
 		if p := e.pools[name]; p.slow.stalled.isOpen() && p.waitingUS.Load() != 0 {
 			waited := time.Duration(e.store.SteadyUS()-p.waitingUS.Load()) * time.Microsecond

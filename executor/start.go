@@ -24,7 +24,7 @@ func (e *Executor) start(steps context.Context, w *worker, wg *sync.WaitGroup) b
 
 	p := w.pool
 	w.isolated = e.isolation.active
-	if !e.hasCapacity(p) || !e.admitsInStall(w) || !p.outage.admit(w) && !w.isolated {
+	if !e.hasCapacity(p) || !e.admitsInStall(w) || !p.outage.admit(w) && w != e.isolation.retry {
 		e.refused = true
 		return false
 	}
@@ -38,6 +38,13 @@ func (e *Executor) isActive(run int64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.active[run] != nil
+}
+
+// isWorking reports whether w has started, and still has its run.
+func (e *Executor) isWorking(w *worker) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.active[w.run] == w
 }
 
 // addWorker makes w active. The caller holds e.mu, and must later call runWorker or removeWorker.

@@ -22,7 +22,7 @@ type worker struct {
 	run       int64
 	branch    atomic.Int64 // the branch of all its steps; 0: no claim yet
 	claim     atomic.Int64 // claim token of the current invocation; 0: none in progress
-	isolated  bool         // it takes a single step, as an isolated retry
+	isolated  bool         // it takes a single step, as an isolated retry or beside one
 	slow      bool         // its first step may time out, so it counts toward the pool's slow lane
 	overtakes bool         // see startNewest
 	ctx       context.Context

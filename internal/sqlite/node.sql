@@ -158,7 +158,7 @@ CREATE TABLE route (
 --
 -- A worker records a claim before it calls the agent. The step commits only if the claim number is still the same, so
 -- incrementing the number fences a step in flight. After a crash without a reboot, each step that was in flight gets an
--- isolated retry, in which no other step runs. Such a run waits for its turn with status running and claim_alone NULL.
+-- isolated retry, for which most other steps wait. Such a run waits for its turn with status running and claim_alone NULL.
 --
 -- While hold is set, the run takes no step except for cancel_input, and returns to paused after that step. None of its calls
 -- starts while either column is set.
@@ -179,9 +179,9 @@ CREATE TABLE run (
   claim       INTEGER NOT NULL DEFAULT 0,             -- claim number; see above
   claim_step  INTEGER,                                -- step that is claimed and not yet committed; NULL: none
   claim_input INTEGER,                                -- inbox.id of that step's input; NULL: none
-  claim_alone INTEGER CHECK (claim_alone IN (0, 1)),  -- 1: no other step was in flight in the process at the time of the claim
+  claim_alone INTEGER CHECK (claim_alone IN (0, 1)),  -- 1: an isolated retry, or no other step was in flight at the claim
   claim_boot  TEXT,                                   -- meta.boot at the time of the claim
-  alone_us    INTEGER,                                -- last isolated retry; the least recently isolated run goes first
+  alone_us    INTEGER,                                -- time of the last claim, if that was an isolated retry; the oldest goes first
   attempts    INTEGER NOT NULL DEFAULT 0,             -- failed attempts of the current step
   continues   INTEGER NOT NULL DEFAULT 0,             -- consecutive steps that requested another step without input
   last_error  TEXT,                                   -- why the last attempt failed, or why the run is paused

@@ -33,7 +33,7 @@ type Step struct {
 func Claim(ctx context.Context, tx *sqlite.Tx, t Token, s Step, boot string) error {
 	return updateOne(ctx, tx, "claim step", `UPDATE run SET status = 'running', wake_us = NULL,
 			claim = claim + 1, claim_step = ?, claim_input = ?, claim_alone = ?, claim_boot = ?,
-			alone_us = iif(status = 'running', ?, alone_us), updated_us = ?
+			alone_us = iif(status = 'running', ?, NULL), updated_us = ?
 		WHERE id = ? AND live = ? AND claim + 1 = ? AND `+claimable,
 		s.Number, sqlite.NullIfZero(s.Input), s.Alone, boot, tx.SteadyUS, tx.NowUS, t.Run, t.Branch, t.Number)
 }
