@@ -1,6 +1,7 @@
 // The app of TestGatewayDevices. drip.py is the same.
 
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
 import { App } from "../../sdk/javascript/index.js";
 
 const app = new App({ strict: true });
@@ -16,6 +17,17 @@ app.workflow("water", { topic: "garden/water", maxAge: "1m", unattended: true },
   valves.hold(ctx, "drip", "open", "1h");
   pumps.hold(ctx, "17", 1, "1h");
   await ctx.sleep("1h");
+});
+
+/** Lasts until the test removes its file. */
+async function takeSample() {
+  const busy = `${process.env.PINS}/sampling`;
+  writeFileSync(busy, "");
+  while (existsSync(busy)) await setTimeout(50);
+}
+
+app.workflow("sample", async (ctx) => {
+  await ctx.run(takeSample);
 });
 
 app.main(import.meta);

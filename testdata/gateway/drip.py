@@ -1,6 +1,7 @@
 """The app of TestGatewayDevices. drip.mjs is the same."""
 
 import os
+import time
 from pathlib import Path
 
 from postrider import App, Workflow
@@ -22,6 +23,19 @@ async def water(ctx: Workflow) -> None:
     valves.hold(ctx, "drip", "open", "1h")
     pumps.hold(ctx, "17", 1, "1h")
     await ctx.sleep("1h")
+
+
+def take_sample() -> None:
+    """Lasts until the test removes its file."""
+    busy = Path(os.environ["PINS"], "sampling")
+    busy.touch()
+    while busy.exists():
+        time.sleep(0.05)
+
+
+@app.workflow
+async def sample(ctx: Workflow) -> None:
+    await ctx.run(take_sample)
 
 
 if __name__ == "__main__":

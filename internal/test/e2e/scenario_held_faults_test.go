@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // garden is a house whose app holds the drip valve over MQTT, and a pump through a tool.
@@ -70,6 +71,7 @@ func (g *garden) scripts() []gardenScript {
 	return []gardenScript{
 		// To the deadline, this downtime looks like a clock that was set back.
 		{"a kill for longer than the hold", func() { g.killNode(); g.pass(2 * time.Hour); g.startNode() }},
+		{"a kill during a slow function", g.killDuringAFunction},
 		{"the valve is away", func() { g.whileAway(cancel) }},
 		{"the devices' own runs are cancelled", func() {
 			g.node.run("runs", "cancel", "valve-drip")
@@ -88,6 +90,27 @@ func (g *garden) scripts() []gardenScript {
 		}},
 		{"a new card", func() { g.killNode(); g.node.db = filepath.Join(g.t.TempDir(), "new.db"); g.startNode() }},
 	}
+}
+
+// killDuringAFunction lets the holds end while crash isolation is retrying the function.
+func (g *garden) killDuringAFunction() {
+	busy := filepath.Join(g.pins, "sampling")
+	started := func() bool { _, err := os.Stat(busy); return err == nil }
+	g.node.run("send", "sample", "sample-1", "--type", "start")
+	g.until("the function has started", started)
+
+	g.killNode()
+	testkit.Must(g.t, os.Remove(busy))
+	g.pass(2 * time.Hour)
+	logged := len(g.node.log.String())
+	g.startNode()
+	g.until("the function has started again", started)
+
+	g.awaitDevices("close", "0")
+	if log := g.node.log.String()[logged:]; !strings.Contains(log, "unclean shutdown") || strings.Contains(log, "retries ended") {
+		g.t.Errorf("the devices did not come to rest during the isolated retry:\n%s", log)
+	}
+	testkit.Must(g.t, os.Remove(busy))
 }
 
 // whileAway keeps the valve offline until it has missed a closing command after each action.
