@@ -37,6 +37,7 @@ var differences = []struct{ since, language, text string }{
 	{"0.5.0", "python", "An instance from a client keeps its class in a union, instead of becoming the first member that fits."},
 	{"0.5.0", "python", "A client runs the validators of an instance that it sends, and warns if the value would change."},
 	{"0.5.0", "node", "A client warns of a value that JSON would change."},
+	{"0.5.0", "node", "A Vercel AI tool's Buffer, Uint8Array, URL or BigInt keeps its type, instead of becoming text or a number."},
 }
 
 // Differences returns the behaviors in which the SDK differs from an earlier version, each as a line of text.

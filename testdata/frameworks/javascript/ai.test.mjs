@@ -21,6 +21,7 @@ import { z } from "zod";
 import { durable } from "./postrider/ai.js";
 import { App, Failure, Sim } from "./postrider/index.js";
 import { unpackResult } from "./postrider/lib/adapters/results.js";
+import { warned } from "./postrider/lib/base/warnings.js";
 
 // A reply is a status, a text, or arguments by tool. After the last one, the model repeats the last message.
 let replies, requests;
@@ -319,6 +320,21 @@ test("a tool's result keeps the types that JSON would change", async () => {
     const { converted, output } = await roundTrip(value, () => ({ type: "text", value: "ok" }));
     assert.deepEqual([converted, output], [value, value]);
   }
+});
+
+test("an app that is not strict warns once of each type that 0.4.0 converted", async (t) => {
+  const write = t.mock.method(process.stderr, "write", () => true);
+  const warnedTypes = async (strict, result) => {
+    warned.clear();
+    write.mock.resetCalls();
+    await run({ tools: { pay: { ...pay, execute: () => result } } }, [PAY, PAY], { app: new App({ strict }) });
+    return write.mock.calls.flatMap((call) => /get the (\w+) in a result of pay/.exec(call.arguments[0])?.[1] ?? []);
+  };
+
+  const converted = [Buffer.from("a"), { again: Buffer.from("b") }, Uint8Array.of(1), new URL("a:b"), 1n];
+  assert.deepEqual(await warnedTypes(false, converted), ["Buffer", "Uint8Array", "URL", "bigint"]);
+  assert.deepEqual(await warnedTypes(true, converted), []);
+  assert.deepEqual(await warnedTypes(false, [new Date(1), 2n ** 70n, new Set([1]), Float32Array.of(1), "a"]), []);
 });
 
 test("the model gets bytes as base64", async () => {

@@ -12,7 +12,7 @@ import { describe, restore } from "../values/failure.js";
 import { attach } from "../values/notes.js";
 import { isPlain } from "../values/verbatim.js";
 import { applyChanges, contextOf, partsOf, watch } from "./deps.js";
-import { packResult, unpackResult } from "./results.js";
+import { packResult, unpackResult, warnOfKeptTypes } from "./results.js";
 
 /** @import { Fields } from "../base/json.js" */
 /** @import { Workflow } from "../workflow/context.js" */
@@ -314,7 +314,11 @@ class FrameworkTool extends Tool {
         }
       };
       if (!own) return await attempt(call, invoke);
-      return await attempt(call, invoke, (result) => attach(json.encode(withChanges(result, changes())), []));
+      return await attempt(call, invoke, (result) => {
+        const packed = withChanges(result, changes());
+        if (packed?.[CONTEXT] && !this.owner?.strict) warnOfKeptTypes(this.name, packed);
+        return attach(json.encode(packed), []);
+      });
     } catch (error) {
       return { status: "error", text: `invalid arguments: ${lastLine(error)}` };
     }
