@@ -174,7 +174,8 @@ func (r *Runner) reportFailure(ctx context.Context, tx *sqlite.Tx, c *calls.Call
 func (r *Runner) logChange(c *calls.Call) {
 	if c.Status == calls.Uncertain && !r.isUnattended(c.Agent) {
 		r.log.Warn("outcome of a call is unknown; it waits to be retried or resolved",
-			"tenant", c.Tenant, "run", c.RunName, "tool", c.Tool, "call", c.ID)
+			"tenant", c.Tenant, "run", c.RunName, "tool", c.Tool, "call", c.ID,
+			"cause", publicReason.FindString(c.Error))
 	}
 
 	if cause, failed := r.causeOf(c); failed {

@@ -26,7 +26,7 @@ const pollInterval = 250 * time.Millisecond
 
 // Options configure a Set. The zero value works.
 type Options struct {
-	Exec  kind.ExecOptions // of each app's pool; with Reload, edits also replace the tool process
+	Exec  kind.ExecOptions // of each app's pool; with Reload, edits also replace the tool process, and it logs exceptions
 	Tools tool.Options     // of the tool processes
 
 	// The names that the node has from other flags.
@@ -54,6 +54,7 @@ type Set struct {
 
 // Open starts each command and reads its declarations. The caller must call Close.
 func Open(ctx context.Context, commands []string, o Options) (*Set, error) {
+	o.Tools.LogExceptions = o.Exec.Reload
 	o.Tools, o.IdleTimeout = o.Tools.Share(), cmp.Or(o.IdleTimeout, idleTimeout)
 	s := &Set{o: o, log: cmp.Or(o.Exec.Logger, slog.New(slog.DiscardHandler)).With("component", "app")}
 	s.waiting, s.stranded.requested = make(chan *App, len(commands)), make(chan struct{}, 1)

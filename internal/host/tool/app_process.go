@@ -40,6 +40,8 @@ type AppProcess struct {
 	link    *process
 	onStart func(pid int)
 
+	logExceptions bool
+
 	mu          sync.Mutex
 	holders     int
 	running     map[string]*function // by idempotency key
@@ -60,6 +62,7 @@ type function struct {
 // from Share. The caller must call Retire and wait for Done, or call Close.
 func StartApp(ctx context.Context, name, command string, o Options, onStart func(pid int)) (*AppProcess, error) {
 	p := &AppProcess{onStart: onStart, running: map[string]*function{}, idle: make(chan struct{}, 1)}
+	p.logExceptions = o.LogExceptions
 	p.server = newServer(serverConfig{name: name, command: command}, o)
 	p.server.app, p.server.log = p, o.Logger.With("app", name)
 	p.server.env = append(withoutVariables(subprocess.ShellCommand(command).Env, o.HiddenEnv), p.server.serverMarker)
@@ -256,7 +259,22 @@ func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int
 	case err != nil: // an app reports every certain failure with isError
 		return 0, nil, &agent.UncertainError{Err: err}
 	}
-	return result.deferredStructured(func(raw []byte) (_, _ json.RawMessage, _ error) { return p.result(r.Tool, raw) })
+
+	return result.deferredStructured(func(raw []byte) (_, _ json.RawMessage, _ error) {
+		value, structured, err := p.result(r.Tool, raw)
+		p.logException(r, err)
+		return value, structured, err
+	})
+}
+
+// logException logs why a function has left the outcome of an attempt unknown. The first line of an SDK's error has the
+// type, the place and the text of the exception.
+func (p *AppProcess) logException(r agent.ToolRequest, err error) {
+	if _, uncertain := errors.AsType[*agent.UncertainError](err); uncertain && p.logExceptions {
+		line, _, _ := strings.Cut(err.Error(), "\n")
+		p.server.log.Warn("a tool has failed unexpectedly", "tenant", r.Tenant, "run", r.Run, "tool", r.Tool,
+			"call", r.Key, "err", excerpt(line, maxExcerpt))
+	}
 }
 
 // result is callResult, except that a function whose result is unusable has not failed. Only a failure has structured

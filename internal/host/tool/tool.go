@@ -33,6 +33,9 @@ type Options struct {
 	HiddenEnv  []string             // environment variables that no program inherits
 	Logger     *slog.Logger
 
+	// LogExceptions logs the text of an exception in an app's tool. That is for development, because it may hold a secret.
+	LogExceptions bool
+
 	// Dir is the directory for large results and for the process groups of calls. It is created when it is first needed.
 	// Without it, results go to the system's temporary directory, and a retry may overlap an earlier attempt.
 	Dir string
