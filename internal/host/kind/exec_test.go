@@ -171,7 +171,7 @@ func TestALineMayBeAsLongAsTheLimit(t *testing.T) {
 		err      error
 	}{
 		{"123456789012345678\nx", "123456789012345678", nil},
-		{"1234567890123456789\n", "", errProtocol},
+		{"1234567890123456789\n", "1234567890123456789", errProtocol},
 		{"\nx", "", nil},
 		{"12", "12", io.EOF},
 	} {

@@ -21,6 +21,8 @@ type notice struct {
 type wakes struct {
 	mu    sync.Mutex
 	byRun map[string]wake
+
+	exhaustedRun string // the last one that has reported a lack of memory or descriptors; see confirmsExhaustion
 }
 
 type wake struct {

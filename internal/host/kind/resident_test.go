@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,6 +20,10 @@ const residentScript = `while IFS= read -r line; do
 	*'"id":"full"'*) echo '{"full":true}' ;;
 	*'"id":"room"'*) echo '{"full":false}' ;;
 	*'"id":"slow"'*) echo '{"log":"in flight"}'; until [ -e "$gate" ]; do sleep 0.01; done ;;
+	*'"id":"deep"'*) printf '%s,"state":%s\n' "${line%%,\"tenant\"*}" "$(head -c 20000 /dev/zero | tr '\0' '[')"; continue ;;
+	*'"id":"latin1"'*) printf '%s,"state":"\351"}\n' "${line%%,\"tenant\"*}"; continue ;;
+	*'"id":"long"'*) printf '%s,"state":"' "${line%%,\"tenant\"*}"; head -c 34000000 /dev/zero; echo '{"}'; continue ;;
+	*'"id":"memory"'*) echo "${line%%,\"tenant\"*}"',"error":{"code":"pause","exhausted":true}}'; continue ;;
 	esac
 	used=1
 	echo "${line%%,\"tenant\"*},\"state\":$$,\"next\":\"continue\",\"defer\":true}"
@@ -112,6 +117,39 @@ func TestCrashCountsAgainstAStepOnlyWithoutOtherFunctions(t *testing.T) {
 
 	_, _, err := Shared{h.Exec}.ResidentStep(t.Context(), step("poison"))
 	checkError(t, err, "exit status 3")
+}
+
+func TestUnreadableReplySparesTheResidentProcess(t *testing.T) {
+	t.Parallel()
+	h, _ := newResidentHost(t, 2)
+	first, _ := h.residentStep("first")
+
+	for input, want := range map[string]string{"deep": "not JSON", "latin1": "not UTF-8", "long": "the reply is longer"} {
+		_, _, err := Shared{h.Exec}.ResidentStep(t.Context(), step(input))
+		checkError(t, err, "invalid effects: "+want)
+		if next, _ := h.residentStep("next"); next != first {
+			t.Fatalf("after %s, process %s has replaced %s", input, next, first)
+		}
+	}
+}
+
+// The run r has a function in flight.
+func TestResidentProcessIsExhaustedUnlessOneOtherRunSaysSo(t *testing.T) {
+	t.Parallel()
+	for runs, replaced := range map[string]bool{"r": true, "a": false, "a a": false, "a b": true} {
+		h, _ := newResidentHost(t, 2)
+		first, _ := h.residentStep("first")
+
+		for run := range strings.FieldsSeq(runs) {
+			s := step("memory")
+			s.Run = run
+			_, _, err := Shared{h.Exec}.ResidentStep(t.Context(), s)
+			checkError(t, err, "agent says pause")
+		}
+		if next, _ := h.residentStep("next"); (next != first) != replaced {
+			t.Errorf("after reports of %q, process %s follows %s", runs, next, first)
+		}
+	}
 }
 
 func TestResidentProcessReportsThatItIsFull(t *testing.T) {

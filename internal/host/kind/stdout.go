@@ -10,6 +10,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/errcode"
+	"postrider/internal/rawjson"
 )
 
 // errProtocol is wrapped by every protocol error.
@@ -27,6 +28,8 @@ func (p *process) readStdout(stdout io.Reader) {
 			p.decoding.Store(true)
 			err = p.handleLine(line)
 			p.decoding.Store(false)
+		} else if errors.Is(err, errProtocol) && p.isResidentReply(line) {
+			err = p.refuseLongReply(r, line)
 		}
 		if errors.Is(err, errProtocol) {
 			// Further output cannot be trusted. Discard it, so that the process does not block before it handles SIGTERM.
@@ -61,6 +64,10 @@ func (p *process) handleLine(b []byte) error {
 		previous = step.State
 	}
 	r, err := agent.DecodeReplyAfter(b, previous)
+	if err != nil && p.isResidentReply(b) { // such as one that is nested too deeply
+		r.ID = leadingID(b)
+	}
+
 	switch {
 	case err != nil && r.ID == "":
 		if p.handleNotice(b) {
@@ -87,12 +94,46 @@ func (p *process) handleLine(b []byte) error {
 		default:
 		}
 	case r.Error != nil:
+		r.Error.Exhausted = r.Error.Exhausted && p.confirmsExhaustion(c.step)
 		p.deliver(result{err: r.Error})
 	case p.resident.Load() && c.step.Replay == "":
 		p.deliver(result{effects: r.Effects, until: p.noteReply(c.step.Tenant+"/"+c.step.Run, r.Defer)})
 	default:
 		p.deliver(result{effects: r.Effects})
 	}
+	return nil
+}
+
+// isResidentReply reports whether a line begins as the resident process's reply to the step in flight. A defect in the
+// rest fails only that step, because replacing the process would interrupt the functions of all runs.
+func (p *process) isResidentReply(line []byte) bool {
+	c := p.inFlight()
+	return p.resident.Load() && c != nil && leadingID(line) == c.id
+}
+
+// leadingID returns the ID with which an SDK begins each reply, or "".
+func leadingID(line []byte) string {
+	rest, ok := bytes.CutPrefix(line, []byte(`{"id":`))
+	if !ok {
+		return ""
+	}
+	id, _, _ := rawjson.StringAt(rest, 0) // nil after an error
+	return string(id)
+}
+
+// refuseLongReply discards the rest of a reply that readLine has cut off, and fails its step.
+func (p *process) refuseLongReply(r *bufio.Reader, start []byte) error {
+	err := bufio.ErrBufferFull
+	for errors.Is(err, bufio.ErrBufferFull) {
+		_, err = r.ReadSlice('\n')
+	}
+	if err != nil {
+		return err
+	}
+
+	p.importing = false
+	p.deliver(result{err: fmt.Errorf("%w: the reply is longer than %d bytes: %s", errcode.ErrInvalidEffects, maxFrame,
+		quote(start))})
 	return nil
 }
 
@@ -116,7 +157,7 @@ func (p *process) skipImportOutput(line []byte) (rest []byte) {
 func trimBOM(b []byte) []byte { return bytes.TrimPrefix(b, []byte("\ufeff")) }
 
 // readLine returns the next line, without its line feed, in a new slice. If the line is longer than limit, readLine stops
-// buffering it and returns a protocol error that quotes its start.
+// before the line feed, and returns the line's start with a protocol error.
 func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 	if _, err := r.Peek(1); err != nil { // an idle process must not hold a buffer
 		return nil, err
@@ -127,7 +168,9 @@ func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 	for *line = (*line)[:0]; ; {
 		part, err := r.ReadSlice('\n')
 		if *line = append(*line, bytes.TrimSuffix(part, []byte("\n"))...); len(*line) > limit {
-			return nil, fmt.Errorf("%w: line longer than %d bytes: %s", errProtocol, limit, quote(*line))
+			_ = r.UnreadByte() // cannot fail after a read
+			start := bytes.Clone((*line)[:min(len(*line), maxLogLine)])
+			return start, fmt.Errorf("%w: line longer than %d bytes: %s", errProtocol, limit, quote(start))
 		}
 		if !errors.Is(err, bufio.ErrBufferFull) {
 			return bytes.Clone(*line), err

@@ -4,7 +4,34 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"postrider/agent"
+	"postrider/internal/test/testkit"
 )
+
+func TestUnreadableReplyEndsItsFunction(t *testing.T) {
+	t.Parallel()
+	const script = `while read -r line; do
+		id=${line#*'"id":'}; reply='{"jsonrpc":"2.0","id":'${id%%,*}',"result":'
+		case $line in
+		*'"initialize"'*) echo "$reply"'{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"_meta":{"postrider/app":{}}}}' ;;
+		*tools/list*) echo "$reply"'{"tools":[]}}' ;;
+		*tools/call*) echo "$reply"'{"structuredContent":'"$deep}}" ;;
+		esac
+	done`
+	command := "deep='" + strings.Repeat("[", 1500) + strings.Repeat("]", 1500) + "'; " + script
+	p, err := StartApp(bounded(t), "app", command, Options{Dir: t.TempDir()}.Share(), func(int) {})
+	testkit.Must(t, err)
+	defer p.Close(bounded(t))
+
+	_, err = loadNow(p.CallDeferred(bounded(t), agent.ToolRequest{Tool: "f", Key: "k"}))
+	if _, uncertain := errors.AsType[*agent.UncertainError](err); !uncertain || !strings.Contains(err.Error(), "nested") {
+		t.Errorf("the call has ended with %v", err)
+	}
+	if p.Functions() != 0 || !p.Usable() {
+		t.Errorf("%d functions are running; usable: %v", p.Functions(), p.Usable())
+	}
+}
 
 func TestStartErrorNamesFileAndLine(t *testing.T) {
 	for want, output := range map[string]string{

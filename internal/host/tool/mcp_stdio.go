@@ -200,12 +200,27 @@ func (p *process) readStdout(stdout io.Reader) {
 	}
 }
 
-// An oversized reply is recognized by an ID at the start or at the end of its top-level object.
+// An unreadable reply is recognized by an ID at the start or at the end of its top-level object.
 var (
 	idAtStart = regexp.MustCompile(`^\{\s*(?:"jsonrpc"\s*:\s*"2\.0"\s*,\s*)?"id"\s*:\s*(\d+)\s*,`)
 	idAtEnd   = regexp.MustCompile(`,\s*"id"\s*:\s*(\d+)\s*(?:,\s*"jsonrpc"\s*:\s*"2\.0"\s*)?\}\s*$`)
 	replyHead = regexp.MustCompile(`^\{\s*(?:"(?:jsonrpc|id)"\s*:[^,]*,\s*)*"(?:result|error)"`)
 )
+
+// replyID returns the ID of a reply of which only the two ends are known.
+func replyID(start, end []byte) (id jsonrpc.ID, ok bool) {
+	m := idAtStart.FindSubmatch(start)
+	if m == nil {
+		m = idAtEnd.FindSubmatch(end)
+	}
+	if m == nil || !replyHead.Match(start) {
+		return id, false
+	}
+
+	n, _ := strconv.ParseFloat(string(m[1]), 64)
+	id, _ = jsonrpc.MakeID(n)
+	return id, true
+}
 
 // decode returns the message in a line of stdout, or nil if there is none. tail is set if the line was cut off.
 func (p *process) decode(line, tail []byte) jsonrpc.Message {
@@ -217,17 +232,15 @@ func (p *process) decode(line, tail []byte) jsonrpc.Message {
 		if c := p.session; c.server.app != nil && !closed(c.established) {
 			return p.decodeImportOutput(line)
 		}
-	} else if replyHead.Match(line) {
-		m := idAtStart.FindSubmatch(line)
-		if m == nil {
-			m = idAtEnd.FindSubmatch(tail)
+
+		// An app writes nothing else to stdout. Without a reply, its function would count as running forever.
+		if id, ok := replyID(line, nil); ok && p.session.server.app != nil {
+			return &jsonrpc.Response{ID: id, Result: jsonString("invalid JSON, or nested more than 1,000 levels deep")}
 		}
-		if m != nil {
-			n, _ := strconv.ParseFloat(string(m[1]), 64)
-			id, _ := jsonrpc.MakeID(n)
-			return &jsonrpc.Response{ID: id, Error: errOversized}
-		}
+	} else if id, ok := replyID(line, tail); ok {
+		return &jsonrpc.Response{ID: id, Error: errOversized}
 	}
+
 	if bytes.HasPrefix(line, []byte("{")) || bytes.Contains(line, []byte(`"jsonrpc"`)) { // it may contain a result
 		p.logLine("stdout", "(a line of JSON that is too long, or not a valid message)")
 	} else {

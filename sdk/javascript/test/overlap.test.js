@@ -216,21 +216,21 @@ test("a function's changes to the workflow's variables are discarded", async () 
 
 test("a function that runs during a step escapes the step's patches", async () => {
   const { race } = Promise;
-  let [patched, done] = [0, false];
+  let [patched, begin] = [0, undefined];
+  const inStep = new Promise((resolve) => (begin = resolve));
   async function busy() {
-    while (!done) {
-      for (let i = 0; i < 200; i++) {
-        await Promise.race([null, new Promise((resolve) => setImmediate(resolve))]);
-        if (Promise.race !== race) patched++;
-      }
-      await turn();
+    await inStep;
+    for (let i = 0; i < 200; i++) {
+      await Promise.race([null, new Promise((resolve) => setImmediate(resolve))]);
+      if (Promise.race !== race) patched++;
     }
+    await turn();
   }
 
   const flow = async (ctx) => {
     const work = ctx.run(busy);
-    for (let i = 0; i < 5; i++) await ctx.run(() => i);
-    await ctx.run(() => (done = true));
+    await ctx.run(() => 0);
+    begin();
     await work;
   };
   const { sim } = await start(flow, { functionWait: "1m" });

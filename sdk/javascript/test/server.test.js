@@ -27,7 +27,8 @@ app.tool("fail", { approve: true }, (how) => {
   if (how === "string") throw "oops";
   if (how === "unstorable") return NaN;
   if (how === "stray") return void Promise.reject(new Failure("stray"));
-  if (how === "crash") return new Promise(() => setImmediate(() => { throw new Failure("uncaught"); }));
+  if (how === "callback") return new Promise(() => setImmediate(() => { throw new Failure("uncaught"); }));
+  if (how === "late") return void setImmediate(() => { throw new Failure("uncaught"); });
   throw new Error("read timed out", { cause: new Error("reset") });
 });
 app.tool("block", () => new Promise((resolve) => (release = resolve)));
@@ -180,14 +181,17 @@ test("only a Failure is an error", async (t) => {
   }
 });
 
-test("a stray rejection is logged, and an uncaught exception ends the process without a response", async (t) => {
+test("a stray rejection is logged, and an uncaught exception ends the process only outside a call", async (t) => {
   const app = launch(t);
   assert.equal((await app.call("fail", { how: "stray" })).content[0].text, "null");
   assert.deepEqual((await app.rpc("ping")).result, {});
 
-  const crashed = app.call("fail", { how: "crash" });
+  assert.deepEqual((await app.call("fail", { how: "callback" }))._meta, { "postrider/uncertain": true });
+
+  app.write({ jsonrpc: "2.0", id: 2, method: "tools/call", params: { name: "block" } });
+  await app.call("fail", { how: "late" });
   assert.match(await app.end(), /unhandled rejection: Failure: stray[^]*Failure: uncaught/);
-  assert.equal(await crashed, undefined);
+  assert.equal(await app.read(), null);
 });
 
 test("a cancelled function still responds, and blocks nothing", async (t) => {

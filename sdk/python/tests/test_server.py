@@ -184,3 +184,20 @@ def test_exclusive_tools_take_turns_on_the_importing_thread(process):
     responses = [process.read() for _ in range(3)]
     assert [r["result"]["content"][0]["text"] for r in responses if r["id"] != 5] == ["[1]", "[2]"]
     assert process.popen.wait(60) == 0
+
+
+def test_a_request_that_is_too_deep_fails_alone(process):
+    def write_deep(message):
+        process.popen.stdin.write(json.dumps(message).replace('"DEEP"', "[" * 200_000 + "]" * 200_000) + "\n")
+        process.popen.stdin.flush()
+
+    process.call(1, how="wait")
+    write_deep({"jsonrpc": "2.0", "id": 2, "method": "tools/call", "params": {"name": "act", "arguments": "DEEP"}})
+    assert "invalid arguments: they are nested too deeply" in process.read()["result"]["content"][0]["text"]
+
+    features = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to", "unattended"]
+    write_deep({"id": "s1", "agent": "meter", "features": features, "state": "DEEP", "input": None})
+    assert process.read()["error"]["code"] == "pause"
+
+    process.call(3, how="release")
+    assert {process.read()["id"], process.read()["id"]} == {1, 3}

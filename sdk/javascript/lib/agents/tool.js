@@ -3,7 +3,7 @@
 import { Failure, Stuck, detail, failureText, lastLine } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { NAME } from "../base/names.js";
-import { currentScope, misuse, within } from "../base/scope.js";
+import { callWithin, currentScope, misuse } from "../base/scope.js";
 import { isShort } from "../base/source.js";
 import { runningLine } from "../base/stack.js";
 import { warn } from "../base/warnings.js";
@@ -454,7 +454,7 @@ export function checkName(what, name) {
 export async function attempt(call, fn, pack = json.encode) {
   let returned = false;
   try {
-    const result = await within({ call }, async () => fn());
+    const result = await callWithin({ call }, fn);
     returned = true;
     return { status: "ok", text: json.stringify(pack(result)) };
   } catch (error) {

@@ -218,7 +218,20 @@ export function detail(error, depth = 0) {
 
 /** @param {Error} error */
 export function failureText(error) {
-  return error.message || error.constructor.name;
+  return String(error.message || error.constructor.name);
+}
+
+/**
+ * Returns a thrown value, or a substitute if a getter, a proxy or an odd member keeps this module from describing it.
+ * @param {unknown} error
+ */
+export function readable(error) {
+  try {
+    for (const read of [lastLine, detail, isTransient, isExhaustion]) read(error);
+    return error;
+  } catch {
+    return new TypeError(`the thrown ${typeof error} cannot be described, because reading its properties fails`);
+  }
 }
 
 /** @param {string} line */

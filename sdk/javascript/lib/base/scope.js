@@ -1,6 +1,7 @@
 // Tells which step, workflow or call the running code belongs to.
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { readable } from "./errors.js";
 
 /**
  * The call that a tool is performing.
@@ -23,7 +24,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 
 /**
  * @typedef {{ workflow?: RunningWorkflow, runOf?: object, journalShare?: number, step?: boolean, misuse?: Error,
- *   call?: Call, signal?: AbortSignal, output?: Output }} Scope
+ *   call?: Call, signal?: AbortSignal, output?: Output, fail?: (error: unknown) => void }} Scope
  */
 
 /** @type {AsyncLocalStorage<Scope>} */
@@ -40,6 +41,21 @@ export function currentScope() {
  */
 export function within(scope, body) {
   return scopes.run(scope, body);
+}
+
+/**
+ * Calls the function of a tool or of ctx.run. Until that has ended, the scope's fail rejects the promise.
+ * @param {Scope} scope
+ * @param {() => unknown} fn
+ * @returns {Promise<unknown>}
+ */
+export function callWithin(scope, fn) {
+  return new Promise((resolve, reject) => {
+    scope.fail = (error) => reject(readable(error));
+    within(scope, async () => fn())
+      .then(resolve, scope.fail)
+      .finally(() => (scope.fail = undefined));
+  });
 }
 
 /**

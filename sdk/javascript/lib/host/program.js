@@ -14,6 +14,7 @@ import {
   isTransient,
   lastLine,
   log,
+  readable,
   summary,
 } from "../base/errors.js";
 import * as json from "../base/json.js";
@@ -106,7 +107,8 @@ export class Program {
 
     // A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
     const unattended = request.unattended && agent?.kind !== "workflow";
-    const fail = (/** @type {unknown} */ error) => {
+    const fail = (/** @type {unknown} */ thrown) => {
+      const error = readable(thrown);
       const exhausted = (request.features.includes("exhausted") && isExhaustion(error)) || undefined;
       return answer({ error: { ...(unattended ? unattendedError(error) : attendedError(error, agent)), exhausted } });
     };

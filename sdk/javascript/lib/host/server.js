@@ -4,8 +4,10 @@ import { createRequire } from "node:module";
 import { relative } from "node:path";
 import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
-import { detail, isExhaustion, log } from "../base/errors.js";
+import { Failure, detail, isExhaustion, lastLine, log, readable, summary } from "../base/errors.js";
+import { replace } from "../base/guard.js";
 import * as json from "../base/json.js";
+import { currentScope } from "../base/scope.js";
 import { inApplication } from "../base/stack.js";
 import * as failure from "../values/failure.js";
 import { Cache } from "../workflow/cache/cache.js";
@@ -27,15 +29,34 @@ export function serve(program) {
     process.exit(1);
   }
 
-  // By default the process would end, which would make the outcomes of all its calls unknown. After an uncaught exception
-  // it still does: the function that it belongs to may never return.
-  process.on("unhandledRejection", (error) => log(`unhandled rejection: ${detail(error)}`.trimEnd()));
+  // By default the process would end, which would make the outcomes of all its calls unknown.
+  process.on("unhandledRejection", (error) => log(`unhandled rejection: ${detail(readable(error))}`.trimEnd()));
+  replace(process, "emit", (emit, self, args) => {
+    return emit.apply(self, args) || (args[0] === "uncaughtException" && failFunction(args[1]));
+  });
 
   const server = new Server(program);
   readLines(
     (line) => server.handle(line),
     () => server.close(),
   );
+}
+
+/**
+ * Fails the function in flight whose callback or stream has thrown, and reports whether there is one. Otherwise the
+ * process must end, because any function may be waiting for the code that has thrown.
+ * @param {unknown} thrown
+ */
+function failFunction(thrown) {
+  const fail = currentScope()?.fail;
+  if (fail === undefined) return false;
+
+  const error = readable(thrown);
+  log(`uncaught exception: ${summary(error)}`); // only the first one of a function becomes its error
+
+  // The function may still act, which a Failure would deny.
+  fail(error instanceof Failure ? new Error("a callback has thrown a Failure", { cause: error }) : error);
+  return true;
 }
 
 class Server {
@@ -151,30 +172,35 @@ class Server {
     const call = { key: meta?.["postrider/idempotency-key"] ?? "", tenant, agent, run };
 
     const tool = this.#program.tools.byName.get(name);
-    const { status, text, error } = (await tool?.perform(
-      args ?? {},
-      call,
-      tool.fn,
-      this.#program.agents.has(agent),
-    )) ?? {
-      status: "error",
-      text: `the app has no tool ${name}`,
-    };
+    if (tool === undefined) return resultOf({ status: "error", text: `the app has no tool ${name}` });
 
-    const content = [{ type: "text", text }];
-    if (status === "ok") return { content, _meta: { "postrider/json": true } };
-
-    const exhausted = isExhaustion(error) ? { "postrider/exhausted": true } : undefined;
-    if (status === "uncertain") return { content, isError: true, _meta: { "postrider/uncertain": true, ...exhausted } };
-
-    const described = error instanceof Error ? failure.describe(error) : {};
-    return {
-      content,
-      isError: true,
-      structuredContent: Object.keys(described).length > 0 ? { [failure.KEY]: described } : undefined,
-      _meta: described.retry === false ? { "postrider/final": true, ...exhausted } : exhausted,
-    };
+    try {
+      return resultOf(await tool.perform(args ?? {}, call, tool.fn, this.#program.agents.has(agent)));
+    } catch (error) {
+      // A getter of a result or of a Failure can throw. The node takes the function for running until it has a response.
+      return resultOf({ status: "uncertain", text: lastLine(readable(error)) });
+    }
   }
+}
+
+/**
+ * Returns the result of tools/call.
+ * @param {import("../agents/tool.js").Outcome} outcome
+ */
+function resultOf({ status, text, error }) {
+  const content = [{ type: "text", text }];
+  if (status === "ok") return { content, _meta: { "postrider/json": true } };
+
+  const exhausted = isExhaustion(error) ? { "postrider/exhausted": true } : undefined;
+  if (status === "uncertain") return { content, isError: true, _meta: { "postrider/uncertain": true, ...exhausted } };
+
+  const described = error instanceof Error ? failure.describe(error) : {};
+  return {
+    content,
+    isError: true,
+    structuredContent: Object.keys(described).length > 0 ? { [failure.KEY]: described } : undefined,
+    _meta: described.retry === false ? { "postrider/final": true, ...exhausted } : exhausted,
+  };
 }
 
 /** @param {import("./program.js").AnyAgent} agent */

@@ -89,7 +89,7 @@ export function restore(text, description, decide = (_, listed) => listed) {
  */
 function isPortable(value, mode) {
   const stored = json.storable(value, mode);
-  return stored !== undefined && Buffer.byteLength(json.stringify(stored)) <= MAX_SIZE;
+  return stored !== undefined && !json.isTooDeep(stored) && Buffer.byteLength(json.stringify(stored)) <= MAX_SIZE;
 }
 
 /** @param {Failure} error */

@@ -2,7 +2,7 @@
 
 import { Exhausted, Failure, RunFailed, Stuck, detail, failureText, log, summary } from "../base/errors.js";
 import * as json from "../base/json.js";
-import { within } from "../base/scope.js";
+import { callWithin, within } from "../base/scope.js";
 import * as failure from "../values/failure.js";
 import { typeNotes } from "../values/notes.js";
 import { Reading } from "../values/values.js";
@@ -31,7 +31,7 @@ const MAX_START_DELAY = 300; // in seconds
 export async function execute({ id, agent, label, fn, args }, scope) {
   let value;
   try {
-    value = await within(scope, async () => fn?.(...json.copy(args)));
+    value = await callWithin(scope, () => fn?.(...json.copy(args)));
     if (scope.misuse) throw scope.misuse;
   } catch (thrown) {
     const error = scope.misuse ?? thrown;

@@ -337,9 +337,9 @@ def attempt(
         result = _finish_here(function()) if exclusive else finish(function())
         return Outcome("ok", _json.dumps(pack(result)))
     except _errors.Failure as error:
-        return Outcome("error", str(error) or type(error).__name__, error)
+        return Outcome("error", _errors.text(error) or type(error).__name__, error)
     except BaseException as error:
-        advice = _THREAD_ADVICE if not exclusive and _WRONG_THREAD.search(str(error)) else ""
+        advice = _THREAD_ADVICE if not exclusive and _WRONG_THREAD.search(_errors.text(error)) else ""
         return Outcome("uncertain", f"{_errors.last_line(error)}{advice}\n{_errors.detail(error)}", error)
     finally:
         _current.reset(token)

@@ -127,7 +127,7 @@ def is_transient(error: BaseException) -> bool:
     for link, names in _chain(error):
         if names & _TRANSIENT and not names & _BAD_DATA:
             return True
-        if "sqlite3.OperationalError" in names and re.search("is locked|disk is full|disk I/O", str(link)):
+        if "sqlite3.OperationalError" in names and re.search("is locked|disk is full|disk I/O", text(link)):
             return True
     return False
 
@@ -170,9 +170,17 @@ def summary(error: BaseException) -> str:
     return f"{type(error).__name__} at {where}" if where else type(error).__name__
 
 
+def text(error: BaseException) -> str:
+    """Is like str, which can fail: in the app's own __str__, or for an integer with too many digits."""
+    try:
+        return str(error)
+    except Exception as failure:
+        return f"{type(error).__name__} has no text, because str() raises {summary(failure)}"
+
+
 def last_line(error: BaseException) -> str:
-    text = str(error).partition("\n")[0]
-    return f"{summary(error)}: {text}" if text else summary(error)
+    line = text(error).partition("\n")[0]
+    return f"{summary(error)}: {line}" if line else summary(error)
 
 
 def detail(error: BaseException) -> str:
@@ -180,7 +188,11 @@ def detail(error: BaseException) -> str:
     frames = error.__traceback__
     while frames is not None and _stack.in_sdk(frames.tb_frame.f_code.co_filename):
         frames = frames.tb_next
-    return "".join(traceback.format_exception(type(error), error, frames))
+
+    try:
+        return "".join(traceback.format_exception(type(error), error, frames))
+    except Exception:  # from the exception's own __getattr__ or __bool__
+        return "".join([*traceback.format_tb(frames), last_line(error), "\n"])
 
 
 _aliases.add(__name__, "_errors")

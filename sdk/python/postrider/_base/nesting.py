@@ -11,6 +11,8 @@ _TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|([\[{])|([\]}])')
 
 TOO_DEEP = f"the input is nested more than {_MAX_DEPTH} levels deep"
 
+WAS_CUT = "postrider/cut"  # marks a request that has lost the deepest parts of something other than its input
+
 
 def is_too_deep(input: Any) -> bool:
     level = [input] if input else []

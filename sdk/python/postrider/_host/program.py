@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
+import threading
 from typing import Any, Callable
 
 from .._agents.handler import HandlerAgent
 from .._agents.subscription import Schedule, Subscription, Triggers
 from .._agents.tool import Tools, check_name, in_step
-from .._base import errors as _errors, json as _json, stack as _stack
+from .._base import errors as _errors, json as _json, nesting as _nesting, stack as _stack
 from .._base.errors import Broken, Refused, StepError, Stuck
 from .._base.json import Object
 from .._base.limits import VERSION_KEY
@@ -122,12 +123,15 @@ class Program:
         try:
             if agent is None:
                 raise self._missing(request["agent"])
+            if request.get(_nesting.WAS_CUT):
+                raise Stuck("the run's state or a pending input is nested too deeply for Python")
             if cache is not None and isinstance(agent, WorkflowAgent):
                 return _encode(request, cache.step(agent, request, heartbeat))
             return _encode(request, agent.step(request, heartbeat))
-        except KeyboardInterrupt:
-            raise
         except BaseException as failure:
+            if isinstance(failure, KeyboardInterrupt) and threading.current_thread() is threading.main_thread():
+                raise  # no other thread gets signals
+
             # A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
             unattended = request.get("unattended") and not isinstance(agent, WorkflowAgent)
             error: Object = _unattended_error(failure) if unattended else _attended_error(failure, agent)
@@ -193,11 +197,11 @@ def _attended_error(error: BaseException, agent: HandlerAgent | WorkflowAgent | 
     if isinstance(error, Refused):
         return {"code": "terminal", "message": str(error)}
     if isinstance(error, GaveUp):
-        return {"code": "pause", "message": str(error), "detail": _errors.detail(error.__cause__ or error)}
+        return {"code": "pause", "message": str(error), "detail": _errors.detail(_origin(error))}
     if isinstance(error, Stuck):
         return {"code": "pause", "message": str(error)}
     if isinstance(error, RunFailed):
-        return _report("retryable", error.__cause__ or error)
+        return _report("retryable", _origin(error))
     # A workflow is deterministic, so a retry could not help it.
     return _report("pause" if isinstance(agent, WorkflowAgent) else "retryable", error)
 
@@ -208,9 +212,13 @@ def _unattended_error(error: BaseException) -> dict[str, str]:
         code = "retryable" if _errors.is_transient(error) or _errors.is_exhaustion(error) else "terminal"
         return {"code": code, "message": _errors.summary(error), "detail": _errors.detail(error)}
 
-    origin = error.__cause__ or error
+    origin = _origin(error)
     detail = str(origin) if isinstance(origin, StepError) else _errors.detail(origin)
     return {"code": "broken" if isinstance(error, Broken) else "terminal", "message": error.cause, "detail": detail}
+
+
+def _origin(error: BaseException) -> BaseException:
+    return error if error.__cause__ is None else error.__cause__  # an exception may be false, or have no truth value
 
 
 def _report(code: str, error: BaseException) -> dict[str, str]:

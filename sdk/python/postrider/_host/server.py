@@ -17,7 +17,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, BinaryIO, Callable
 
 from .._agents.tool import Call, Outcome, finish, on_loop
-from .._base import errors as _errors, json as _json, stack as _stack
+from .._base import errors as _errors, json as _json, nesting as _nesting, stack as _stack
 from .._base.json import Object
 from .._values import failure as _failure
 from .._workflow._cache import cache as _cache
@@ -86,6 +86,22 @@ def _report_blocked(frame: FrameType) -> None:
     if where := _stack.location(own[0] if own else frame):
         advice = "if a function of ctx.run must block, define it without async"
         print(f"workflow.blocked: {where} is holding up all concurrent workflows; {advice}", file=sys.stderr)
+
+
+def _result(outcome: Outcome) -> Object:
+    """Returns the result of tools/call."""
+    result: Object = {"content": [{"type": "text", "text": outcome.text}]}
+    if outcome.status == "ok":
+        return {**result, "_meta": {"postrider/json": True}}
+
+    if outcome.status == "uncertain":
+        result["_meta"] = {"postrider/uncertain": True}
+    elif failure := _failure.describe(outcome.error):
+        result["structuredContent"] = {_failure.KEY: failure}
+        result["_meta"] = {"postrider/final": "retry" in failure}
+    if _errors.is_exhaustion(outcome.error):
+        result.setdefault("_meta", {})["postrider/exhausted"] = True
+    return {**result, "isError": True}
 
 
 class _Threads:
@@ -241,7 +257,12 @@ class _Server:
             self._respond(message, self._describe(message["method"], message.get("params") or {}))
 
     def _perform(self, request: Object) -> None:
-        self._respond(request, self._call(request["params"]))
+        """Always responds, because the node takes the function for running until then."""
+        try:
+            result = _result(self._call(request))
+        except BaseException as error:  # from the members of a Failure
+            result = _result(Outcome("uncertain", _errors.last_line(error)))
+        self._respond(request, result)
 
     def _describe(self, method: str, params: Object) -> Object | None:
         if method == "initialize":
@@ -255,28 +276,18 @@ class _Server:
             return {"tools": [tool.describe() for tool in self._program.tools.by_name.values()]}
         return {} if method == "ping" else None
 
-    def _call(self, params: Object) -> Object:
+    def _call(self, request: Object) -> Outcome:
+        params = request["params"]
         meta = params.get("_meta") or {}
         caller = meta.get("postrider/call", {})
         call = Call(meta.get("postrider/idempotency-key", ""), *(caller.get(k, "") for k in ("tenant", "agent", "run")))
 
         tool = self._program.tools.named(params["name"])
         if tool is None:
-            outcome = Outcome("error", f"the app has no tool {params['name']}")
-        else:
-            outcome = tool.perform(params.get("arguments") or {}, call)
-
-        result: Object = {"content": [{"type": "text", "text": outcome.text}]}
-        if outcome.status == "ok":
-            return {**result, "_meta": {"postrider/json": True}}
-        if outcome.status == "uncertain":
-            result["_meta"] = {"postrider/uncertain": True}
-        elif failure := _failure.describe(outcome.error):
-            result["structuredContent"] = {_failure.KEY: failure}
-            result["_meta"] = {"postrider/final": "retry" in failure}
-        if _errors.is_exhaustion(outcome.error):
-            result.setdefault("_meta", {})["postrider/exhausted"] = True
-        return {**result, "isError": True}
+            return Outcome("error", f"the app has no tool {params['name']}")
+        if request.get(_nesting.WAS_CUT):
+            return Outcome("error", "invalid arguments: they are nested too deeply for Python")
+        return tool.perform(params.get("arguments") or {}, call)
 
     def _respond(self, request: Object, result: Any) -> None:
         body = {"error": {"code": -32601, "message": "method not found"}} if result is None else {"result": result}

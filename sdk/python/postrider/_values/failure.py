@@ -6,7 +6,7 @@ import contextlib
 import sys
 from typing import Any
 
-from .._base import json as _json
+from .._base import errors as _errors, json as _json
 from .._base.errors import Failure, Timeout, Uncertain
 from .._base.json import Object
 from . import transfer as _transfer
@@ -19,7 +19,7 @@ _MAX_SIZE = 32 * 1024  # of each member; an answer that the node refused would f
 def answer(error: BaseException) -> Object:
     """Returns the data of the answer to a question that has failed."""
     description = describe(error)
-    return {"error": str(error) or type(error).__name__, **({"failure": description} if description else {})}
+    return {"error": _errors.text(error) or type(error).__name__, **({"failure": description} if description else {})}
 
 
 def describe(error: BaseException | None) -> Object:
@@ -77,7 +77,7 @@ def rebuild(text: str, description: Any) -> Exception:
 def _is_portable(value: Any) -> bool:
     try:
         return len(_json.utf8(_json.dumps(_json.encode(value)))) <= _MAX_SIZE
-    except (TypeError, ValueError, RecursionError):
+    except Exception:  # also from the value's own code
         return False
 
 

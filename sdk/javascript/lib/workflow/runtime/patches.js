@@ -4,6 +4,7 @@
 // change the order in which its branches run.
 
 import { createHook } from "node:async_hooks";
+import { readable } from "../../base/errors.js";
 import { replace } from "../../base/guard.js";
 import { currentScope, within } from "../../base/scope.js";
 import { isPromised, withStack } from "../../base/stack.js";
@@ -92,7 +93,7 @@ function interceptErrors() {
     const workflow = isError ? currentObserver() : undefined;
     if (workflow === undefined) return emit.apply(self, args);
 
-    workflow.uncaught(args[1]);
+    workflow.uncaught(readable(args[1]));
     return true;
   });
 }

@@ -33,6 +33,11 @@ export function lastLine(error: unknown): string;
 export function detail(error: unknown, depth?: number): string;
 /** @param {Error} error */
 export function failureText(error: Error): string;
+/**
+ * Returns a thrown value, or a substitute if a getter, a proxy or an odd member keeps this module from describing it.
+ * @param {unknown} error
+ */
+export function readable(error: unknown): unknown;
 /** @param {string} line */
 export function log(line: string): void;
 /**

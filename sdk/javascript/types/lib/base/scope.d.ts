@@ -6,6 +6,13 @@ export function currentScope(): Scope | undefined;
  */
 export function within<T>(scope: Scope, body: () => T): T;
 /**
+ * Calls the function of a tool or of ctx.run. Until that has ended, the scope's fail rejects the promise.
+ * @param {Scope} scope
+ * @param {() => unknown} fn
+ * @returns {Promise<unknown>}
+ */
+export function callWithin(scope: Scope, fn: () => unknown): Promise<unknown>;
+/**
  * Returns the error for a misuse of the SDK. The step fails even if the code catches it.
  * @param {Error} error
  */
@@ -51,4 +58,5 @@ export type Scope = {
     call?: Call;
     signal?: AbortSignal;
     output?: Output;
+    fail?: (error: unknown) => void;
 };

@@ -312,13 +312,12 @@ class Cache:
 
 
 def _parse_whole(line: bytes) -> Object:
-    """Lets the step refuse an input that Python cannot parse. A node would retry a crash, perhaps without limit."""
+    """Lets a step or a call refuse what Python cannot parse. A node would retry a crash, perhaps without limit."""
     try:
         request: Object = _json.loads(line.decode())
     except RecursionError:
         request = _json.loads(_nesting.cut(line.decode()))
-        if not _nesting.is_too_deep(request.get("input")):  # something else was cut
-            raise
+        request[_nesting.WAS_CUT] = not _nesting.is_too_deep(request.get("input"))
     return request
 
 
