@@ -208,8 +208,11 @@ func (r *Runner) start(
 
 // invoke calls the tool and classifies what it returns. See agent.Tool.
 func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.ToolRequest) attempt {
-	ctx, cancel := context.WithTimeoutCause(ctx, r.o.Timeout,
-		fmt.Errorf("timeout: the tool did not finish within %s", r.o.Timeout))
+	timeout := r.o.Timeout
+	if t, ok := tool.(interface{ StartTime() time.Duration }); ok { // it can connect only within the call
+		timeout += t.StartTime()
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timeout: the tool did not finish within %s", timeout))
 	defer cancel()
 
 	size, load, err := callDeferred(ctx, tool, request)

@@ -28,6 +28,9 @@ func OpenApps(ctx context.Context, commands []string, o app.Options) (*app.Set, 
 		return nil, err
 	case errors.Is(err, tool.ErrNoApp):
 		return nil, WithHint(&UsageError{err}, "an app ends with a call of app.main(); see docs/reference/apps.md")
+	case errors.Is(err, app.ErrSlowStart):
+		return nil, WithHint(err, "an app ends with a call of app.main(); "+
+			"if it needs longer to start, set --step-timeout to more than that limit")
 	case failedStart && missingSDK.MatchString(err.Error()):
 		return nil, WithHint(err, "if the project has Postrider's package in a virtual environment, name that Python in "+
 			"--app; otherwise install the package in the project, or add a copy of the SDK with postrider sdk DIR")

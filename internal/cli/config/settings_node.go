@@ -40,7 +40,8 @@ func (s *Settings) stepSettings() []setting {
 	s.Exec.StepTimeout = time.Minute
 	return []setting{
 		{name: "step-timeout", in: nodes | Replay, env: true, value: &s.Exec.StepTimeout, min: millisecond,
-			help: "fail an attempt if an app, an exec agent or an http agent is silent for `DURATION`"},
+			help: "fail an attempt if an app, an exec agent or an http agent is silent for `DURATION` in a step; " +
+				"the start of a process does not count, and may take a minute, or DURATION if that is longer"},
 		{name: "pure", in: nodes, env: true, value: new([]string),
 			parse: func(v string) error { s.Pure = append(s.Pure, splitList(v)...); return nil },
 			help: "declare that the steps of `AGENT` have no side effects of their own, " +
@@ -77,7 +78,8 @@ func (s *Settings) toolSettings() []setting {
 		{name: "idempotent", in: nodes, env: true, value: new([]string), parse: patternParser(&c.Idempotent),
 			help: "retry the calls of tools that match `GLOB` under the same idempotency key if their outcome is unknown"},
 		{name: "tool-timeout", in: nodes, env: true, value: &c.Timeout, min: millisecond,
-			help: "stop a call after `DURATION`; its outcome is then unknown"},
+			help: "stop a call `DURATION` after it has started; its outcome is then unknown; " +
+				"waiting for its turn, or for an app or an MCP server to start, does not count"},
 		{name: "tool-max-result", in: nodes, env: true, value: &c.MaxResult, min: 1, max: runner.ResultLimit,
 			help: "maximum size of a call's result, in `BYTES`; at most 4 MiB"},
 		{name: "tool-concurrency", in: nodes, env: true, value: &c.Concurrency, min: 1,

@@ -49,7 +49,7 @@ func dryRunAgent(ctx context.Context, d Options, spec string) (*executor.Dry, er
 		return nil, err
 	}
 
-	dry, err := executor.DryStep(ctx, hosted, name, d.Topics(), d.Exec.StepTimeout)
+	dry, err := executor.DryStep(ctx, hosted, name, d.Topics(), d.Exec.StartTimeout()+d.Exec.StepTimeout)
 	if _, outage := errors.AsType[*agent.OutageError](err); outage {
 		err = cmdkit.WithHint(err, "check that the service is running at this address; a node would wait for it")
 	} else if errors.Is(err, kind.ErrNoReply) {
@@ -70,7 +70,7 @@ func checkModel(ctx context.Context, d Options, name, path string) Finding {
 	}
 	defer model.Close(ctx)
 
-	ctx, cancel := context.WithTimeout(ctx, d.Exec.StepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.Exec.StartTimeout()) // MCP servers may have to start, and the model to load
 	defer cancel()
 	start := time.Now()
 	tools, problem := model.Check(ctx)

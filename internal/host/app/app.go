@@ -35,13 +35,15 @@ import (
 )
 
 const (
-	startTimeout = time.Minute      // for a program that is busy, for example with its imports
-	idleTimeout  = 10 * time.Second // for one that neither answers nor computes
+	idleTimeout = 10 * time.Second // for a starting program that neither answers nor computes
 
 	// maxChangingStarts is the number of consecutive starts after which the command itself is taken to change its files,
 	// as "go build && ./app" does. Each start would otherwise cause the next.
 	maxChangingStarts = 3
 )
+
+// ErrSlowStart means that a program has used up the time for its start.
+var ErrSlowStart = errors.New("the program has not declared anything")
 
 // startBackoff spaces the starts of a broken app while its files do not change. The fix may be in a file that is not
 // watched, because no process has loaded it yet.
@@ -79,6 +81,8 @@ type generation struct {
 	process *tool.AppProcess // already retired if there are no tools
 	version int              // of the files before the process started
 	sdk     *sdkCopy
+
+	reached *sync.Map // the names of the MCP servers for which a call has succeeded in the process
 
 	took    time.Duration // its start
 	rewrote bool          // the files changed during its start, perhaps through the command itself
@@ -199,7 +203,7 @@ func (a *App) lastFailure() *failure {
 // load starts a tool process from the current files, and calls install if its declarations are valid. The caller holds
 // a.loading.
 func (a *App) load(ctx context.Context, install func(generation) error) error {
-	next := generation{version: a.pool.Version()}
+	next := generation{version: a.pool.Version(), reached: &sync.Map{}}
 	err := a.start(ctx, &next)
 	if err == nil {
 		err = install(next)
@@ -250,10 +254,10 @@ func (a *App) start(ctx context.Context, g *generation) (err error) {
 	return a.set.checkNames(a, g.Declaration)
 }
 
-// startProcess starts a tool process, and gives up early on a program that only waits.
+// startProcess starts a tool process, and gives up early on a program that is known to only wait.
 func (a *App) startProcess(ctx context.Context) (*tool.AppProcess, error) {
-	ctx, cancelTimeout := context.WithTimeoutCause(ctx, startTimeout,
-		fmt.Errorf("the program has not declared anything within %s", startTimeout))
+	timeout := a.set.o.Exec.StartTimeout()
+	ctx, cancelTimeout := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w within %s", ErrSlowStart, timeout))
 	defer cancelTimeout()
 
 	var watching sync.WaitGroup
@@ -265,7 +269,7 @@ func (a *App) startProcess(ctx context.Context) (*tool.AppProcess, error) {
 	return tool.StartApp(ctx, a.Name, a.launch, a.set.o.Tools, func(pid int) {
 		watching.Go(func() {
 			for active := time.Now(); retry.Sleep(ctx, limit/20); {
-				if kind.IsActive(pid) {
+				if busy, known := kind.Activity(pid); busy || !known {
 					active = time.Now()
 				} else if time.Since(active) > limit {
 					cancel(fmt.Errorf("%w: it has been idle for %s without an answer", tool.ErrNoApp, limit))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -72,6 +73,35 @@ func TestConcurrentCallsThatExceedThePipeArriveWhole(t *testing.T) {
 		})
 	}
 	calls.Wait()
+}
+
+func TestOnlyTheCallsThatConnectToAServerGetTimeForThat(t *testing.T) {
+	t.Parallel()
+	tools := []string{`{"name":"bank.*"}`, `{"name":"bank-tools"}`, `{"name":"shop.*"}`, `{"name":"garden-tools"}`}
+	h := start(t, source("v1", tools...), settings{calls: node.Calls{Timeout: time.Millisecond}})
+	wantConnecting := func(want ...string) {
+		t.Helper()
+		for _, name := range []string{"bank.pay", "bank-tools", "shop.buy", "garden-tools"} {
+			bound, err := h.set.Bind(t.Context(), name, nil)
+			h.must(err)
+			extra := bound.(interface{ StartTime() time.Duration }).StartTime()
+			bound.(interface{ Release() }).Release()
+			if extra > 0 != slices.Contains(want, name) {
+				t.Errorf("%s gets a further %s", name, extra)
+			}
+		}
+	}
+
+	h.call("down", "bank-tools", `{"fail":"unavailable"}`)
+	h.await("down", query.CallDone, "unavailable")
+	wantConnecting("bank.pay", "bank-tools", "shop.buy")
+
+	h.call("up", "bank-tools", `{}`)
+	h.awaitResult("up", `"v1"`)
+	wantConnecting("shop.buy")
+
+	h.mustReload()
+	wantConnecting("bank.pay", "bank-tools", "shop.buy")
 }
 
 func TestEnvironmentOfAnApp(t *testing.T) {

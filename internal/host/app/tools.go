@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
+	"time"
 
 	"postrider/agent"
 	"postrider/internal/host/tool"
@@ -115,7 +117,7 @@ func (s *Set) bindProcess(ctx context.Context, name string, unattended func() bo
 			continue
 		}
 		if err = g.process.CheckAlive(ctx); err == nil {
-			return &boundTool{set: s, process: g.process, tool: t}, nil
+			return &boundTool{set: s, process: g.process, tool: t, server: g.serverOf(name), reached: g.reached}, nil
 		}
 
 		g.process.Release()
@@ -127,6 +129,19 @@ func (s *Set) bindProcess(ctx context.Context, name string, unattended func() bo
 		}
 	}
 	return nil, err
+}
+
+// serverOf returns the MCP server to which the app forwards the calls of a tool, or "".
+func (g generation) serverOf(name string) string {
+	server, _, found := strings.Cut(name, ".")
+	if !found {
+		server, found = strings.CutSuffix(name, "-tools")
+	}
+
+	if !found || g.exactTool(server+".*") == nil {
+		return ""
+	}
+	return server
 }
 
 // locate returns the app whose current tool process declares a tool, or nil.
@@ -209,6 +224,22 @@ type boundTool struct {
 	process *tool.AppProcess
 	tool    *Tool
 	endTurn func()
+
+	server  string    // see generation.serverOf
+	reached *sync.Map // of the generation
+}
+
+// serverStartTime is how long the SDKs wait for an MCP server before they fail a call that they have not sent.
+const serverStartTime = 30 * time.Second
+
+// StartTime returns the time that the call gets in addition to its timeout. A process connects to an MCP server within
+// its first call. If that call timed out, it would be uncertain without having been sent. For an unattended agent, the
+// process would also be stopped, so the server could never finish its start.
+func (b *boundTool) StartTime() time.Duration {
+	if _, reached := b.reached.Load(b.server); reached || b.server == "" {
+		return 0
+	}
+	return serverStartTime
 }
 
 // Declared returns what the process has declared about the function.
@@ -238,10 +269,25 @@ type loader = func() (result, structured json.RawMessage, err error)
 func (b *boundTool) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
 	kept, ok := b.set.results.LoadAndDelete(r.Key)
 	if !ok {
-		return b.process.CallDeferred(ctx, r)
+		return b.perform(ctx, r)
 	}
 
 	b.set.log.Info("a function succeeded while its retry waited; using that result", "tool", r.Tool, "call", r.Key)
 	result := kept.(json.RawMessage)
 	return len(result), func() (_, _ json.RawMessage, _ error) { return result, nil, nil }, nil
+}
+
+// perform sends a call to the process, and notes if it has reached its MCP server.
+func (b *boundTool) perform(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
+	size, load, err := b.process.CallDeferred(ctx, r)
+	if err != nil || b.server == "" {
+		return size, load, err
+	}
+
+	return size, func() (result, structured json.RawMessage, err error) {
+		if result, structured, err = load(); err == nil {
+			b.reached.Store(b.server, true)
+		}
+		return result, structured, err
+	}, nil
 }

@@ -17,7 +17,7 @@ type need struct {
 	function bool // it has no input, and so may execute a function of ctx.run
 	resident bool // the process becomes the resident one
 
-	patience time.Duration // after which it leaves the queue and starts its own process; 0: the timeout of a step
+	patience time.Duration // after which it leaves the queue and starts its own process; 0: the timeout of a start
 	place    *waiter       // set by acquire; nil: it is not in the queue
 }
 
@@ -48,7 +48,7 @@ func (e *Exec) acquire(ctx context.Context, mayForce bool, n need) (*process, er
 		}
 
 		// Otherwise imports that hang would time out one after another, and use up the deadlines of the last steps.
-		if n.place != nil && time.Since(n.place.since) >= cmp.Or(n.patience, e.o.StepTimeout) {
+		if n.place != nil && time.Since(n.place.since) >= cmp.Or(n.patience, e.startTimeout) {
 			e.leaveQueue(n.place)
 			n.place = nil
 		}

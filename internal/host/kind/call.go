@@ -27,6 +27,9 @@ type call struct {
 // Python's. If that line was only debug output, the real reply follows at once.
 const notJSONGrace = 2 * time.Second
 
+// readPoll is how often a call looks whether a new process has read its request.
+const readPoll = 20 * time.Millisecond
+
 // textLine is a line of plain text, quoted for an error.
 type textLine struct {
 	quoted string
@@ -132,16 +135,24 @@ func (p *process) invoke(ctx context.Context, step *agent.Step, frame []byte, ti
 	<-c.wrote // if it was unfinished, the pipe is closed by now
 
 	// The protocol has no greeting, so a failed start shows only as a first request that is still in the pipe.
-	a.unread = a.fault != nil && !p.served && p.child.Unread == int64(written)
-	p.served = true
+	if a.fault != nil && !p.served && p.child.Unread == int64(written) {
+		a.unread = true
+	}
+	p.served, p.startTimeout = true, 0
 	return a
 }
 
 // await waits until the reply has arrived and the request is fully written. An unwritten remainder would corrupt the
-// next request.
+// next request. In a new process, the timeout begins when the request has left the pipe.
 func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, timeout time.Duration) result {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
+
+	var starting <-chan time.Time
+	if p.startTimeout > 0 {
+		starting = time.Tick(readPoll)
+		timer.Reset(p.startTimeout)
+	}
 
 	var got *result
 	sawHeartbeat := false
@@ -156,8 +167,13 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 			got = &a
 		case <-wrote:
 			wrote = nil
+		case <-starting:
+			if !p.child.HasInput() {
+				starting = nil
+				timer.Reset(timeout)
+			}
 		case <-c.heartbeat:
-			sawHeartbeat, notJSONTimeout = true, nil
+			sawHeartbeat, notJSONTimeout, starting = true, nil, nil
 			timer.Reset(timeout)
 		case notJSON = <-c.notJSON:
 			notJSONTimeout = time.After(notJSONGrace)
@@ -167,6 +183,10 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 					"print it with json.dumps or JSON.stringify", errProtocol, notJSON)}
 			}
 		case <-timer.C:
+			if starting != nil {
+				err := fmt.Errorf("the new process has not read its first request within %v", p.startTimeout)
+				return result{fault: c.withText(err), unread: true}
+			}
 			return result{fault: c.timedOut(fmt.Errorf("%w or heartbeat for %v (log lines do not count)",
 				errcode.ErrNoReply, timeout))}
 		case <-ctx.Done():

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	checkTimeout = 15 * time.Second // or StepTimeout, if that is shorter
+	checkTimeout = 15 * time.Second // without a reply or heartbeat; StepTimeout, if that is shorter
 
 	// checkGrace is how long a check may go on after its context has ended. Interrupting it kills the process, which may
 	// be the last one with the running code.
@@ -64,7 +64,11 @@ func (e *Exec) check(ctx context.Context, p *process, step agent.Step) result {
 	if p.served || p.completed || p.candidate { // otherwise it is still starting
 		timeout = min(timeout, checkTimeout)
 	}
-	lenient, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // heartbeats do not extend it
+
+	// This leaves time for a start, or for the replay of a long journal. Heartbeats do not extend it.
+	limit := e.startTimeout + timeout
+	lenient, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), limit,
+		fmt.Errorf("the check has not ended within %v", limit))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(checkGrace, cancel) })()
 

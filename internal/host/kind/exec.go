@@ -25,7 +25,10 @@ const maxFrame = 32 << 20
 // state would keep the garbage collector busy.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-const defaultStepTimeout = 60 * time.Second
+const (
+	defaultStepTimeout = 60 * time.Second
+	minStartTimeout    = time.Minute
+)
 
 // ExecOptions configures an Exec or an HTTP. The zero value works.
 type ExecOptions struct {
@@ -40,6 +43,10 @@ type ExecOptions struct {
 	Headers endpoint.HeaderRules // for an HTTP
 }
 
+// StartTimeout returns the time that a new process has to load its code. StepTimeout begins only after that, because
+// otherwise a short one would kill each process of a slow machine in its imports.
+func (o ExecOptions) StartTimeout() time.Duration { return max(o.StepTimeout, minStartTimeout) }
+
 // Exec hosts an agent of kind exec. It runs the agent's command with sh -c and exchanges JSON lines with the child
 // processes over stdin and stdout.
 //
@@ -51,6 +58,7 @@ type Exec struct {
 	source        string // the command without secrets
 	ofApp         bool
 	o             ExecOptions
+	startTimeout  time.Duration // see ExecOptions.StartTimeout
 	log           *slog.Logger
 	baseProcs     int   // the size of the pool before it grows
 	memory        int64 // of the machine or cgroup, in bytes; 0: unknown
@@ -116,6 +124,7 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 		closing:   make(chan struct{}),
 		live:      make(map[*process]struct{}),
 
+		startTimeout: o.StartTimeout(),
 		queue:        queue{wasSlow: map[string]bool{}},
 		residentTurn: make(chan struct{}, 1),
 	}

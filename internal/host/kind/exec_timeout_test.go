@@ -49,11 +49,12 @@ func TestARetryAfterSilenceSucceeds(t *testing.T) {
 
 func TestProcessThatNeverReadsTimesOut(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, odd("deaf"), ExecOptions{StepTimeout: 20 * time.Millisecond})
+	h := newHost(t, odd("deaf"), ExecOptions{})
+	h.startTimeout = 20 * time.Millisecond
 	s := step("x")
 	s.State = json.RawMessage(`"` + strings.Repeat("s", 1<<20) + `"`) // more than a pipe holds
 	_, err := h.Step(t.Context(), s)
-	checkError(t, err, "no reply or heartbeat for 20ms")
+	checkError(t, err, "has not read its first request within 20ms")
 }
 
 func TestAStoppedProcessIsKilled(t *testing.T) {

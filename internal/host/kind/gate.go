@@ -124,8 +124,9 @@ func (e *Exec) confirm(ctx context.Context, p *process, mayForce bool) result {
 		return result{}
 	}
 
+	// The answer is part of the start, because a wrapper such as docker run reads the request before the program does.
 	probe := Probe(name)
-	if a := p.invoke(ctx, &probe, appendFrame(nil, probe, false), e.o.StepTimeout); a.fault != nil {
+	if a := p.invoke(ctx, &probe, appendFrame(nil, probe, false), e.startTimeout); a.fault != nil {
 		return a
 	}
 	p.served, p.completed = false, true // if it exits in its first step, that step is to blame

@@ -27,6 +27,10 @@ type process struct {
 	usage  usage
 	kept   keptRun // belongs to the step in flight; Exec.mu guards it while the process is idle
 
+	// startTimeout is the time that the process has to read its first request, and 0 after that request. It is accessed
+	// like served.
+	startTimeout time.Duration
+
 	startedAt time.Time
 	version   int  // of the agent's code when the process started; see watcher
 	completed bool // a step has succeeded; accessed like served
@@ -67,7 +71,7 @@ type process struct {
 func (e *Exec) startProcess() (*process, error) {
 	log, crashes := e.o.Logger.With("component", "exec"), &e.crashes
 	p := &process{log: log.With("agent", e.name), stepLog: log, crashes: crashes, hints: &e.hints, importing: e.ofApp}
-	p.cancelGrace, p.wakes.byRun = e.cancelGrace, map[string]wake{}
+	p.cancelGrace, p.wakes.byRun, p.startTimeout = e.cancelGrace, map[string]wake{}, e.startTimeout
 	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
 
 	child, err := subprocess.Start(subprocess.ShellCommand(e.command), subprocess.Options{

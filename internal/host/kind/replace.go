@@ -206,7 +206,7 @@ func (p *process) awaitStart(ctx context.Context) error {
 		case <-tick.C:
 		}
 
-		if IsActive(p.child.PID) {
+		if busy, _ := Activity(p.child.PID); busy {
 			active = time.Now()
 		}
 		if err := p.startFault(ctx); err != nil {

@@ -77,8 +77,9 @@ func ProgramName(command string) string {
 	return "app"
 }
 
-// IsActive reports whether a process group computes or waits for the disk. It is always false except on Linux.
-func IsActive(group int) bool {
-	active, _ := inspectGroups(map[int]*process{group: {}})
-	return active[group]
+// Activity reports whether a process group computes or waits for the disk. That is known only on Linux.
+func Activity(group int) (active, known bool) {
+	groups, _ := inspectGroups(map[int]*process{group: {}})
+	active, known = groups[group]
+	return active, known
 }

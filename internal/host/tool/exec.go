@@ -118,6 +118,11 @@ func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Write
 		}
 	}()
 
+	if ctx.Err() != nil { // a slow disk has delayed the record, and the program is still behind its gate
+		c.Kill(ctx)
+		return nil, outage(fmt.Errorf("start the program: %w", context.Cause(ctx)))
+	}
+
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	writer.Go(func() {

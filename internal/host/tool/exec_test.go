@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"postrider/agent"
 	"postrider/internal/test/testkit"
@@ -40,6 +41,30 @@ func TestExecOutcomes(t *testing.T) {
 		if len(got) > 2*maxExcerpt {
 			t.Errorf("%s: the outcome has %d bytes", command, len(got))
 		}
+	}
+}
+
+// expiringContext ends while a call records its process group, which asks for the deadline.
+type expiringContext struct {
+	context.Context
+	expire context.CancelFunc
+}
+
+func (c expiringContext) Deadline() (time.Time, bool) {
+	c.expire()
+	return c.Context.Deadline()
+}
+
+func TestCallThatTimesOutBeforeItsProgramRunsIsNotUncertain(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	tool := load(t, Options{Dir: dir, Specs: []string{"t=exec:touch '" + dir + "/acted'"}})
+	ctx, expire := context.WithCancel(t.Context())
+	defer expire()
+
+	expect(t, outcome(tool.Call(expiringContext{ctx, expire}, request("t", "{}"))), "outage: ~start the program~")
+	if _, err := os.Stat(filepath.Join(dir, "acted")); err == nil {
+		t.Error("the program has run")
 	}
 }
 

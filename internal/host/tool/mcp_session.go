@@ -74,8 +74,14 @@ func (c *session) run(previous *session) {
 	if previous != nil && s.httpClient == nil {
 		<-previous.released // the old process may hold a lock or a port
 	}
-	ctx, cancel := context.WithTimeoutCause(s.ctx, startTimeout, fmt.Errorf("no answer within %v", startTimeout))
-	defer cancel()
+
+	ctx := s.ctx
+	if s.app == nil { // the caller of StartApp limits an app's start
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("no answer within %v", startTimeout))
+		defer cancel()
+	}
+
 	l, err := c.connect(ctx, cmp.Or(s.protocolVersion, handshakeVersion))
 	if refusedHandshake(err) && s.app == nil && s.protocolVersion == "" {
 		l, err = c.connect(ctx, "")

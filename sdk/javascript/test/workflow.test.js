@@ -103,6 +103,30 @@ test("run sends heartbeats", async () => {
   assert.match(await programs.get(app).step(request("w", { state }), () => beat("alive")), /"data":"alive"/);
 });
 
+test("only a slow replay sends heartbeats", async (t) => {
+  let [now, msPerEntry] = [0, 0];
+  t.mock.method(performance, "now", () => now);
+  const app = appWith(async (ctx) => {
+    for (;;) {
+      now += msPerEntry;
+      await ctx.receive("go");
+    }
+  });
+
+  let { state } = await step(app, "w", { input: START });
+  for (let i = 0; i < 3; i++) ({ state } = await step(app, "w", { state, input: { ...START, type: "go" } }));
+
+  for (const replay of [undefined, "check"]) {
+    const beats = [];
+    for (msPerEntry of [0, 125, 1000]) {
+      const heartbeat = t.mock.fn();
+      await programs.get(app).step(request("w", { state, replay }), heartbeat);
+      beats.push(heartbeat.mock.callCount());
+    }
+    assert.deepEqual(beats, [0, 2, 4]);
+  }
+});
+
 test("Promise.all and Promise.race replay in the order of the journal", async () => {
   const workflow = async (ctx, _, { act }) => {
     const order = [];

@@ -4,6 +4,7 @@ import logging
 import threading
 from dataclasses import dataclass
 
+import pytest
 import shop
 from conftest import Shop, app_of, step
 
@@ -53,6 +54,28 @@ def test_run_sends_heartbeats(monkeypatch):
     request = {"id": "i", "tenant": "t", "run": "r", "agent": "flow", "step": 2, "now": "", "input": None}
     request["state"] = step(app, "flow", None, {"type": "start", "data": None})["state"]
     assert app._program.agents["flow"].step(request, beat.set)["state"].parse()["next"]["data"] is True
+
+
+@pytest.mark.parametrize("replay", [None, "check"])
+def test_only_a_slow_replay_sends_heartbeats(monkeypatch, replay):
+    now, seconds_per_entry = 0, 0
+    monkeypatch.setattr(_output, "monotonic", lambda: now)
+
+    async def flow(ctx):
+        nonlocal now
+        while True:
+            now += seconds_per_entry
+            await ctx.receive("go")
+
+    app, state = app_of(flow), None
+    for type in ["start", "go", "go", "go"]:
+        state = step(app, "flow", state, {"type": type, "data": None})["state"]
+    request = {"id": "i", "tenant": "t", "run": "r", "agent": "flow", "step": 5, "now": "", "input": None}
+
+    for seconds_per_entry, expected in [(0, 0), (0.125, 2), (1, 4)]:
+        beats = []
+        app._program.agents["flow"].step({**request, "state": state, "replay": replay}, lambda: beats.append(1))
+        assert len(beats) == expected, seconds_per_entry
 
 
 def test_a_replay_prints_and_logs_nothing(capsys, caplog):

@@ -92,7 +92,7 @@ export class WorkflowAgent {
     }
 
     watchSideEffects();
-    if (request.replay) return await new Step(this, request).check().then(() => ({}));
+    if (request.replay) return await new Step(this, request).check(heartbeat).then(() => ({}));
 
     let repeated = false;
     const kept = slot?.resume(request);

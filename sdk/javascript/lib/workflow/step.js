@@ -34,6 +34,8 @@ export class Step {
   /** @type {Set<string>} */
   #sideEffects = new Set();
   #resumed = false;
+  /** @type {() => void} Restarts the timeout of the current request. */
+  #heartbeat = () => {};
   /** The step has been taken before, and has printed its output then. */
   repeated = false;
   /** @type {import("./jobs.js").Jobs | undefined} Set if the functions of ctx.run overlap. */
@@ -113,8 +115,12 @@ export class Step {
     return cancel ? cancellationText(cancel.reason) : undefined;
   }
 
-  /** Throws if the code cannot continue the run. */
-  async check() {
+  /**
+   * Throws if the code cannot continue the run.
+   * @param {() => void} heartbeat
+   */
+  async check(heartbeat) {
+    this.#heartbeat = heartbeat;
     await this.#traced((step) => step.#replay());
     if (this.lifecycle.ending) return;
 
@@ -132,6 +138,7 @@ export class Step {
    * @returns {Promise<json.Fields>}
    */
   async take(heartbeat, refused = false) {
+    this.#heartbeat = heartbeat;
     await this.#traced(async (step) => {
       await step.#replay();
       await step.#applyInput(refused);
@@ -142,7 +149,7 @@ export class Step {
 
     // A step with an input could become a dead letter if a function fails, and effects should not wait for one.
     this.mayExecute = this.request.input === null && Object.keys(this.reply.fields).length === 0;
-    if (this.mayExecute && !this.jobs) await this.#executeRun(heartbeat);
+    if (this.mayExecute && !this.jobs) await this.#executeRun();
 
     execution.gathers.afterStep();
     return this.#conclude();
@@ -179,6 +186,7 @@ export class Step {
       // The code has started no I/O, so repeating it is as harmless as a replay.
       const traced = new Step(this.agent, this.request);
       traced.scheduler.tracing = true;
+      traced.#heartbeat = this.#heartbeat;
       await traced.#execute(() => body(traced));
       throw error;
     }
@@ -211,10 +219,19 @@ export class Step {
   async #replay() {
     const { journal, scheduler } = this;
     this.reply.enabled = false;
+
+    let lastBeat = performance.now();
     for (const entry of journal.entries.slice(journal.first)) {
       await this.lifecycle.apply(entry, false);
       if (journal.expected !== undefined) throw journal.mismatch(scheduler.waitingAt(), "waits");
+
+      // A long replay times out only if it hangs in one entry. No timer fires during it.
+      if (performance.now() - lastBeat >= HEARTBEAT_MS) {
+        lastBeat = performance.now();
+        within({}, this.#heartbeat);
+      }
     }
+
     this.execution.fingerprints.check(this.agent.fn);
     this.execution.signatures.release();
   }
@@ -328,6 +345,7 @@ export class Step {
    */
   async tryOut(body) {
     const step = new Step(this.agent, { ...this.request, state: json.copy(this.journal.state({})) });
+    step.#heartbeat = this.#heartbeat;
     await step.#execute(() => step.#replay().then(() => body(step.lifecycle))).catch(() => {});
   }
 
@@ -351,17 +369,14 @@ export class Step {
     if (length === WARN_ENTRIES) execution.warn("workflow.long_journal", { entries: length, limit: MAX_ENTRIES });
   }
 
-  /**
-   * Executes the oldest open ctx.run. The workflow sees the result in the next step, after it is committed.
-   * @param {() => void} heartbeat
-   */
-  async #executeRun(heartbeat) {
+  /** Executes the oldest open ctx.run. The workflow sees the result in the next step, after it is committed. */
+  async #executeRun() {
     const id = this.execution.find("run");
     if (id === undefined) return;
 
     const task = this.task(id);
     const instances = isPlain(task.args) ? undefined : json.canonicalText(task.args);
-    const timer = setInterval(heartbeat, HEARTBEAT_MS);
+    const timer = setInterval(this.#heartbeat, HEARTBEAT_MS);
     try {
       this.journal.next = await execute(task, task.scope);
     } finally {

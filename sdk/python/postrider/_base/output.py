@@ -7,13 +7,16 @@ import contextvars
 import functools
 import sys
 import threading
-from collections.abc import Iterator
-from typing import Any, Callable
+from collections.abc import Iterable, Iterator
+from time import monotonic
+from typing import Any, Callable, TypeVar
 
 from . import debugger as _debugger
 
 _HEARTBEAT_SECONDS = 0.25
 _MAX_LINE = 4096  # the node logs no more
+
+_T = TypeVar("_T")
 
 _jobs: set[_Lines] = set()  # those in flight
 _job: contextvars.ContextVar[_Lines | None] = contextvars.ContextVar("postrider.output", default=None)
@@ -154,3 +157,13 @@ class _Heartbeats:
 
 
 heartbeats = _Heartbeats()
+
+
+def with_heartbeats(items: Iterable[_T], heartbeat: Callable[[], None]) -> Iterator[_T]:
+    """Sends heartbeats between the items of a slow loop. So the loop times out only if it hangs in one item."""
+    last = monotonic()
+    for item in items:
+        yield item
+        if (now := monotonic()) - last >= _HEARTBEAT_SECONDS:
+            last = now
+            heartbeat()

@@ -195,7 +195,7 @@ class Step:
         if entries := self.journal.entries[self._applied :]:
             self.execution.fingerprints.expect(entries)
             with _output.muted(), _warnings.quiet(), self.execution:
-                for entry in entries:
+                for entry in _output.with_heartbeats(entries, self.heartbeat):
                     self._apply(entry, live=False)
                     if self.journal.expected is not None:
                         raise self.journal.mismatch(self.execution.scheduler.waiting_at() or self.agent.name, "waits")
