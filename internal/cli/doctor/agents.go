@@ -54,6 +54,9 @@ func dryRunAgent(ctx context.Context, d Options, spec string) (*executor.Dry, er
 		err = cmdkit.WithHint(err, "check that the service is running at this address; a node would wait for it")
 	} else if errors.Is(err, kind.ErrNoReply) {
 		err = cmdkit.WithHint(err, "for a slow agent, raise --step-timeout")
+	} else if errors.Is(err, kind.ErrNoStart) {
+		err = cmdkit.WithHint(err, "an agent reads its requests from stdin; "+
+			"if it needs longer to start, set --step-timeout to more than that limit")
 	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmdkit.ShutdownTimeout/2)

@@ -39,6 +39,9 @@ type textLine struct {
 // ErrNoReply is wrapped by the error of a step whose process did not reply in time.
 var ErrNoReply = errors.New("end the reply with a newline and flush stdout, in Python with print(reply, flush=True)")
 
+// ErrNoStart is wrapped by the error of a step whose process did not start in time.
+var ErrNoStart = errors.New("the new process has not read its first request")
+
 // timedOut adds the likely causes to the error of a call that got no reply in time.
 func (c *call) timedOut(err error) error {
 	if other := c.staleID.Load(); other != nil {
@@ -184,7 +187,7 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 			}
 		case <-timer.C:
 			if starting != nil {
-				err := fmt.Errorf("the new process has not read its first request within %v", p.startTimeout)
+				err := fmt.Errorf("%w within %v", ErrNoStart, p.startTimeout)
 				return result{fault: c.withText(err), unread: true}
 			}
 			return result{fault: c.timedOut(fmt.Errorf("%w or heartbeat for %v (log lines do not count)",

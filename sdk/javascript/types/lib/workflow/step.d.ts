@@ -38,8 +38,11 @@ export class Step {
     get starts(): boolean;
     /** The error of a run that has been cancelled. */
     get cancellation(): string | undefined;
-    /** Throws if the code cannot continue the run. */
-    check(): Promise<void>;
+    /**
+     * Throws if the code cannot continue the run.
+     * @param {() => void} heartbeat
+     */
+    check(heartbeat: () => void): Promise<void>;
     /**
      * @param {() => void} heartbeat
      * @param {boolean} [refused] The node has refused the undo whose turn it is.
