@@ -3,6 +3,7 @@ import contextlib
 import logging
 import threading
 from dataclasses import dataclass
+from unittest.mock import Mock
 
 import pytest
 import shop
@@ -73,9 +74,9 @@ def test_only_a_slow_replay_sends_heartbeats(monkeypatch, replay):
     request = {"id": "i", "tenant": "t", "run": "r", "agent": "flow", "step": 5, "now": "", "input": None}
 
     for seconds_per_entry, expected in [(0, 0), (0.125, 2), (1, 4)]:
-        beats = []
-        app._program.agents["flow"].step({**request, "state": state, "replay": replay}, lambda: beats.append(1))
-        assert len(beats) == expected, seconds_per_entry
+        heartbeat = Mock()
+        app._program.agents["flow"].step({**request, "state": state, "replay": replay}, heartbeat)
+        assert heartbeat.call_count == expected, seconds_per_entry
 
 
 def test_a_replay_prints_and_logs_nothing(capsys, caplog):
