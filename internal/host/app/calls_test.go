@@ -78,7 +78,7 @@ func TestConcurrentCallsThatExceedThePipeArriveWhole(t *testing.T) {
 func TestOnlyTheCallsThatConnectToAServerGetTimeForThat(t *testing.T) {
 	t.Parallel()
 	tools := []string{`{"name":"bank.*"}`, `{"name":"bank-tools"}`, `{"name":"shop.*"}`, `{"name":"garden-tools"}`}
-	h := start(t, source("v1", tools...), settings{calls: node.Calls{Timeout: time.Millisecond}})
+	h := start(t, source("v1", tools...), settings{calls: shortTimeout})
 	wantConnecting := func(want ...string) {
 		t.Helper()
 		for _, name := range []string{"bank.pay", "bank-tools", "shop.buy", "garden-tools"} {
@@ -96,7 +96,11 @@ func TestOnlyTheCallsThatConnectToAServerGetTimeForThat(t *testing.T) {
 	h.await("down", query.CallDone, "unavailable")
 	wantConnecting("bank.pay", "bank-tools", "shop.buy")
 
-	h.call("up", "bank-tools", `{}`)
+	h.call("up", "bank-tools", `{"wait":"go"}`)
+	h.await("up", query.CallStarted, "")
+	h.call("later", "garden-tools", `{"wait":"go"}`)
+	h.await("later", query.CallUncertain, "timeout")
+	h.write("go", "")
 	h.awaitResult("up", `"v1"`)
 	wantConnecting("shop.buy")
 
