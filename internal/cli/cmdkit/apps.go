@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"postrider/internal/host/app"
@@ -29,6 +30,9 @@ func OpenApps(ctx context.Context, commands []string, o app.Options) (*app.Set, 
 	case errors.Is(err, tool.ErrNoApp):
 		return nil, WithHint(&UsageError{err}, "an app ends with a call of app.main(); see docs/reference/apps.md")
 	case errors.Is(err, app.ErrSlowStart):
+		if runtime.GOOS != "linux" { // the program may have been idle, as one that is not an app is
+			err = &UsageError{err}
+		}
 		return nil, WithHint(err, "an app ends with a call of app.main(); "+
 			"if it needs longer to start, set --step-timeout to more than that limit")
 	case failedStart && missingSDK.MatchString(err.Error()):

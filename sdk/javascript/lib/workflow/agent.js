@@ -3,7 +3,7 @@
 import { askerOf } from "../agents/effects.js";
 import { readTriggers } from "../agents/subscription.js";
 import { wasRefused } from "../base/codes.js";
-import { Diverged, Misled, Refused, RunFailed, StepError, Stuck, detail, log, summary } from "../base/errors.js";
+import { Diverged, Misled, Refused, RunFailed, StepError, Stuck, detail, log, readable, summary } from "../base/errors.js";
 import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { MAX_STATE } from "../base/limits.js";
@@ -169,11 +169,12 @@ async function stepOrAbort(step, heartbeat) {
 /**
  * Replaces a failed step with one that keeps the given effects, and begins to finish the leftover.
  * @param {Step} failed
- * @param {unknown} error
+ * @param {unknown} thrown
  * @param {import("./journal.js").Leftover} leftover
  */
-function abort(failed, error, leftover, { effects = {}, singly = false, inputApplied = false }) {
+function abort(failed, thrown, leftover, { effects = {}, singly = false, inputApplied = false }) {
   const { request, cancellation } = failed;
+  const error = readable(thrown);
   if (!(error instanceof StepError)) log(detail(error).trimEnd());
 
   const entry = json.withoutEmpty({
