@@ -18,19 +18,12 @@ import (
 	"syscall"
 	"time"
 
-	"postrider/executor"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
 // ErrSameDisk means that the directory is on the database's file system, and that Options forbids this.
 var ErrSameDisk = errors.New("is on the database's own file system")
-
-// ErrNoRoom means that the backup would leave the node too little space for inputs.
-var ErrNoRoom = errors.New("the backup would leave too little space on the node's disk")
-
-// minRoom is the space that a backup leaves to a node that has no reserve.
-const minRoom = 4 << 20
 
 // Options configures Rotate.
 type Options struct {
@@ -39,6 +32,9 @@ type Options struct {
 
 	// Backup writes and verifies a backup.
 	Backup func(ctx context.Context, file string) (sqlite.BackupInfo, error)
+
+	// Verify fails if a record of the database or backup at path is damaged.
+	Verify func(ctx context.Context, path string) error
 
 	Store sqlite.Options // for reading the database
 }
@@ -50,62 +46,101 @@ type Rotated struct {
 	Deleted []string
 }
 
-// Rotate writes a backup of the database into dir, and then deletes its oldest backups.
-func Rotate(ctx context.Context, db, dir string, o Options) (r Rotated, err error) {
-	prefix, err := prepare(ctx, db, dir, o)
-	if err != nil {
-		return r, err
-	}
-	earlier, err := list(dir, prefix)
-	if err != nil {
-		return r, err
-	}
-
-	number := int64(1)
-	if len(earlier) > 0 {
-		number += earlier[len(earlier)-1].number
-	}
-	r.File = filepath.Join(dir, fmt.Sprintf("%s%06d-%s.backup", prefix, number, time.Now().UTC().Format(timeLayout)))
-	if r.BackupInfo, err = o.Backup(ctx, r.File); err != nil {
-		return r, err
-	}
-
-	for _, old := range earlier[:max(len(earlier)+1-o.Keep, 0)] {
-		if err := os.Remove(old.path); err != nil {
-			return r, fmt.Errorf("%s is written, but an old backup cannot be deleted: %w", r.File, err)
-		}
-		r.Deleted = append(r.Deleted, old.path)
-	}
-	return r, nil
-}
-
-// prepare checks that dir can take a backup, and returns the start of the names of the database's backups.
-func prepare(ctx context.Context, db, dir string, o Options) (prefix string, err error) {
+// Rotate writes a backup of the database into dir, and then deletes its oldest backups. If room is lacking, it deletes
+// all but o.Keep backups first, provided that the database and the newest backup are intact. Lack of room is a
+// *RoomError. Rotated.Deleted is also valid after an error.
+func Rotate(ctx context.Context, db, dir string, o Options) (_ Rotated, err error) {
 	o.Store.ReadOnly = true
 	store, err := sqlite.Open(ctx, db, sqlite.NodeSchema("", db), o.Store)
 	if err != nil {
-		return "", err
+		return Rotated{}, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 
-	node, err := sqlite.ReadNode(ctx, store)
-	if err != nil {
-		return "", err
-	}
-	prefix = node.Name + "-" + record.DatabaseID(node.ClientID)[:8] + "-"
-
-	shared, err := sameFileSystem(store.Path(), dir)
-	if err != nil {
-		return "", err
-	}
-	if shared && !o.SameDisk {
-		return "", fmt.Errorf("%s %w", dir, ErrSameDisk)
+	r := rotation{o: o, store: store, dir: dir}
+	if err := r.prepare(ctx); err != nil {
+		return Rotated{}, err
 	}
 
-	if err := sqlite.RemovePartialBackups(dir, prefix); err != nil || !shared {
-		return prefix, err
+	err = r.write(ctx)
+	if lacksRoom(err) && len(r.earlier) > o.Keep {
+		if err := r.makeRoom(ctx, err); err != nil {
+			return r.Rotated, err
+		}
+		err = r.write(ctx)
 	}
-	return prefix, checkRoom(ctx, store)
+	if lacksRoom(err) {
+		return r.Rotated, r.roomError(ctx, err)
+	}
+	if err != nil {
+		return r.Rotated, err
+	}
+
+	if err := r.deleteAllBut(o.Keep - 1); err != nil {
+		return r.Rotated, fmt.Errorf("%s is written, but %w", r.File, err)
+	}
+	return r.Rotated, nil
+}
+
+// rotation is the state of one call of Rotate.
+type rotation struct {
+	Rotated
+	o     Options
+	store *sqlite.Store
+	dir   string
+
+	prefix  string   // starts the names of the database's backups
+	shared  bool     // dir is on the database's file system
+	earlier []backup // from the oldest to the newest
+}
+
+// prepare checks that the directory can take a backup, and finds the earlier ones.
+func (r *rotation) prepare(ctx context.Context) error {
+	node, err := sqlite.ReadNode(ctx, r.store)
+	if err != nil {
+		return err
+	}
+	r.prefix = node.Name + "-" + record.DatabaseID(node.ClientID)[:8] + "-"
+
+	if r.shared, err = sameFileSystem(r.store.Path(), r.dir); err != nil {
+		return err
+	}
+	if r.shared && !r.o.SameDisk {
+		return fmt.Errorf("%s %w", r.dir, ErrSameDisk)
+	}
+
+	if err := sqlite.RemovePartialBackups(r.dir, r.prefix); err != nil {
+		return err
+	}
+	r.earlier, err = list(r.dir, r.prefix)
+	return err
+}
+
+// write writes the next backup.
+func (r *rotation) write(ctx context.Context) (err error) {
+	if err := r.checkRoom(ctx); err != nil {
+		return err
+	}
+
+	number := int64(1)
+	if len(r.earlier) > 0 {
+		number += r.earlier[len(r.earlier)-1].number
+	}
+	r.File = filepath.Join(r.dir, fmt.Sprintf("%s%06d-%s.backup", r.prefix, number, time.Now().UTC().Format(timeLayout)))
+	r.BackupInfo, err = r.o.Backup(ctx, r.File)
+	return err
+}
+
+// deleteAllBut deletes the earlier backups, except for the newest n.
+func (r *rotation) deleteAllBut(n int) error {
+	for ; len(r.earlier) > n; r.earlier = r.earlier[1:] {
+		path := r.earlier[0].path
+		if err := os.Remove(path); err != nil {
+			return fmt.Errorf("an old backup cannot be deleted: %w", err)
+		}
+		r.Deleted = append(r.Deleted, path)
+	}
+	return nil
 }
 
 func sameFileSystem(a, b string) (bool, error) {
@@ -118,25 +153,6 @@ func sameFileSystem(a, b string) (bool, error) {
 		return false, err
 	}
 	return x.Sys().(*syscall.Stat_t).Dev == y.Sys().(*syscall.Stat_t).Dev, nil
-}
-
-// checkRoom fails unless twice the node's reserve stays free. Below that, its health warns that inputs will be refused.
-func checkRoom(ctx context.Context, store *sqlite.Store) error {
-	needed, minFree, err := sqlite.BackupNeeds(ctx, store)
-	if err != nil {
-		return err
-	}
-	free, size, err := store.Disk()
-	if err != nil {
-		return err
-	}
-
-	room := max(2*executor.Limits{MinFree: minFree}.Reserve(size), minRoom)
-	if free-float64(needed) < room {
-		return fmt.Errorf("%w: it needs %.1f MiB, %.1f MiB are free, and %.1f MiB must stay free for inputs",
-			ErrNoRoom, float64(needed)/(1<<20), free/(1<<20), room/(1<<20))
-	}
-	return nil
 }
 
 // timeLayout has no colons, which FAT forbids.

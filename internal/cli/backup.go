@@ -27,7 +27,9 @@ func (a *app) backupCommand() *cobra.Command {
 synced to disk before it gets its final name. An existing file is never overwritten (exit code 4).
 
 With --keep N, write a dated file into DIRECTORY, and then delete this database's backups there, except for the
-latest N. This form leaves the node enough disk space for inputs, and its failure shows in the node's health.
+latest N. The directory needs room for N + 1 backups. If room is lacking, surplus backups are deleted first, unless the
+database or the newest backup is damaged. This form leaves the node enough disk space for inputs, and its failure shows
+in the node's health.
 
 Do not copy the database in any other way while a process has it open. Do not start a node directly on a backup: run
 postrider restore first.
@@ -60,14 +62,14 @@ records, steps and pending work that are lost. A lost event becomes a mark. The 
 }
 
 // verifyRecords fails if a record of the database is damaged. SQLite's integrity check does not notice a changed byte.
-func (a *app) verifyRecords(ctx context.Context) error {
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true})
+func verifyRecords(ctx context.Context, path string) error {
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema("", path), sqlite.Options{ReadOnly: true})
 	if err != nil {
 		return err
 	}
 	damage, err := outbox.New(store, "").Verify(ctx)
 	if err = errors.Join(err, store.Close()); err == nil && len(damage) > 0 {
-		err = fmt.Errorf("%w: %w in %s: %s", sqlite.ErrForeign, sqlite.ErrDamaged, a.db, damage[0])
+		err = fmt.Errorf("%w: %w in %s: %s", sqlite.ErrForeign, sqlite.ErrDamaged, path, damage[0])
 	}
 	return err
 }
@@ -97,7 +99,7 @@ func (a *app) backup(ctx context.Context, file string) error {
 
 // writeBackup verifies the records, and then writes the file.
 func (a *app) writeBackup(ctx context.Context, file string) (sqlite.BackupInfo, error) {
-	if err := a.verifyRecords(ctx); err != nil {
+	if err := verifyRecords(ctx, a.db); err != nil {
 		return sqlite.BackupInfo{}, err
 	}
 

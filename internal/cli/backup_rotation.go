@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"strings"
@@ -74,16 +75,31 @@ func (a *app) writeRotated(ctx context.Context, r rotation) (out backups.Rotated
 		return out, cmdkit.Usagef("%s is not a directory, which --keep needs", r.dir)
 	}
 
-	out, err = backups.Rotate(ctx, a.db, r.dir, backups.Options{Keep: r.keep, SameDisk: r.sameDisk, Backup: a.writeBackup})
-	switch {
-	case errors.Is(err, backups.ErrSameDisk):
+	out, err = backups.Rotate(ctx, a.db, r.dir,
+		backups.Options{Keep: r.keep, SameDisk: r.sameDisk, Backup: a.writeBackup, Verify: verifyRecords})
+	if err != nil && len(out.Deleted) > 0 {
+		a.Log.Warn("old backups were deleted before the failure", "files", strings.Join(out.Deleted, ", "))
+	}
+
+	if errors.Is(err, backups.ErrSameDisk) {
 		return out, cmdkit.WithHint(err, "%s; to allow this disk, give --same-disk, or set POSTRIDER_BACKUP_SAME_DISK=true "+
 			"for the packaged timer", mountHint)
-	case errors.Is(err, backups.ErrNoRoom), sqlite.IsDiskFull(err):
-		return out, cmdkit.WithHint(err, "the directory needs room for %d backups; delete old ones, or use another disk",
-			r.keep+1)
+	}
+	if full, ok := errors.AsType[*backups.RoomError](err); ok && ctx.Err() == nil {
+		return out, cmdkit.WithHint(err, "%s", roomHint(full))
 	}
 	return out, a.explainBackupError(ctx, err)
+}
+
+func roomHint(full *backups.RoomError) string {
+	switch {
+	case full.Unusable != "":
+		return "check the drive; if " + full.Unusable + " is damaged, delete it and try again"
+	case full.Keep > 0:
+		return fmt.Sprintf("give --keep %d, which fits, or set POSTRIDER_BACKUP_KEEP=%[1]d for the packaged timer; "+
+			"to keep more, use a larger disk", full.Keep)
+	}
+	return "the directory needs room for at least 2 backups; free some space, or use a larger disk"
 }
 
 // reportBackupError makes the health of the database's node degraded.

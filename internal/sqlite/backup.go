@@ -2,13 +2,13 @@ package sqlite
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"postrider/internal/retry"
@@ -18,6 +18,9 @@ import (
 
 // ErrExists means that the backup's destination already exists. The existing file is not modified.
 var ErrExists = errors.New("file already exists")
+
+// ErrTooLarge means that the backup exceeds a limit on the size of one file, such as that of FAT32.
+var ErrTooLarge = errors.New("the backup exceeds the size limit for one file")
 
 // ErrSideFile means that a file name is reserved for one of an existing database's side files, such as its WAL.
 var ErrSideFile = errors.New("reserved file name")
@@ -57,7 +60,7 @@ type fileOps struct {
 // single self-contained file that can be read from read-only media.
 //
 // If progress is not nil, Backup calls it every second with the number of bytes written and the estimated total.
-// Backup can fail with ErrExists, ErrSideFile, ErrFull or any error of a read-only Open.
+// Backup can fail with ErrExists, ErrSideFile, ErrFull, ErrTooLarge or any error of a read-only Open.
 func Backup(ctx context.Context, path, to string, progress func(done, total int64)) (BackupInfo, error) {
 	return backup(ctx, path, to, progress, fileOps{sync: syncFile, link: os.Link})
 }
@@ -79,13 +82,13 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	if err != nil {
 		return BackupInfo{}, err
 	}
-	f, err := createPartialFile(dir, filepath.Base(to))
+	partial, err := createPartialBackup(dir, filepath.Base(to))
 	if err != nil {
 		return BackupInfo{}, fmt.Errorf("back up %s: %w", path, err)
 	}
-	defer f.Close()
-	part := f.Name()
-	defer func() { _ = os.Remove(part) }() // on success, the file has its final name by then
+	defer partial.remove() // on success, the copy has its final name by then
+
+	part := partial.path
 	stop := s.reportProgress(ctx, part, progress)
 	if d.copy == nil {
 		d.copy = copyDatabase
@@ -95,11 +98,11 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	if err == nil {
 		err = markBackup(ctx, s, part)
 	}
-	if err == nil {
+	if err = partial.explain(err); err == nil {
 		err = d.sync(part)
 	}
 	if err == nil {
-		dropCache(int(f.Fd())) // so that the check reads what the drive has stored
+		DropCache(part) // so that the check reads what the drive has stored
 		c, err = verifyCopy(ctx, part, schema)
 	}
 	if err == nil {
@@ -117,47 +120,6 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 		return BackupInfo{}, fmt.Errorf("back up %s: %w", path, err)
 	}
 	return c, nil
-}
-
-const partialSuffix = ".partial"
-
-// createPartialFile creates a hidden file with mode 0600 in dir, to which the backup called name is written. The file is
-// locked while it is open.
-func createPartialFile(dir, name string) (*os.File, error) {
-	if err := RemovePartialBackups(dir, name+"."); err != nil {
-		return nil, err
-	}
-
-	f, err := os.CreateTemp(dir, "."+name+".*"+partialSuffix)
-	if err != nil {
-		return nil, err
-	}
-	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // may be unsupported; only the cleanup checks it
-	return f, nil
-}
-
-// RemovePartialBackups removes what killed processes have left in dir of the backups whose names start with prefix.
-func RemovePartialBackups(dir, prefix string) error {
-	list, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-
-	for _, entry := range list {
-		if !strings.HasPrefix(entry.Name(), "."+prefix) || !strings.HasSuffix(entry.Name(), partialSuffix) {
-			continue
-		}
-		leftover := filepath.Join(dir, entry.Name())
-		f, err := os.Open(leftover)
-		if err != nil {
-			continue
-		}
-		if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil {
-			_, _ = os.Remove(leftover), os.Remove(leftover+"-journal")
-		}
-		f.Close()
-	}
-	return nil
 }
 
 // BackupNeeds returns the estimated size of a backup, and the free space below which the node last refused inputs.
@@ -206,11 +168,14 @@ func (s *Store) reportProgress(ctx context.Context, part string, progress func(d
 }
 
 // copyDatabase writes a consistent snapshot of a node database to a new or empty file. The copy is not in WAL mode, because
-// opening a WAL-mode database requires creating files next to it.
+// opening a WAL-mode database requires creating files next to it. No other process may use the copy meanwhile, so it is
+// written without locks, which some network drives lack.
 func copyDatabase(ctx context.Context, from, to string) error {
 	db := openPool(dsn(from, "ro", "&_busy_timeout=5000"), 1)
 	defer db.Close()
-	_, err := db.ExecContext(ctx, fmt.Sprintf("PRAGMA page_size = %d; VACUUM INTO ?", nodePageSize), to) // the size applies only to the copy
+
+	statements := fmt.Sprintf("PRAGMA page_size = %d; VACUUM INTO ?", nodePageSize) // the size applies only to the copy
+	_, err := db.ExecContext(ctx, statements, dsn(to, "rwc", "&nolock=1"))
 	switch {
 	case IsDiskFull(err):
 		return fmt.Errorf("%w: %w", ErrFull, err)
@@ -228,8 +193,8 @@ func verifyCopy(ctx context.Context, path string, schema Schema) (BackupInfo, er
 	}
 	db := openPool(dsn(path, "ro", "&immutable=1"), 1)
 	defer db.Close()
-	var result string
-	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
+	result, err := integrityCheck(ctx, db)
+	if err != nil {
 		return BackupInfo{}, err
 	}
 	if result != "ok" {
@@ -239,4 +204,33 @@ func verifyCopy(ctx context.Context, path string, schema Schema) (BackupInfo, er
 	err = db.QueryRowContext(ctx, `SELECT node, epoch, commit_seq, (SELECT page_size FROM pragma_page_size) * (SELECT page_count FROM pragma_page_count)
 		FROM meta WHERE id = 1`).Scan(&c.Node, &c.Epoch, &c.CommitSeq, &c.Bytes)
 	return c, err
+}
+
+// CheckIntegrity reads all of the database, and fails with ErrDamaged unless it passes the check of a new backup.
+func CheckIntegrity(ctx context.Context, s *Store) error {
+	result, err := integrityCheck(ctx, s.read)
+	if IsDamage(err) {
+		result = err.Error()
+	} else if err != nil {
+		return fmt.Errorf("check %s: %w", s.path, err)
+	}
+
+	if result != "ok" {
+		return fmt.Errorf("%w: %w in %s: %s", ErrForeign, ErrDamaged, s.path, result)
+	}
+	return nil
+}
+
+// integrityCheck returns "ok", or the first problem.
+func integrityCheck(ctx context.Context, db *sql.DB) (result string, err error) {
+	err = db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result)
+	return result, err
+}
+
+// DropCache makes the next reads of a backup reach the drive. Do not use it on an open database; see the package comment.
+func DropCache(path string) {
+	if f, err := os.Open(path); err == nil { // otherwise the reads fail too
+		dropCache(int(f.Fd()))
+		_ = f.Close()
+	}
 }

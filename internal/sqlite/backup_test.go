@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -196,22 +197,84 @@ func TestBackupThatIsInterruptedLeavesNothing(t *testing.T) {
 	if left := otherFiles(t, dir); left != nil {
 		t.Errorf("left behind: %q", left)
 	}
-	// The next backup with the same name removes partial files left by killed processes, but not those of a running backup.
-	busy, err := createPartialFile(dir, "b")
+	if _, err := Backup(t.Context(), filepath.Join(dir, "none"), filepath.Join(dir, "d"), nil); !errors.Is(err, ErrNotFound) {
+		t.Errorf("missing database: got %v, want ErrNotFound", err)
+	}
+}
+
+func TestBackupRemovesOnlyAbandonedPartialFiles(t *testing.T) {
+	t.Parallel()
+	path, dir := newPath(t), t.TempDir()
+	writeAudit(t, mustOpenNode(t, path), "a")
+
+	running, err := createPartialBackup(dir, "b")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer busy.Close()
-	for _, name := range []string{".b.1.partial", ".b.1.partial-journal", ".c.1.partial"} {
+	defer running.remove()
+
+	kept := []string{".b.0.partial", ".b.0.partial-journal", ".b.db", ".c.1.partial"}
+	for _, name := range slices.Concat(kept, []string{
+		".b.1.partial", ".b.1.partial-journal", // of release 0.5.0
+		".b.2.partial", ".b.2.partial.db", ".b.2.partial.db-journal", ".b.2.partial.db-wal", ".b.2.partial.db-shm",
+		".b.3.partial",
+		".b.4.partial.db", // after the cleanup of 0.5.0
+	}) {
 		writeBytes(t, filepath.Join(dir, name), []byte("half"))
 	}
+	older, err := flockFile(t, filepath.Join(dir, kept[0])) // a running backup of 0.5.0
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer older.Close()
+
 	if _, err := Backup(t.Context(), path, filepath.Join(dir, "b"), nil); err != nil {
 		t.Error(err)
 	}
-	if left, want := otherFiles(t, dir), []string{filepath.Base(busy.Name()), ".c.1.partial", "b"}; !slices.Equal(left, want) {
-		t.Errorf("got files %q, want %q", left, want)
+	kept = append(kept, filepath.Base(running.lock.Name()), filepath.Base(running.path), "b")
+	if slices.Sort(kept); !slices.Equal(otherFiles(t, dir), kept) {
+		t.Errorf("got files %q, want %q", otherFiles(t, dir), kept)
 	}
-	if _, err := Backup(t.Context(), filepath.Join(dir, "none"), filepath.Join(dir, "d"), nil); !errors.Is(err, ErrNotFound) {
-		t.Errorf("missing database: got %v, want ErrNotFound", err)
+}
+
+// flockFile opens a file, and returns the error of the lock by which release 0.5.0 marks and tests a partial file.
+func flockFile(t *testing.T, path string) (*os.File, error) {
+	t.Helper()
+	f, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f, syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+}
+
+func isLocked(t *testing.T, path string) bool {
+	t.Helper()
+	f, err := flockFile(t, path)
+	return errors.Join(err, f.Close()) != nil
+}
+
+// On NFS, SMB and macOS, flock conflicts with SQLite's locks on the same file.
+func TestBackupDoesNotLockTheFileThatSQLiteWrites(t *testing.T) {
+	t.Parallel()
+	path, dir := newPath(t), t.TempDir()
+	writeAudit(t, mustOpenNode(t, path), "a")
+
+	d := fileOps{sync: syncFile, link: os.Link, copy: func(ctx context.Context, from, to string) error {
+		if isLocked(t, to) {
+			t.Error("the copy is locked")
+		}
+
+		// Release 0.5.0 would remove these files if it could lock them.
+		marks, _ := filepath.Glob(filepath.Join(dir, ".b.*.partial"))
+		if len(marks) != 1 || !isLocked(t, marks[0]) {
+			t.Errorf("got %q, want one locked file", marks)
+		}
+		return errors.Join(copyDatabase(ctx, from, to), RemovePartialBackups(dir, "b"))
+	}}
+	if _, err := backup(t.Context(), path, filepath.Join(dir, "b"), nil, d); err != nil {
+		t.Fatal(err)
+	}
+	if left := otherFiles(t, dir); !slices.Equal(left, []string{"b"}) {
+		t.Errorf("got files %q, want only the backup", left)
 	}
 }

@@ -23,7 +23,8 @@ func markBackup(ctx context.Context, s *Store, file string) error {
 	if err != nil || n.Instance == "" || n.Older != "" {
 		return err
 	}
-	db := openPool(dsn(file, "rw", "&_journal_mode=OFF&_synchronous=OFF"), 1) // the caller syncs and verifies the file
+	// The caller syncs and verifies the file. See copyDatabase for the locks.
+	db := openPool(dsn(file, "rw", "&nolock=1&_journal_mode=OFF&_synchronous=OFF"), 1)
 	_, err = db.ExecContext(ctx, "UPDATE meta SET writer = ? WHERE id = 1", backupWriter)
 	return errors.Join(err, db.Close())
 }

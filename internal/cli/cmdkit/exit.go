@@ -85,6 +85,8 @@ var exitStatuses = []struct {
 	{executor.ErrRefused, ExitTryLater,
 		"retry when the node is back within its limits, which are set by --min-free-disk, --max-wal and --max-backlog"},
 	{sqlite.ErrFull, ExitTryLater, "free some disk space and retry"},
+	{sqlite.ErrTooLarge, ExitTryLater,
+		"FAT32 limits a file to 4 GiB, so use a drive with ext4 or exFAT; on another file system, check ulimit -f"},
 	{os.ErrPermission, ExitFailure, "run the command with sudo, or as a user who has access to that file"},
 	{context.DeadlineExceeded, ExitTimeout, ""},
 }
