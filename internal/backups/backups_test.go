@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,6 +32,7 @@ func newGateway(t *testing.T, dir string) *gateway {
 	g.o.Backup = func(ctx context.Context, file string) (sqlite.BackupInfo, error) {
 		return sqlite.Backup(ctx, g.db, file, nil)
 	}
+	g.o.Verify = func(context.Context, string) error { return nil }
 	return g
 }
 
@@ -120,4 +122,121 @@ func TestBackupLeavesRoomForInputs(t *testing.T) {
 	g.o.SameDisk = false
 	g.mustFail(ErrSameDisk)
 	g.mustHave(first)
+}
+
+// fill writes n backups to a disk that has room for n and a half, besides the node's share.
+func (g *gateway) fill(n int) (files []string) {
+	g.t.Helper()
+	testkit.Must(g.t, g.store.Write(g.t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, "UPDATE meta SET min_free = 1")
+		return err
+	}))
+	size, _, err := sqlite.BackupNeeds(g.t.Context(), g.store)
+	testkit.Must(g.t, err)
+
+	g.o.Keep = n
+	g.o.Store.Disk = func(string) (float64, float64, error) {
+		used, err := filepath.Glob(g.dir + "/*")
+		return minRoom + (float64(n-len(used))+0.5)*float64(size), 1 << 30, err
+	}
+	for range n {
+		files = append(files, g.rotate())
+	}
+	return files
+}
+
+func (g *gateway) mustLackRoom() *RoomError {
+	g.t.Helper()
+	_, err := Rotate(g.t.Context(), g.db, g.dir, g.o)
+	full, ok := errors.AsType[*RoomError](err)
+	if !ok {
+		g.t.Fatalf("got %v, want a lack of room", err)
+	}
+	return full
+}
+
+func TestFullDiskNamesTheKeepThatFits(t *testing.T) {
+	t.Parallel()
+	g := newGateway(t, t.TempDir())
+	files := g.fill(4)
+
+	for _, keep := range []int{7, 4} {
+		g.o.Keep = keep
+		if full := g.mustLackRoom(); full.Keep != 3 {
+			t.Errorf("with --keep %d, the error names %d, want 3", keep, full.Keep)
+		}
+		g.mustHave(files...)
+	}
+
+	g.o.Keep = 3
+	g.mustHave(files[2], files[3], g.rotate())
+}
+
+func TestOnlyBackupIsNotDeletedToMakeRoom(t *testing.T) {
+	t.Parallel()
+	g := newGateway(t, t.TempDir())
+	files := g.fill(1)
+
+	if full := g.mustLackRoom(); full.Keep != 0 {
+		t.Errorf("the error names --keep %d, but none fits", full.Keep)
+	}
+	g.mustHave(files...)
+}
+
+func TestFailedRetryLeavesKeepBackups(t *testing.T) {
+	t.Parallel()
+	g := newGateway(t, t.TempDir())
+	g.o.Keep = 3
+	first, second, third := g.rotate(), g.rotate(), g.rotate()
+
+	attempts := 0
+	g.o.Keep = 1
+	g.o.Backup = func(context.Context, string) (sqlite.BackupInfo, error) {
+		attempts++
+		return sqlite.BackupInfo{}, sqlite.ErrFull
+	}
+	r, err := Rotate(t.Context(), g.db, g.dir, g.o)
+	if !errors.Is(err, sqlite.ErrFull) || attempts != 2 || !slices.Equal(r.Deleted, []string{first, second}) {
+		t.Errorf("got %v after %d attempts, and deleted %q", err, attempts, r.Deleted)
+	}
+	g.mustHave(third)
+}
+
+func TestDamagePreventsMakingRoom(t *testing.T) {
+	t.Parallel()
+	for kind, damage := range map[string]func(g *gateway, path string) error{
+		"page": func(_ *gateway, path string) error {
+			return testkit.DamagePage(path, testkit.Page{Of: "audit", Type: "leaf"})
+		},
+		"record": func(g *gateway, path string) error {
+			g.o.Verify = func(_ context.Context, checked string) error {
+				if filepath.Base(checked) == filepath.Base(path) {
+					return sqlite.ErrDamaged
+				}
+				return nil
+			}
+			return nil
+		},
+	} {
+		for _, inDatabase := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, in the database: %t", kind, inDatabase), func(t *testing.T) {
+				t.Parallel()
+				g := newGateway(t, t.TempDir())
+				files := g.fill(2)
+				testkit.Must(t, g.store.Close())
+
+				g.o.Keep = 1
+				if inDatabase {
+					testkit.Must(t, damage(g, g.db))
+					g.mustFail(sqlite.ErrDamaged)
+				} else {
+					testkit.Must(t, damage(g, files[1]))
+					if full := g.mustLackRoom(); full.Unusable != files[1] || sqlite.IsDamage(full) {
+						t.Errorf("got %v, which must blame the backup and not the database", full)
+					}
+				}
+				g.mustHave(files...)
+			})
+		}
+	}
 }
