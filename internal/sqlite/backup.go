@@ -169,7 +169,7 @@ func (s *Store) reportProgress(ctx context.Context, part string, progress func(d
 
 // copyDatabase writes a consistent snapshot of a node database to a new or empty file. The copy is not in WAL mode, because
 // opening a WAL-mode database requires creating files next to it. No other process may use the copy meanwhile, so it is
-// written without locks, which some network drives lack.
+// written without locks, which some network drives lack or implement differently.
 func copyDatabase(ctx context.Context, from, to string) error {
 	db := openPool(dsn(from, "ro", "&_busy_timeout=5000"), 1)
 	defer db.Close()

@@ -52,6 +52,9 @@ func salvageDatabase(ctx context.Context, from, to string, repair Repair) (err e
 		return err
 	}
 
+	if err := setJournalMode(ctx, to, "WAL"); err != nil {
+		return err
+	}
 	schema.Begin, schema.Locks = nil, nil // a backup has no epoch file and no lock files
 	s, err := Open(ctx, to, schema, Options{})
 	if err != nil {
@@ -62,8 +65,14 @@ func salvageDatabase(ctx context.Context, from, to string, repair Repair) (err e
 		return err
 	}
 
-	db := openPool(dsn(to, "rw", ""), 1)
-	_, err = db.ExecContext(ctx, "PRAGMA journal_mode = DELETE") // see copyDatabase
+	return setJournalMode(ctx, to, "DELETE") // see copyDatabase
+}
+
+// setJournalMode switches a copy that no other connection has open. It takes no locks, because SMB refuses to turn a
+// shared lock into an exclusive one. Without locks, SQLite supports WAL only in its exclusive locking mode.
+func setJournalMode(ctx context.Context, path, mode string) error {
+	db := openPool(dsn(path, "rw", "&vfs=unix-none"), 1)
+	_, err := db.ExecContext(ctx, "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = "+mode)
 	return errors.Join(err, db.Close())
 }
 
@@ -81,8 +90,8 @@ func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Sc
 		return err
 	}
 	// Each statement is a transaction of its own, because SQLite refuses further writes in one that has met damage. The caller
-	// syncs the finished file.
-	db := openPool(dsn(to, "rw", "&_busy_timeout=5000&_journal_mode=MEMORY&_synchronous=OFF&_foreign_keys=off&_dqs=0"), 1)
+	// syncs the finished file. See copyDatabase for the locks.
+	db := openPool(dsn(to, "rw", "&nolock=1&_busy_timeout=5000&_journal_mode=MEMORY&_synchronous=OFF&_foreign_keys=off&_dqs=0"), 1)
 	defer db.Close()
 	conn, err := db.Conn(ctx)
 	if err != nil {
