@@ -1,15 +1,7 @@
 // Runs Vercel's AI SDK in a workflow: a model request is a ctx.run, and a tool is a call.
 
-import {
-  RetryError,
-  ToolLoopAgent,
-  asSchema,
-  gateway,
-  generateText,
-  jsonSchema,
-  streamText,
-  wrapLanguageModel,
-} from "ai";
+import "./version.js";
+import * as ai from "ai";
 import { Failure, Uncertain, log } from "../base/errors.js";
 import { currentScope } from "../base/scope.js";
 import { checkOptions } from "../values/validators.js";
@@ -23,6 +15,9 @@ import { CONTEXT_LOST, Toolbox, refusal } from "./tools.js";
 
 /** @import { Fields } from "../base/json.js" */
 /** @import { Scheduler } from "../workflow/scheduler.js" */
+
+// Importing a name that an unsupported version lacks would fail before version.js can explain why.
+const { RetryError, ToolLoopAgent, asSchema, gateway, generateText, jsonSchema, streamText, wrapLanguageModel } = ai;
 
 const RETRIES = 300; // about a day
 const OPTIONS = ["approve", "idempotent", "readOnly", "replayed", "approvalTimeout", "modelRetries", "onStream"];
