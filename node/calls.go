@@ -13,6 +13,7 @@ import (
 	"postrider/executor/runner"
 	"postrider/internal/glob"
 	"postrider/internal/record"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
@@ -73,23 +74,28 @@ func checkPatterns(patterns []string) error {
 	return nil
 }
 
-// warnOfUnusedPatterns logs the patterns that match no tool. A misspelled one would let calls run without approval.
-func (o *Options) warnOfUnusedPatterns() {
+// warnOfMistypedPatterns logs the approval patterns that have the wrong case or quotes.
+func (o *Options) warnOfMistypedPatterns() {
 	keys := glob.Keys(o.Tools)
-	unused := glob.Unused(o.Calls.Approve, keys)
 	for _, key := range keys {
 		for _, pattern := range glob.Mistyped(o.Calls.Approve, keys, key) {
 			o.Logger.Warn("approval pattern matches only without its quotes or case; it applies anyway",
 				"pattern", pattern, "tool", key)
-			unused = slices.DeleteFunc(unused, func(p string) bool { return p == pattern })
 		}
 	}
+}
 
-	for _, pattern := range unused {
-		o.Logger.Warn("approval pattern matches no tool, so it holds no calls", "pattern", pattern)
-	}
-	for _, pattern := range glob.Unused(o.Calls.Idempotent, keys) {
-		o.Logger.Warn("pattern of idempotent tools matches no tool", "pattern", pattern)
+// warnOfUnusedPatterns logs the patterns that have become unused since the previous report: at the start, after a reload,
+// or when a server has listed its tools. A misspelled one would let calls run without approval.
+func (o *Options) warnOfUnusedPatterns(previous, current []setup.Pattern) {
+	for _, p := range current {
+		switch {
+		case slices.Contains(previous, p):
+		case p.Flag == setup.Approve:
+			o.Logger.Warn("approval pattern matches no tool, so it holds no calls", "pattern", p.Text)
+		default:
+			o.Logger.Warn("pattern of idempotent tools matches no tool", "pattern", p.Text)
+		}
 	}
 }
 
@@ -131,6 +137,6 @@ func (n *Node) awaitStateCheck(ctx context.Context) {
 // runCalls runs the call runner, and then closes the tools.
 func (n *Node) runCalls(ctx context.Context) error {
 	defer closeAll(ctx, n.o.Logger, "tool", n.o.Tools)
-	n.o.warnOfUnusedPatterns()
+	n.o.warnOfMistypedPatterns()
 	return n.runner.Run(ctx)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -161,14 +160,14 @@ func TestInvalidCallOptions(t *testing.T) {
 
 func TestPatternWithoutAToolIsLogged(t *testing.T) {
 	t.Parallel()
-	var log strings.Builder
-	o := Options{
-		Tools:  agent.Tools{"pay": nil, "files.*": nil},
-		Calls:  Calls{Approve: []string{"p*", "files.write", "pya"}},
-		Logger: slog.New(slog.NewTextHandler(&log, nil)),
-	}
-	o.warnOfUnusedPatterns()
-	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "pattern=pya") {
-		t.Errorf("log: %s", got)
+	var log testkit.Log
+	o := echoOptions(t)
+	o.Tools = agent.Tools{"pay": &countingTool{}, "files.*": &countingTool{}}
+	o.Calls.Approve, o.Logger = []string{"p*", "files.write", "pya"}, log.Logger()
+
+	n := open(t, newPath(t), o)
+	n.reporter.Update(t.Context())
+	if log.Count("matches no tool") != 1 || log.Count("pattern=pya") != 1 {
+		t.Errorf("log: %s", &log)
 	}
 }

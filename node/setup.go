@@ -51,6 +51,7 @@ func (n *Node) newReporter() *setup.NodeReporter {
 		fixed.AppRules = append(fixed.AppRules, o.describeRule(r))
 	}
 
+	var warned []setup.Pattern
 	return setup.NewNodeReporter(n.db.store, func() setup.Node {
 		report := fixed
 		report.Agents, report.Tools = n.describeAgents(), n.describeTools()
@@ -60,6 +61,10 @@ func (n *Node) newReporter() *setup.NodeReporter {
 		if problems := n.problems.Load(); problems != nil {
 			report.Problems = *problems
 		}
+
+		unused := report.UnusedPatterns()
+		o.warnOfUnusedPatterns(warned, unused)
+		warned = unused
 		return report
 	}, o.Logger)
 }

@@ -49,6 +49,9 @@ former agent check of the runs that a renamed or removed agent leaves behind.
 With --tool or --mcp-config, also check each tool without calling it: a program must exist, the address of an HTTP tool
 must accept connections, and an MCP server must start and list its tools.
 
+The patterns of --approve and --idempotent must match a tool. That is also checked for the node's own patterns. For an
+app's MCP server, the check uses the list of tools that the node last got.
+
 With --subscribe or --schedule, also check that they do not give the same run names to different agents.
 
 The command takes all flags and variables of serve, so you can replace serve with doctor in a node's command line. It

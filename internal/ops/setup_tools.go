@@ -21,15 +21,8 @@ type SetupTool struct {
 
 func (r *setupReader) addTools() {
 	report := &r.node.Report
+	names := report.ToolNames()
 
-	var names []string // a server stands for any tool only until it has listed its own
-	for _, t := range report.Tools {
-		if !t.Listed {
-			names = append(names, t.Name)
-		}
-	}
-
-	unused := glob.Unused(report.Approve, names)
 	for _, t := range report.Tools {
 		shown := SetupTool{
 			Name: t.Name, Kind: t.Kind, Source: t.Source, State: stateOf(&r.node, toolState(&t)), Approval: []string{},
@@ -45,9 +38,6 @@ func (r *setupReader) addTools() {
 				shown.Approval = append(shown.Approval, "--approve "+pattern)
 			}
 		}
-		if !t.Listed {
-			unused = slices.DeleteFunc(unused, func(pattern string) bool { return slices.Contains(mistyped, pattern) })
-		}
 
 		if shown.State == "unavailable" {
 			shown.Cause = t.Outage
@@ -56,8 +46,8 @@ func (r *setupReader) addTools() {
 		r.Tools = append(r.Tools, shown)
 	}
 
-	for _, pattern := range unused {
-		r.warn("--approve %s matches no tool, so it holds no calls.", pattern)
+	for _, pattern := range report.UnusedPatterns() {
+		r.warn("%s.", pattern.Warning())
 	}
 }
 

@@ -32,6 +32,8 @@ type storeChecks struct {
 	openErr   error       // from opening it as a node database
 	wallUS    int64       // wall-clock time of the last transaction in Unix microseconds; 0: unknown
 	processes []string    // the kinds of process that lock such a database
+
+	setup setup.Stored[setup.Node]
 }
 
 // checkStore checks the database's file, schema, pragmas and content.
@@ -89,6 +91,10 @@ func (ch *checker) checkStore(ctx context.Context) storeChecks {
 	c.findings = slices.Concat([]Finding{checkFile(ch.db, c.node, x), checkSchema(x), checkPragmas(x),
 		checkInputs(ctx, store)},
 		checkStuck(ctx, store), checkDamage(ctx, store), checkReports(ch.db), checkFolds(ctx, store))
+	if c.setup, err = setup.ReadNode(ctx, store); err != nil {
+		c.findings = append(c.findings, Finding{"setup", StateWarn, err.Error(), ""})
+	}
+
 	c.wallUS = x.WallUS
 	return c
 }

@@ -95,10 +95,13 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	defer closeTools()
 
 	var settings []Finding
+	var appTools []string
 	if apps != nil { // otherwise appFindings has the cause for which serve would stop
 		defer cmdkit.CloseApps(ctx, apps)
 		settings = append(suggestUnattended(d, apps), checkSettings(ctx, withTools, apps, store)...)
+		appTools = apps.ToolNames()
 	}
+	toolFindings = append(toolFindings, checkReportedPatterns(store.setup, d.Calls, appTools)...)
 
 	for i, spec := range d.AgentSpecs {
 		each.Go(func() { rest[i] = checkAgent(ctx, withTools, spec) })

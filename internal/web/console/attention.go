@@ -9,6 +9,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/ops"
 	"postrider/internal/record"
+	"postrider/internal/setup"
 	"postrider/outbox"
 )
 
@@ -17,7 +18,7 @@ const attentionItems = 4
 
 func (n *counts) needAttention() int64 {
 	return n.Paused + n.deadLetters() + n.AwaitingApproval + n.UncertainCalls + n.Held + n.Unhosted + n.Unreceipted +
-		n.WaitingCommands + int64(len(n.behind)) + n.leftovers.Runs
+		n.WaitingCommands + int64(len(n.behind)) + n.leftovers.Runs + int64(len(n.unknown))
 }
 
 // attention lists what waits for an operator. It reads only the kinds that n counts.
@@ -30,6 +31,7 @@ func (c *Console) attention(ctx context.Context, n *counts) (items g.Group, err 
 	}{
 		{n.UncertainCalls, c.callItems(query.CallUncertain), "/approvals", "uncertain call"},
 		{n.AwaitingApproval, c.callItems(query.CallAwaitingApproval), "/approvals", "approval"},
+		{int64(len(n.unknown)), unknownToolItems(n.unknown), "/setup", "unknown tool"},
 		{n.Paused, c.runItems("paused"), "/runs?status=paused", "paused run"},
 		{n.Unhosted, c.runItems("unhosted"), "/runs?status=unhosted", "unhosted run"},
 		{int64(len(n.behind)), lagItems(n.behind), "", "slow agent"},
@@ -77,6 +79,24 @@ func (c *Console) callItems(status string) func(context.Context) (g.Group, int64
 			return item("call-"+call.ID, badge(status), g.Group{h.Strong(text(call.Tool)), g.Text(" called by "), runLink(call.Tenant, call.Run)}, cause,
 				linkButton(withQuery(pathOf("calls", call.ID), "back", "/"), label))
 		}), int64(len(calls)), err
+	}
+}
+
+// unknownToolItems lists the names in flags that match no tool.
+func unknownToolItems(names []setup.Pattern) func(context.Context) (g.Group, int64, error) {
+	return func(context.Context) (g.Group, int64, error) {
+		shown := names[:min(len(names), attentionItems)]
+		return g.Map(shown, func(p setup.Pattern) g.Node {
+			effect := "runs without approval"
+			if p.Flag == setup.Idempotent {
+				effect = "is not retried after an unknown outcome"
+			}
+
+			subject := g.Group{h.Strong(text(p.Flag + " " + p.Text)), g.Text(" matches no tool")}
+			cause := g.Text("If the name is misspelled, the intended tool " + effect + ". Correct it, and restart the node.")
+			return item("unknown:"+p.Flag+":"+p.Text, tonedBadge("warn", "unknown tool"), subject, cause,
+				linkButton("/setup", "Show the tools"))
+		}), int64(len(shown)), nil
 	}
 }
 

@@ -185,3 +185,17 @@ func TestEventBrowserPagesAndFilters(t *testing.T) {
 	s.get("/events?since=yesterday").wantText("Since is not a time", "Apply").wantNoText(`"last"`)
 	s.await("/fleet", "1 of 1 node online").follow("n1").wantText("No known gaps").follow("Browse its events").wantText(`"last"`)
 }
+
+func TestNameThatMatchesNoToolNeedsAttention(t *testing.T) {
+	s := newSite(t, func(o *node.Options) {
+		o.Tools = agent.Tools{"refund": agent.ToolFunc(func(context.Context, agent.ToolRequest) (json.RawMessage, error) {
+			return nil, nil
+		})}
+		o.Calls.Approve = []string{"refnud", "Refund", "other_*"}
+		o.Calls.Idempotent = []string{"refund", "lokup"}
+	})
+	s.await("/", "2 items need your attention").
+		wantText("--approve refnud matches no tool", "--idempotent lokup matches no tool").
+		wantNoText("--approve Refund").wantNoText("other_*").wantNoText("there is a problem").
+		follow("Show the tools").wantText("--approve other_* matches no tool")
+}

@@ -38,6 +38,7 @@ class Server:
         self.original, self.name = original, re.sub(r"[^A-Za-z0-9_-]+", "-", name or "mcp")[:56]
         self._takes_context, self._approve = takes_context, approve
         self._connection = Connection(self.name, self.connected, self.list_tools)
+        self._listed = ""  # the digest of the last listing that this process has returned
 
     def connected(self) -> contextlib.AbstractAsyncContextManager[Any]:
         """Returns a context manager for the framework's client, which must never repeat a call by itself."""
@@ -129,7 +130,11 @@ class Server:
         try:
             async with self._connection.use() as (_, listing):
                 digest = hashlib.sha256(json.dumps(listing).encode()).hexdigest()[:16]
-                return None if digest == known else {**listing, "digest": digest}
+                if digest == known == self._listed:  # the node checks its flags against the result
+                    return None
+
+                self._listed = digest
+                return {**listing, "digest": digest}
         except Failure as failure:
             failure.retry = False  # no earlier attempt has acted either
             raise
