@@ -278,3 +278,28 @@ func TestBackupDoesNotLockTheFileThatSQLiteWrites(t *testing.T) {
 		t.Errorf("got files %q, want only the backup", left)
 	}
 }
+
+// Some network drives refuse SQLite's locks. A conflicting lock has the same effect here.
+func TestCopyIsWrittenWithoutLocks(t *testing.T) {
+	t.Parallel()
+	path, to := newPath(t), filepath.Join(t.TempDir(), "b")
+	writeAudit(t, mustOpenNode(t, path), "a")
+
+	for _, write := range []func() error{
+		func() error { return copyDatabase(t.Context(), path, to) },
+		func() error { return setJournalMode(t.Context(), to, "WAL") },
+		func() error { return setJournalMode(t.Context(), to, "DELETE") },
+	} {
+		f, err := os.OpenFile(to, os.O_RDWR|os.O_CREATE, 0o600)
+		if err != nil {
+			t.Fatal(err)
+		}
+		locked := syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_WRLCK})
+		if err := errors.Join(locked, write(), f.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := actions(t, to); got != "a" {
+		t.Errorf("the copy has the actions %q", got)
+	}
+}

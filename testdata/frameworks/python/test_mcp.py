@@ -18,6 +18,7 @@ from pydantic_ai.capabilities import MCP
 from pydantic_ai.mcp import MCPToolset
 
 from postrider import Failure, Paused, openai_agents
+from postrider._adapters.mcp import Server
 from postrider._adapters.mcp_connection import Connection
 from postrider.pydantic_ai import durable
 
@@ -224,3 +225,20 @@ def test_a_failed_check_does_not_close_a_connection_with_a_call_in_flight():
             assert closed == [first] and second is not first
 
     asyncio.run(main())
+
+
+def test_each_process_tells_the_node_a_listing_that_the_run_knows():
+    class Fixed(Server):
+        def connected(self):
+            return contextlib.nullcontext("client")
+
+        async def list_tools(self, client):
+            return {"tools": {"pay": {}}}
+
+    async def restart():
+        before, after = (Fixed(None, "bank", takes_context=False) for _ in range(2))
+        listing = await before._list()
+        assert await after._list(listing["digest"]) == listing
+        assert await after._list(listing["digest"]) is None
+
+    asyncio.run(restart())
