@@ -226,7 +226,7 @@ var arrows = map[string][]string{
 	"internal/runsearch":          {"internal/record"},
 	"internal/schedule":           {},
 	"internal/secret":             {},
-	"internal/setup":              {"internal/record", "internal/record/control", "internal/sqlite"},
+	"internal/setup":              {"internal/glob", "internal/record", "internal/record/control", "internal/sqlite"},
 	"internal/sqlite":             {},
 	"internal/sqlite/chain":       {},
 	"internal/sqlite/idempotency": {"internal/sqlite"},
