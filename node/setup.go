@@ -29,6 +29,7 @@ type (
 	}
 	appsDescriber interface {
 		DescribeFunction(name string) (source string, needsApproval, idempotent bool, failure error)
+		DescribeListing(key string) (tools []string)
 		Changes() string
 	}
 )
@@ -112,7 +113,8 @@ func (n *Node) describeTools() (list []setup.Tool) {
 	}
 	apps, _ := n.o.Tools[glob.Apps].(appsDescriber)
 
-	for _, key := range glob.Keys(n.o.Tools) {
+	keys := glob.Keys(n.o.Tools)
+	for _, key := range keys {
 		t := setup.Tool{Name: key}
 		var failure error
 		var listed []string
@@ -122,6 +124,8 @@ func (n *Node) describeTools() (list []setup.Tool) {
 		} else if apps != nil {
 			t.Kind = "app"
 			t.Source, t.Approve, t.Idempotent, failure = apps.DescribeFunction(key)
+			listed = apps.DescribeListing(key)
+			t.Listed = listed != nil
 		}
 
 		if t.Outage = setup.Cause(outages[key]); failure != nil {
@@ -129,7 +133,10 @@ func (n *Node) describeTools() (list []setup.Tool) {
 		}
 		list = append(list, t)
 		for _, name := range listed {
-			list = append(list, setup.Tool{Name: name, Kind: t.Kind, Source: t.Source, Outage: t.Outage})
+			if !slices.Contains(keys, name) { // otherwise it has a declaration of its own
+				t.Name, t.Listed = name, false
+				list = append(list, t)
+			}
 		}
 	}
 	return list

@@ -65,7 +65,7 @@ func toolState(t *setup.Tool) string {
 func (r *setupReader) warnOfOutage(t *setup.Tool) {
 	if server, ok := strings.CutSuffix(t.Name, ".*"); ok {
 		r.warn("Server %s is unavailable (%s), so the calls of its tools wait.", server, t.Outage)
-	} else if t.Kind != "mcp" {
+	} else if !strings.Contains(t.Name, ".") {
 		r.warn("Tool %s is unavailable (%s), so its calls wait.", t.Name, t.Outage)
 	}
 }

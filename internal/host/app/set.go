@@ -46,6 +46,7 @@ type Set struct {
 
 	installing sync.Mutex // makes the check of an app's names atomic with their use
 	results    sync.Map   // idempotency key → json.RawMessage; see RunningFunction
+	listings   sync.Map   // SERVER.* → []string; see DescribeListing
 
 	runs     atomic.Pointer[replay.Runs] // nil before Attach
 	waiting  chan *App                   // a step of the app needs a process, but its files were edited

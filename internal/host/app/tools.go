@@ -277,7 +277,7 @@ func (b *boundTool) CallDeferred(ctx context.Context, r agent.ToolRequest) (int,
 	return len(result), func() (_, _ json.RawMessage, _ error) { return result, nil, nil }, nil
 }
 
-// perform sends a call to the process, and notes if it has reached its MCP server.
+// perform sends a call to the process, and notes if it has reached its MCP server, and the tools that it has listed.
 func (b *boundTool) perform(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
 	size, load, err := b.process.CallDeferred(ctx, r)
 	if err != nil || b.server == "" {
@@ -287,6 +287,9 @@ func (b *boundTool) perform(ctx context.Context, r agent.ToolRequest) (int, load
 	return size, func() (result, structured json.RawMessage, err error) {
 		if result, structured, err = load(); err == nil {
 			b.reached.Store(b.server, true)
+			if r.Tool == b.server+"-tools" {
+				b.set.noteListing(b.server, result)
+			}
 		}
 		return result, structured, err
 	}, nil

@@ -1,6 +1,6 @@
 // Declares the tools of Vercel's AI SDK on an app, and refuses what cannot be durable.
 
-import { asSchema } from "ai";
+import * as ai from "ai"; // see the note on imports in vercel.js
 import { modelInputs } from "../agents/rules.js";
 import { Tool, attempt } from "../agents/tool.js";
 import { Failure, Stuck, lastLine } from "../base/errors.js";
@@ -235,7 +235,7 @@ class FrameworkTool extends Tool {
    */
   constructor(name, source, { readOnly, ...options }) {
     const description = typeof source.description === "string" ? source.description : "";
-    const inputSchema = { ...asSchema(source.inputSchema).jsonSchema, type: "object" };
+    const inputSchema = { ...ai.asSchema(source.inputSchema).jsonSchema, type: "object" };
     super(name, { ...options, description, inputSchema, params: ["input", "options"] }, (input, more) =>
       functionOf(source).call(source, input, more),
     );
@@ -363,7 +363,7 @@ function failureWithChanges(failure, changes) {
  * @param {unknown} value
  */
 async function parse(tool, value) {
-  const result = (await asSchema(tool.inputSchema).validate?.(value)) ?? { success: true, value };
+  const result = (await ai.asSchema(tool.inputSchema).validate?.(value)) ?? { success: true, value };
   if (!result.success) throw result.error;
   return result.value;
 }

@@ -1,0 +1,47 @@
+package app_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"postrider/internal/ops"
+	"postrider/internal/test/testkit"
+	"postrider/node"
+)
+
+// awaitUnused waits until the setup warns of exactly these approval patterns.
+func (h *host) awaitUnused(want ...string) {
+	h.Helper()
+	testkit.Eventually(h, "the unused patterns are "+strings.Join(want, ", "), func() bool {
+		s, err := ops.ReadSetup(h.Context(), h.Store())
+		h.must(err)
+
+		unused := slices.DeleteFunc(s.Warnings, func(w string) bool { return !strings.Contains(w, "matches no tool") })
+		return slices.EqualFunc(unused, want, strings.Contains)
+	})
+}
+
+func TestApprovalNamesFollowListingsAndReloads(t *testing.T) {
+	t.Parallel()
+	const server = `{"name":"bank.*"},{"name":"bank-tools"}`
+	h := start(t, source("v1", server, pay), settings{calls: node.Calls{Approve: []string{"pay", "bank.refund", "bank.refnud", "ship"}}})
+	h.awaitUnused("ship")
+
+	const listing = `{"tools":{"refund":{}}}`
+	h.call("listed", "bank-tools", `{"result":`+listing+`}`)
+	h.awaitResult("listed", listing)
+	h.call("unchanged", "bank-tools", `{"result":null}`)
+	h.awaitResult("unchanged", "null")
+	h.awaitUnused("bank.refnud", "ship")
+
+	h.write("app.json", source("v2", server, `{"name":"ship"}`))
+	h.mustReload()
+	h.awaitUnused("pay", "bank.refnud")
+
+	for name, want := range map[string]int{"pay": 1, "ship": 1, "bank.refnud": 1, "bank.refund": 0} {
+		if got := h.log.Count("pattern=" + name + "\n"); got != want {
+			t.Errorf("%s was logged %d times, want %d", name, got, want)
+		}
+	}
+}
