@@ -13,7 +13,7 @@ import (
 
 // Version is the version of this source tree. It is a constant because Go records no version without a git checkout, and
 // only a pseudo-version without a tag.
-const Version = "0.5.0"
+const Version = "0.6.0"
 
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
