@@ -75,13 +75,7 @@ func compile(t *testing.T, dir string, names []string) (packages []*types.Packag
 		paths = append(paths, "postrider/"+name)
 	}
 
-	list := exec.CommandContext(t.Context(), "go", append([]string{"list", "-export", "-f", "{{.Export}}"}, paths...)...)
-	list.Dir, list.Stderr = dir, t.Output()
-	out, err := list.Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
-	files := strings.Split(string(out), "\n")
+	files := goList(t, dir, append([]string{"-export", "-f", "{{.Export}}"}, paths...)...)
 	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
 		return os.Open(files[slices.Index(paths, path)])
 	})
@@ -93,6 +87,18 @@ func compile(t *testing.T, dir string, names []string) (packages []*types.Packag
 		packages = append(packages, p)
 	}
 	return packages
+}
+
+// goList runs go list in dir, and returns the lines of its output.
+func goList(t *testing.T, dir string, args ...string) []string {
+	t.Helper()
+	list := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...)
+	list.Dir, list.Stderr = dir, t.Output()
+	out, err := list.Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
 
 // api collects the lines of exportedAPI.
@@ -158,12 +164,7 @@ func (a *api) describeAll(tuple *types.Tuple) string {
 
 func (a *api) addMembers(name string, t *types.Named) {
 	if s, ok := t.Underlying().(*types.Struct); ok {
-		for i := range s.NumFields() {
-			if f := s.Field(i); f.Exported() {
-				kind := map[bool]string{false: "field", true: "embedded"}[f.Embedded()]
-				a.add("%s %s.%s %s %s", kind, name, f.Name(), a.describe(f.Type()), s.Tag(i))
-			}
-		}
+		a.addFields(name, s)
 		if types.Comparable(t) {
 			a.add("comparable %s", name)
 		}
@@ -178,6 +179,26 @@ func (a *api) addMembers(name string, t *types.Named) {
 				receiver = "*" + name
 			}
 			a.add("method (%s).%s %s", receiver, f.Name(), a.describe(f.Type()))
+		}
+	}
+}
+
+// addFields includes the fields that an unexported embedded struct promotes, because another module can use them too.
+func (a *api) addFields(name string, s *types.Struct) {
+	for i := range s.NumFields() {
+		f := s.Field(i)
+		if f.Exported() {
+			kind := map[bool]string{false: "field", true: "embedded"}[f.Embedded()]
+			a.add("%s %s.%s %s %s", kind, name, f.Name(), a.describe(f.Type()), s.Tag(i))
+			continue
+		}
+
+		inner := f.Type()
+		if pointer, ok := inner.(*types.Pointer); ok {
+			inner = pointer.Elem()
+		}
+		if promoted, ok := inner.Underlying().(*types.Struct); ok && f.Embedded() {
+			a.addFields(name, promoted)
 		}
 	}
 }

@@ -87,8 +87,8 @@ func recoverLostEvents(t *testing.T, foldVersions ...string) {
 func TestFoldsOfEachVersionRecoverEventsFromNodesOfAllVersions(t *testing.T) {
 	t.Parallel()
 	for _, folds := range [][]string{
-		{"v010"}, {"v020"}, {"v030"}, {"v040"}, {"current"},
-		{"v010", "v020", "v030", "v040", "current"},
+		{"v010"}, {"v020"}, {"v030"}, {"v040"}, {"v050"}, {"current"},
+		{"v010", "v020", "v030", "v040", "v050", "current"},
 	} {
 		t.Run(strings.Join(folds, "+"), func(t *testing.T) {
 			t.Parallel()
@@ -151,7 +151,7 @@ func TestFoldReadsTheBatchesOfReleases(t *testing.T) {
 // One sender of each version is running during the restore, and one is stopped.
 func TestSendersOfEachVersionRepeatCommandsAfterARestore(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"v010", "v020", "v030", "v040", "current"} {
+	for _, version := range []string{"v010", "v020", "v030", "v040", "v050", "current"} {
 		t.Run("receiver "+version, func(t *testing.T) {
 			t.Parallel()
 			broker, receiver := startBroker(t), allVersions(t)[version]
@@ -250,6 +250,7 @@ func TestFoldNoticesWhatAStoppedNodeLost(t *testing.T) {
 		{name: "fold of 0.2.0", fold: "v020", lost: true},
 		{name: "fold of 0.3.0", fold: "v030", lost: true},
 		{name: "fold of 0.4.0", fold: "v040", lost: true},
+		{name: "fold of 0.5.0", fold: "v050", lost: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

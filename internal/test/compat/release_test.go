@@ -75,9 +75,14 @@ var (
 		createDatabases: func(b binary) { b.loadDumps(released.V040) },
 		packages:        v030.packages,
 	}
+	v050 = &release{
+		Release:         released.V050,
+		createDatabases: func(b binary) { b.loadDumps(released.V050) },
+		packages:        v040.packages,
+	}
 
 	// releases lists the oldest first.
-	releases = []*release{v010, v020, v030, v040}
+	releases = []*release{v010, v020, v030, v040, v050}
 )
 
 func (r *release) atLeast(other *release) bool {

@@ -31,6 +31,7 @@ var (
 	V020 = &Release{Version: "0.2.0", commit: "075a12eb6aa9107900da7b1b8042da656122abdd"}
 	V030 = &Release{Version: "0.3.0", commit: "3ce5a73d393df5fa1c2ae11168e650055a38cc34"}
 	V040 = &Release{Version: "0.4.0", commit: "bf652badfe1cc69dcccdb052a8fdc276baaf957c"}
+	V050 = &Release{Version: "0.5.0", commit: "32fd5ea9af99241070f136e7e11e9f378794692f"}
 )
 
 // Binary returns the path of the released binary. It is built once for each Go version and platform, and kept in the
