@@ -8,9 +8,12 @@
 //
 // Never edit those files. After extending a test or listing a new release, generate them from the git history:
 //
-//	go test -tags faults ./internal/test/compat -run TestPin -pin 0.4.0
+//	go test -tags faults ./internal/test/compat -run TestPin -pin 0.5.0
 //
 // For a new release, add -fixtures to also have it write its node and fold databases.
+//
+// TestNewExportsHaveAUsersNeed keeps the Go API from growing by accident: a name that the last release lacks must be listed
+// in newExports, with the user's need for it. Empty that list when you pin a release.
 //
 // Package sdktest pins the SDKs and their journals in the same way; testdata/sdk/README.md has its commands.
 //
