@@ -60,11 +60,11 @@ func TestDistUpgradesKeepTheSettings(t *testing.T) {
 		}
 	}
 
-	v020, v030, v040 := histories["0.2.0"][0], histories["0.3.0"][0], histories["0.4.0"][0]
+	v020, v030, v040, v050 := histories["0.2.0"][0], histories["0.3.0"][0], histories["0.4.0"][0], histories["0.5.0"][0]
 	for name, before := range map[string]string{
 		"deleted":             v030 + "rm /etc/postrider/node.env",
 		"deleted in current":  current + "rm /etc/postrider/fold.env",
-		"every release":       v020 + v030 + v040 + "cd /etc/postrider\n" + edited,
+		"every release":       v020 + v030 + v040 + v050 + "cd /etc/postrider\n" + edited,
 		"stuck at a question": v020 + "cd /etc/postrider\n" + edited + "\n" + mustFail(v030),
 		"provided in advance": "mkdir /etc/postrider; cd /etc/postrider; touch disk.env node.env; ln -s /run/unmounted fold.env",
 	} {
