@@ -24,6 +24,10 @@ func (s *scenario) checkWorkflowPages() {
 
 		_, body, err := testkit.Fetch(s.t.Context(), "http://"+s.addr+"/runs/default/"+r.Run, "", "Authorization: Bearer "+adminToken)
 		must(s.t, err)
+		if journal["starts"] != nil && s.run(r.Run).Step != r.Step { // a function in flight has ended meanwhile
+			continue
+		}
+
 		page := string(body)
 		wantText(s.t, s.where, page, "<h2>Operations</h2>")
 		for _, unwanted := range []string{"postrider_journal", "timer was dropped"} {

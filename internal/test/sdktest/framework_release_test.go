@@ -110,18 +110,19 @@ func TestFrameworkPinUnfinishedJournals(t *testing.T) {
 			dir := "sdk/frameworks/" + f.app
 			if *released.Pin != "" && *released.Fixtures {
 				recorder := f.newNode(n.t, old, old.binary)
-				recorder.recordAgents()
+				recorder.recordAgents(r)
 				recorder.saveRecording(r, dir)
 			}
 
 			n.loadRecording(r, dir)
-			n.continueAgents()
+			n.passTwoHours()
+			n.continueAgents(r)
 		})
 	})
 }
 
 // recordAgents leaves a run at each point where an agent can wait, and kills the node.
-func (n *agentNode) recordAgents() {
+func (n *agentNode) recordAgents(r *released.Release) {
 	n.start()
 
 	// The last result of the second turn is queued, so the third request has not been sent.
@@ -138,18 +139,37 @@ func (n *agentNode) recordAgents() {
 	n.wantSeen("approved", []int{1, 2, 2}, "look a", "pay b")
 	n.wantSeen("rejected", []int{1, 2}, "look a")
 
+	if atLeast(r, released.V050) {
+		n.recordStreams()
+	}
+
 	arrived := n.hold("unanswered", 2, nil)
 	n.prompt("support", "unanswered", "pay a", "pay b")
 	testkit.Receive(n.t, "the second request", arrived)
 	n.stop(syscall.SIGKILL)
 }
 
+// recordStreams leaves the runs of a concurrent workflow that streams at an approval, and in a request. In Python, the
+// tool audit belongs to an MCP server.
+func (n *agentNode) recordStreams() {
+	n.prompt("streaming", "stream-approved", "audit stream-approved refund b")
+	testkit.Eventually(n.t, "the audit has begun", func() bool { return slices.Contains(n.log(), "stream-approved audit") })
+	n.settle()
+	n.wantSeen("stream-approved", []int{1}, "audit", "stream")
+
+	arrived := n.hold("stream-unanswered", 2, nil)
+	n.prompt("streaming", "stream-unanswered", "pay a audit stream-unanswered")
+	testkit.Receive(n.t, "the second request of the stream", arrived)
+}
+
 // continueAgents ends the runs of recordAgents. The model server is new, but the log includes the recorded calls.
 // A result has the model's answer, and the orders that look and refund have added to the run's context.
-func (n *agentNode) continueAgents() {
+func (n *agentNode) continueAgents(r *released.Release) {
 	n.expectResults("between-turns", 3, "look a ok", "look b ok", "paid")
 	n.expectResults("approved", 3, "look a ok", "pay b ok", "refund c ok")
 	n.expectResults("unanswered", 2, "pay a ok")
+	n.expectResults("stream-approved", 2, "audit ok", "refund b ok")
+	n.expectResults("stream-unanswered", 2, "pay a ok", "audit ok")
 	n.start()
 
 	s := &scenario{node: n.node}
@@ -169,6 +189,20 @@ func (n *agentNode) continueAgents() {
 
 	n.wantResult("unanswered", `["pay b ok", []]`)
 	n.wantSeen("unanswered", []int{2, 3}, "pay a", "pay b")
+
+	if atLeast(r, released.V050) {
+		n.continueStreams()
+	}
+}
+
+// continueStreams ends the runs of recordStreams. The handler logs "stream" for each answer, but not in a replay.
+func (n *agentNode) continueStreams() {
+	(&scenario{node: n.node}).perform(wait{Run: "stream-approved"}, "approve")
+	n.awaitResult("stream-approved", `["refund b ok", ["b"]]`)
+	n.wantSeen("stream-approved", []int{2}, "audit", "refund b", "stream", "stream")
+
+	n.awaitResult("stream-unanswered", `["audit ok", []]`)
+	n.wantSeen("stream-unanswered", []int{2}, "audit", "pay a", "stream", "stream")
 }
 
 // expectResults checks the results of tools that a later request shows to the model.

@@ -24,6 +24,7 @@ import (
 // wait is a run that a release has left unfinished. testdata/sdk/README.md describes the fields.
 type wait struct {
 	Run, Agent, Only       string
+	Device                 string
 	Earlier, Before, After []string
 	Waiting, Has           []string
 	Hangs                  bool
@@ -56,9 +57,20 @@ func readWaits(p *project, r *released.Release) (waits []wait) {
 	return slices.DeleteFunc(waits, func(w wait) bool { return w.Only != "" && w.Only != p.name })
 }
 
-// waitsNode finds the interpreter in PATH, because the node stores the app's command.
+// waitsApps returns the names of a release's apps. A strict app is a program of its own.
+func waitsApps(r *released.Release) []string {
+	if !atLeast(r, released.V050) {
+		return []string{"waits"}
+	}
+	return []string{"waits", "strict_waits"}
+}
+
+// waitsNode finds the interpreter in PATH, because the node stores each app's command.
 func waitsNode(p *project, r *released.Release) *scenario {
-	n := p.newNode("serve", "--agent-procs", "2", "--app", p.either("python3 waits.py", "node waits.mjs"))
+	n := p.newNode("serve", "--agent-procs", "2")
+	for _, app := range waitsApps(r) {
+		n.args = append(n.args, "--app", p.either("python3 ", "node ")+app+p.extension)
+	}
 	n.horizon = time.Minute // an unattended workflow waits five minutes for a cancelled child
 
 	if r == released.V030 { // its app has no subscription
@@ -157,19 +169,27 @@ func (n *node) saveRecording(r *released.Release, dir string) {
 	r.Write(n.t, dir+"/log", n.read("log"))
 }
 
-// loadRecording prepares a node as if two hours had passed since a recording, whatever the date.
+// loadRecording gives a node the database and the log of a recording.
 func (n *node) loadRecording(r *released.Release, dir string) {
 	for _, name := range []string{"node.db.epoch", "log"} {
 		n.write(name, r.Read(n.t, dir+"/"+name))
 	}
+	n.execSQL(r.Read(n.t, dir+"/node.sql"))
+}
 
+// passTwoHours changes a loaded recording as if it had been made two hours ago, whatever the date.
+func (n *node) passTwoHours() {
 	// Without an earlier boot, the downtime is final. Otherwise expiring work waits 45 s on an unsynchronized clock.
 	const forgetBoot = "; UPDATE meta SET boot = '', up_us = 0"
 
 	stopped := time.Now().Add(-2 * time.Hour)
 	moveTimers := fmt.Sprintf("UPDATE inbox SET at_us = at_us + %d - (SELECT wall_us FROM meta);", stopped.UnixMicro())
+	n.execSQL(moveTimers + released.StoppedAt(stopped) + forgetBoot)
+}
+
+func (n *node) execSQL(statements string) {
 	db := released.Open(n.t, n.db())
-	_, err := db.Exec(r.Read(n.t, dir+"/node.sql") + moveTimers + released.StoppedAt(stopped) + forgetBoot)
+	_, err := db.Exec(statements)
 	must(n.t, cmp.Or(err, db.Close()))
 }
 
@@ -178,7 +198,13 @@ func continueJournals(p *project, r *released.Release) {
 	s := waitsNode(p, r)
 	s.loadRecording(r, "sdk/"+p.name)
 
-	p.cli(0, "replay", "--all", "--db", s.db(), "--app", p.program("waits"))
+	replay := []string{"replay", "--all", "--db", s.db()}
+	for _, app := range waitsApps(r) {
+		replay = append(replay, "--app", p.program(app))
+	}
+	p.cli(0, replay...) // before the timers are moved, because it compares their times
+
+	s.passTwoHours()
 	s.start()
 	s.settle()
 	if *released.Pin == "" {
@@ -186,14 +212,19 @@ func continueJournals(p *project, r *released.Release) {
 	}
 
 	waits := readWaits(p, r)
+	ends := s.describeDevices(waits, "after the upgrade")
+
 	s.performInRounds(waits, func(w wait) []string { return w.After })
 	for _, w := range waits {
-		if got := s.run(s.nameOf(w)); got.Status != "done" && got.Status != "failed" {
+		name := s.nameOf(w)
+		s.awaitStop(name)
+		if got := s.run(name); !got.hasEnded() {
 			p.t.Errorf("the run has not ended: %+v", got)
 		}
 	}
+	s.settle()
 
-	ends := s.describeRuns()
+	ends = slices.Concat(ends, s.describeDevices(waits, "at the end"), s.describeRuns(waits))
 	r.CheckPins(p.t, "sdk/ends-"+p.name+".txt", ends)
 	pinned := r.Read(p.t, "sdk/ends-"+p.name+".txt")
 	for _, line := range ends {
@@ -233,6 +264,10 @@ func (s *scenario) perform(w wait, action string) {
 		child := s.run(w.Run + "-child")
 		w.Run, w.Agent, action = child.Run, child.Agent, rest
 	}
+	if rest, ok := strings.CutPrefix(action, "device "); ok {
+		w.Run, w.Agent, action = w.Device, strings.TrimSuffix(w.Device, "-"+w.Run), rest
+	}
+
 	decide := func(status, decision string, body object) {
 		calls := slices.DeleteFunc(s.calls(status), func(c call) bool { return c.Run != w.Run })
 		if len(calls) != 1 {
@@ -248,6 +283,15 @@ func (s *scenario) perform(w wait, action string) {
 	case "form":
 		name, value, _ := strings.Cut(args, "=")
 		s.postForm(runPath(w.Agent, w.Run)+"/inputs?type=start", map[string]string{name: value})
+	case "instance":
+		class, data, _ := strings.Cut(args, " ")
+		header := fmt.Sprintf("Postrider-Classes: [[%q]]", class)
+		fetch[any](s.node, runPath(w.Agent, w.Run)+"/inputs?type=start", json.RawMessage(data), header)
+	case "await":
+		testkit.Eventually(s.t, w.Run+" waits for "+args, func() bool {
+			waiting, _ := s.state(w.Run)["waiting"].([]any)
+			return slices.Contains(waiting, any(args))
+		})
 	case "publish":
 		topic, text, _ := strings.Cut(args, " ")
 		s.publishTo(w, topic, []byte(text))
@@ -288,19 +332,56 @@ func (s *scenario) publishTo(w wait, topic string, payload []byte) {
 	s.publishUntil(func() bool { return !slices.Equal(read(), before) }, topic, payload)
 }
 
-// describeRuns lists all that each run has done since its start. A later SDK may add warnings, so it leaves those out.
-func (s *scenario) describeRuns() (lines []string) {
+// loggedActions returns the actions of each run.
+func (s *scenario) loggedActions() map[string][]string {
 	actions := map[string][]string{}
 	for _, line := range s.log() {
 		name, action, _ := strings.Cut(line, " ")
 		actions[name] = append(actions[name], action)
 	}
+	return actions
+}
+
+// describeDevices lists each device's value, holders, notices and commands. It leaves out the repeats of a command,
+// because their number depends on timing.
+func (s *scenario) describeDevices(waits []wait, when string) (lines []string) {
+	actions := s.loggedActions()
+	for _, w := range waits {
+		if w.Device == "" {
+			continue
+		}
+
+		state, holders := s.state(w.Device), []any{}
+		holds, _ := state["holds"].([]any)
+		for _, hold := range holds {
+			holders = append(holders, hold.(object)["holder"])
+		}
+
+		events, messages := s.effects(s.run(w.Device))
+		text, err := json.Marshal(object{
+			"wanted": state["wanted"], "reported": state["reported"], "holders": holders, "events": events,
+			"messages": slices.CompactFunc(messages, sameJSON), "actions": slices.Compact(actions[w.Device]),
+		})
+		must(s.t, err)
+		lines = append(lines, fmt.Sprintf("%s %s: %s", w.Device, when, text))
+	}
+	return lines
+}
+
+// describeRuns lists all that each run but a device's has done since its start. A later SDK may add warnings, so it
+// leaves those out.
+func (s *scenario) describeRuns(waits []wait) (lines []string) {
+	actions := s.loggedActions()
 	isWarning := func(event any) bool {
 		name, bySDK := strings.CutPrefix(event.([]any)[0].(string), "workflow.")
 		return bySDK && name != "done" && name != "failed"
 	}
 
 	for _, r := range s.runs() {
+		if slices.ContainsFunc(waits, func(w wait) bool { return w.Device == r.Run }) {
+			continue
+		}
+
 		events, messages := s.effects(r)
 		end := object{"actions": actions[r.Run], "events": slices.DeleteFunc(events, isWarning), "messages": messages}
 		if r.Agent == "tally" { // it adds up the workflows' commands

@@ -14,7 +14,11 @@ import (
 )
 
 // releases are those that have SDKs.
-var releases = []*released.Release{released.V030, released.V040}
+var releases = []*released.Release{released.V030, released.V040, released.V050}
+
+func atLeast(r, first *released.Release) bool {
+	return slices.Index(releases, r) >= slices.Index(releases, first)
+}
 
 // eachRelease runs a subtest for each release, or with -pin only for that one. old has the release's own parts.
 func eachRelease(t *testing.T, test func(t *testing.T, r *released.Release, old stack)) {
@@ -131,7 +135,8 @@ func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 
 		for _, check := range []string{
 			".ci/python/venv/bin/pytest -q examples/*/test_*.py " + templates + "python/test_*.py",
-			mypy + "testdata/sdk/python $(ls examples/*/*.py | grep -v ^examples/feed/) " + templates + "python/*.py",
+			mypy + "testdata/sdk/python", // on its own, because it has a module of the same name as an example
+			mypy + "$(ls examples/*/*.py | grep -v ^examples/feed/) " + templates + "python/*.py",
 			"node --test examples/*/*.test.mjs " + templates + "node/*.test.mjs",
 			tsc + inference + " testdata/sdk/javascript/*.mjs examples/*/*.mjs " + templates + "node/*.mjs",
 		} {
