@@ -121,7 +121,7 @@ func NewReceiver(
 	v := &Receiver{
 		box:     box,
 		ingress: decoder,
-		broker:  broker,
+		broker:  withThrottle(broker),
 		receive: receive,
 		o:       o,
 		log:     log,
@@ -150,7 +150,7 @@ func (v *Receiver) inputsOnly(broker mqtt.Options, o ReceiverOptions) *Receiver 
 	d := &Receiver{
 		box:        v.box,
 		ingress:    v.ingress,
-		broker:     broker,
+		broker:     withThrottle(broker),
 		receive:    v.receive,
 		o:          o,
 		log:        o.Logger.With("component", "device"),
@@ -164,6 +164,12 @@ func (v *Receiver) inputsOnly(broker mqtt.Options, o ReceiverOptions) *Receiver 
 	d.reception = newReception(d.stored, setup.Device, broker.ClientID, o.MaxAge)
 	d.initMetrics(o.Metrics, "postrider_device_inbound_")
 	return d
+}
+
+// withThrottle lets the connections subscribe to many filters faster than a cloud broker would allow.
+func withThrottle(broker mqtt.Options) mqtt.Options {
+	broker.Throttle = cmp.Or(broker.Throttle, &mqtt.Throttle{})
+	return broker
 }
 
 func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {

@@ -26,7 +26,7 @@ import (
 // They are subscribed apart from the inputs and before the ACL probe, so that a disconnect can be attributed to them.
 
 const (
-	maxSubscriptions = 50 // per session; the limit of the cloud brokers
+	maxSubscriptions = mqtt.MaxCloudFilters
 	// maxFilterDisconnects is the number of consecutive disconnects during a SUBSCRIBE that count as a refusal.
 	maxFilterDisconnects = 2
 	// controlFiltersInterval is how often the node looks for peers that it no longer needs to follow.

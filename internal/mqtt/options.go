@@ -31,9 +31,12 @@ type Options struct {
 	// addresses in a new order.
 	Failover *Failover
 
-	Limits        Limits
-	Throttle      *Throttle // lowers Limits if the broker discards messages; pass the same one to each new connection; may be nil; ignored in a cluster
-	SubscribeRate int       // SUBSCRIBE and UNSUBSCRIBE requests per second; default 5, the limit of Azure Event Grid
+	Limits   Limits
+	Throttle *Throttle // lowers Limits if the broker discards messages; pass the same one to each new connection; may be nil; ignored in a cluster
+
+	// SubscribeRate limits the SUBSCRIBE and UNSUBSCRIBE requests per second. The default is 5, the limit of Azure Event
+	// Grid. With a Throttle, the default is higher for more filters than that service allows.
+	SubscribeRate int
 
 	// KeepSession makes Dial and Observe connect without the clean session flag. It protects the persistent session of a
 	// Subscriber at a broker that gives both connections the same client ID. See SharesClientID.
@@ -76,7 +79,7 @@ type Will struct {
 
 func (o Options) withDefaults() Options {
 	o.ConnectTimeout = cmp.Or(max(o.ConnectTimeout, 0), 10*time.Second)
-	o.SubscribeRate = cmp.Or(max(o.SubscribeRate, 0), 5)
+	o.SubscribeRate = cmp.Or(max(o.SubscribeRate, 0), cloudRate)
 	o.KeepAlive = cmp.Or(max(o.KeepAlive, 0), defaultKeepAlive)
 	o.PingTimeout = cmp.Or(max(o.PingTimeout, 0), 2*time.Second)
 	o.WriteTimeout = cmp.Or(max(o.WriteTimeout, 0), 2*time.Second)

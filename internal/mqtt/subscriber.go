@@ -70,8 +70,10 @@ type Subscriber struct {
 	unacked atomic.Int64  // bytes of topics and payloads
 	freed   retry.Wake    // signalled when unacked falls
 	blocked atomic.Bool   // the reader is waiting for the consumer
-	full    chan struct{} // closed the first time that it does
+	full    chan struct{} // closed the first time that it does, or that the requests do
 	once    sync.Once
+
+	retained atomic.Int64 // retained messages delivered
 
 	quota      requestQuota
 	sub        Subscription
@@ -84,24 +86,31 @@ type Subscriber struct {
 //
 // Messages that the broker had queued may fill the buffer before the SUBACKs arrive. In that case Subscribe returns early.
 // If the broker then refuses a subscription at QoS 1, the connection ends and Err reports the refusal. Subscribe also returns
-// early if it resumes a session. See Subscribed.
+// early if it resumes a session, and with Resume if the retained messages of its filters may not fit into the broker's
+// queue. See Subscribed.
 //
 // The client ID identifies the persistent session. No Client may use the same ID.
 func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, error) {
 	if o.ClientID == "" || len(sub.Filters) == 0 && !sub.Optional {
 		return nil, errors.New("a subscriber requires a client ID and at least one filter")
 	}
-	return FirstWorking(ctx, o, func(o Options) (*Subscriber, error) { return subscribeAt(ctx, o, sub) })
+
+	throttle := o.Throttle // which paces requests in a cluster too
+	if o.SubscribeRate > 0 {
+		throttle = nil
+	}
+	return FirstWorking(ctx, o, func(o Options) (*Subscriber, error) { return subscribeAt(ctx, o, sub, throttle) })
 }
 
-// subscribeAt is Subscribe for one address.
-func subscribeAt(ctx context.Context, o Options, sub Subscription) (*Subscriber, error) {
+// subscribeAt is Subscribe for one address. throttle is that of the requestQuota.
+func subscribeAt(ctx context.Context, o Options, sub Subscription, throttle *Throttle) (*Subscriber, error) {
 	size := sub.Buffer
 	if size <= 0 {
 		size = 1024
 	}
 	s := &Subscriber{c: make(chan Message, size), freed: retry.NewWake(), full: make(chan struct{}),
-		quota: requestQuota{turn: make(chan struct{}, 1)}, subscribed: make(chan struct{}), sub: sub}
+		quota: requestQuota{throttle: throttle, turn: make(chan struct{}, 1)}, subscribed: make(chan struct{}), sub: sub}
+	s.quota.raiseFor(len(sub.Filters) + len(sub.QoS0Filters))
 	o.subscriber = s
 	session, err := dial(ctx, o, false, s.deliver)
 	if err != nil {
@@ -223,6 +232,10 @@ func (s *Subscriber) deliver(session *session, m Message) {
 	if n := s.unacked.Load(); n > 0 && n+size > maxUnackedBytes {
 		return // the connection ended during awaitConsumer
 	}
+	if m.Retained {
+		s.retained.Add(1)
+	}
+
 	m.Arrived = time.Now()
 	var acked atomic.Bool
 	m.Ack = func() {

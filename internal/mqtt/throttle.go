@@ -20,12 +20,15 @@ const (
 // Throttle lowers the limits of successive connections to a broker that silently discards the messages over its quota, as
 // AWS IoT Core does. It takes messages for discarded if the broker answers later packets but does not acknowledge them. An
 // outage therefore lowers nothing. The zero value is ready to use.
+//
+// It also lowers the rate of a Subscriber's requests after one has failed at the full rate; see requestQuota.
 type Throttle struct {
 	// OnLower, if not nil, is called with the new limit, which applies both to the messages in flight and to the messages
 	// per second. It must not block.
 	OnLower func(limit int)
 
-	current atomic.Pointer[throttleLimit]
+	current       atomic.Pointer[throttleLimit]
+	requestFailed atomic.Pointer[time.Time]
 }
 
 type throttleLimit struct {
@@ -70,6 +73,14 @@ func (t *Throttle) lower(accepted int) {
 	if t.OnLower != nil {
 		t.OnLower(n)
 	}
+}
+
+// paceRequests keeps the SUBSCRIBE and UNSUBSCRIBE requests of new connections at the rate of a cloud broker.
+func (t *Throttle) paceRequests() { t.requestFailed.Store(new(time.Now())) }
+
+func (t *Throttle) pacesRequests() bool {
+	failed := t.requestFailed.Load()
+	return failed != nil && time.Since(*failed) < throttleDuration
 }
 
 // discardWatch detects discarded messages on one connection. It belongs to the keepAlive goroutine.
