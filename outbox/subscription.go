@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"slices"
 
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
@@ -41,6 +40,11 @@ func (o *Outbox) Subscribing(
 func subscriptions(
 	ctx context.Context, tx *sqlite.Tx, broker string, wanted []string,
 ) (dropped []string, granted bool, err error) {
+	isWanted := make(map[string]bool, len(wanted))
+	for _, f := range wanted {
+		isWanted[f] = true
+	}
+
 	granted = true
 	err = sqlite.EachRow(ctx, tx, "list subscriptions",
 		"SELECT filter, granted FROM subscription WHERE broker = ? ORDER BY filter", []any{broker},
@@ -50,7 +54,7 @@ func subscriptions(
 			if err := rows.Scan(&f, &g); err != nil {
 				return err
 			}
-			if slices.Contains(wanted, f) {
+			if isWanted[f] {
 				granted = granted && g
 			} else {
 				dropped = append(dropped, f)

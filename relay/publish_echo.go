@@ -2,6 +2,7 @@ package relay
 
 import (
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/outbox"
 )
 
@@ -13,10 +14,12 @@ func (r *Relay) warnOfEcho(it *outbox.Item) {
 		return // in the last case, the rules are subscribed at the other broker
 	}
 
-	for i, rule := range v.ingress.Rules {
-		if v.echoed[i].Load() || !v.ingress.Applies(rule, it.Topic) || v.echoed[i].Swap(true) {
+	for _, i := range ingress.RulesFor(v.ingress, it.Topic) {
+		if v.echoed[i].Swap(true) {
 			continue
 		}
+
+		rule := v.ingress.Rules[i]
 		r.log.Warn("a published message matches a subscription, so it comes back as an input",
 			"topic", truncate(it.Topic), "run", it.Key.Run, "filter", rule.Filter, "agent", rule.Agent,
 			"hint", "unless this is intended, narrow the filter, or exclude the topic with --ignore FILTER")

@@ -48,7 +48,11 @@ func (v *Receiver) loadFilters(ctx context.Context) error {
 }
 
 func without[T comparable](list, remove []T) []T {
-	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return slices.Contains(remove, v) })
+	removed := make(map[T]bool, len(remove))
+	for _, v := range remove {
+		removed[v] = true
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return removed[v] })
 }
 
 // filterLoop reports the SUBACKs, and then removes the filters that are no longer configured. The replies queue behind

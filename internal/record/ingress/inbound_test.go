@@ -339,7 +339,7 @@ func TestRulesAreChecked(t *testing.T) {
 		}
 	}
 	r := Rule{Filter: "a", Agent: "x"}
-	for name, in := range map[string]Ingress{
+	for name, in := range map[string]*Ingress{
 		"rule twice": {Node: "n", Rules: []Rule{r, {Filter: "a", Agent: "y"}, r}}, "agent twice": {Node: "n", Public: []string{"a", "b", "a"}},
 		"node": {Node: "a b"}, "agent": {Node: "n", Public: []string{"a/b"}},
 	} {

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"postrider/internal/record"
 )
 
-// Ingress maps the MQTT messages that a node receives to inputs for its agents. Call Check before any other method.
+// Ingress maps the MQTT messages that a node receives to inputs for its agents. Call Check before any other method,
+// and change no field afterwards.
 //
 // Messages arrive in three ways:
 //
@@ -64,6 +66,9 @@ type Ingress struct {
 	// RuleKeys and PublicKeys name the counts of the Rules and the Public agents, in the same order. Without them, inputs
 	// have no Match.
 	RuleKeys, PublicKeys []string
+
+	indexOnce sync.Once
+	indexed   ruleIndex
 }
 
 // Check validates the configuration. It rejects invalid names and filters, duplicate entries, and filters that match
@@ -94,13 +99,16 @@ func (in *Ingress) Check() error {
 	}
 
 	root := strings.TrimSuffix(in.Topics.Base(), "/v1/")
-	for i, r := range in.Rules {
+	seen := make(map[Rule]bool, len(in.Rules))
+	for _, r := range in.Rules {
 		if err := r.Check(); err != nil {
 			return fmt.Errorf("subscription to %.80q: %w", r.Filter, err)
 		}
-		if slices.Contains(in.Rules[:i], r) {
+		if seen[r] {
 			return fmt.Errorf("subscription to %.80q for %s is given twice", r.Filter, r.Agent)
 		}
+		seen[r] = true
+
 		if r.Filter == root || strings.HasPrefix(r.Filter, root+"/") || in.reserved(r.Filter) {
 			return fmt.Errorf("subscription to %.80q matches topics under %s, which are reserved for Postrider",
 				r.Filter, root)
@@ -164,10 +172,8 @@ func (in *Ingress) fromRules(m *inboundMessage) (list []Inbound) {
 	}
 	var spans []span
 
-	for i, r := range in.Rules {
-		if !in.Applies(r, m.topic) {
-			continue
-		}
+	for _, i := range RulesFor(in, m.topic) {
+		r := in.Rules[i]
 		if takes, _ := in.takes(r, m); !takes {
 			continue
 		}
@@ -181,7 +187,7 @@ func (in *Ingress) fromRules(m *inboundMessage) (list []Inbound) {
 			own.to = len(list)
 		}
 		handled := slices.ContainsFunc(spans, func(s span) bool { // by an earlier handler, whose options then apply
-			return s.from == own.from && slices.Contains(in.Merged, s.rule)
+			return s.from == own.from && in.index().merged[s.rule]
 		})
 		spans = append(spans, own)
 

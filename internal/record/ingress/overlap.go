@@ -13,9 +13,33 @@ import (
 // RuleFilters returns filters that together match every topic of the rules. They may match other topics too. No two of
 // them overlap, except for those that OverlappingFilters reports.
 func (in *Ingress) RuleFilters() []string {
+	wide := in.wideFilters()
+	isWide, listed := setOf(wide), map[string]bool{}
+
+	var filters []string
+	add := func(f string) {
+		if !listed[f] {
+			filters, listed[f] = append(filters, f), true
+		}
+	}
+
+	for _, r := range in.Rules {
+		if isWide[r.Filter] || !hasWildcard(r.Filter) && !Covers(wide, r.Filter) {
+			add(r.Filter)
+		}
+	}
+	for _, f := range wide {
+		add(f)
+	}
+	return filters
+}
+
+// wideFilters is RuleFilters for the rules that have a wildcard. Any other filter is either covered by one of them, or
+// overlaps none.
+func (in *Ingress) wideFilters() []string {
 	var filters []string
 	for _, r := range in.Rules {
-		if !slices.Contains(filters, r.Filter) {
+		if hasWildcard(r.Filter) && !slices.Contains(filters, r.Filter) {
 			filters = append(filters, r.Filter)
 		}
 	}
@@ -41,7 +65,7 @@ func (in *Ingress) RuleFilters() []string {
 // OverlappingFilters returns two subscribed filters that match the same topic, if there are any. That happens only if
 // every filter that covers both would also match Postrider's own topics.
 func (in *Ingress) OverlappingFilters() (a, b string, found bool) {
-	filters := in.RuleFilters()
+	filters := in.wideFilters()
 	for i, a := range filters {
 		for _, b := range filters[i+1:] {
 			if record.FiltersOverlap(a, b) {
@@ -151,6 +175,6 @@ func (in *Ingress) shareInput(a, b Rule, topic string) bool {
 		run, _ := expandTemplate(r.Run, strings.Split(topic, "/"), true) // Check has validated the template
 		return run
 	}
-	return a.Agent == b.Agent && (slices.Contains(in.Merged, a) || slices.Contains(in.Merged, b)) &&
-		(a.Run == "") == (b.Run == "") && runOf(a) == runOf(b)
+	merged := in.index().merged
+	return a.Agent == b.Agent && (merged[a] || merged[b]) && (a.Run == "") == (b.Run == "") && runOf(a) == runOf(b)
 }

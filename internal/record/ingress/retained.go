@@ -113,13 +113,14 @@ func (in *Ingress) handlerFilters(agent string, m *inboundMessage) (filters []st
 	}
 
 	needed := false
-	for _, r := range in.Rules {
-		if r.Agent != agent || !in.Applies(r, m.topic) {
+	for _, i := range RulesFor(in, m.topic) {
+		r := in.Rules[i]
+		if r.Agent != agent {
 			continue
 		}
 
 		takes, withheld := in.takes(r, m)
-		needed = needed || withheld && slices.Contains(in.Merged, r)
+		needed = needed || withheld && in.index().merged[r]
 		if takes && !slices.Contains(filters, r.Filter) {
 			filters = append(filters, r.Filter)
 		}
@@ -147,17 +148,18 @@ func appendFilters(data []byte, filters []string) []byte {
 // Recipients returns the rules whose topics are all covered by a session's filters. An inbox counts as a rule without
 // an agent.
 func (in *Ingress) Recipients(filters []string) (list []Rule) {
+	inSession := setOf(filters)
 	for _, f := range in.inboxFilters() {
-		if slices.Contains(filters, f) {
+		if inSession[f] {
 			list = append(list, Rule{Filter: f})
 		}
 	}
 
-	missing := slices.DeleteFunc(in.RuleFilters(), func(f string) bool { return slices.Contains(filters, f) })
+	session := newFilterIndex(filters)
+	missing := newFilterIndex(slices.DeleteFunc(in.RuleFilters(), func(f string) bool { return inSession[f] }))
 	for _, r := range in.Rules {
-		overlaps := func(f string) bool { return record.FiltersOverlap(f, r.Filter) }
-		covers := func(f string) bool { return overlaps(f) && slices.Equal(separate(f, r.Filter), []string{f}) }
-		if !slices.ContainsFunc(missing, overlaps) || slices.ContainsFunc(filters, covers) {
+		covers := func(i int) bool { return slices.Equal(separate(filters[i], r.Filter), filters[i:i+1]) }
+		if len(missing.overlapping(r.Filter)) == 0 || slices.ContainsFunc(session.overlapping(r.Filter), covers) {
 			list = append(list, r)
 		}
 	}
@@ -167,7 +169,8 @@ func (in *Ingress) Recipients(filters []string) (list []Rule) {
 // DecodeStored is DecodePrefix for a stored message. served lists the Recipients that have already had the stored
 // messages of the broker's session.
 func (in *Ingress) DecodeStored(topic string, prefix []byte, size int, served []Rule) []Inbound {
-	if slices.ContainsFunc(served, func(r Rule) bool { return r.Agent == "" && record.FilterMatches(r.Filter, topic) }) {
+	isItsInbox := func(r Rule) bool { return r.Agent == "" && record.FilterMatches(r.Filter, topic) }
+	if in.reserved(topic) && slices.ContainsFunc(served, isItsInbox) {
 		return nil
 	}
 	return in.decode(inboundMessage{topic: topic, payload: prefix, size: size, retained: true, served: served})

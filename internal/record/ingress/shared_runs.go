@@ -33,15 +33,37 @@ func (s SharedRun) Remedy() string {
 
 // SharedRuns returns the pairs of valid sources that certainly or very likely share a run.
 func SharedRuns(sources []RunSource) (shared []SharedRun) {
+	// An app has sources with a fixed run for each device. Two of those need a comparison only if the name is the same.
+	var all, templates []int
+	byRun := map[string][]int{}
+	for i, s := range sources {
+		all = append(all, i)
+		if s.hasTemplate() {
+			templates = append(templates, i)
+		} else {
+			run := record.RunName(s.Run)
+			byRun[run] = append(byRun[run], i)
+		}
+	}
+
 	for i, a := range sources {
-		for _, b := range sources[i+1:] {
-			if a.Agent != b.Agent && a.Node == b.Node && a.Run != "" && b.Run != "" && shareRun(a, b) {
+		candidates := all
+		if !a.hasTemplate() {
+			candidates = slices.Concat(templates, byRun[record.RunName(a.Run)])
+			slices.Sort(candidates)
+		}
+
+		for _, j := range candidates {
+			b := sources[j]
+			if j > i && a.Agent != b.Agent && a.Node == b.Node && a.Run != "" && b.Run != "" && shareRun(a, b) {
 				shared = append(shared, SharedRun{a, b})
 			}
 		}
 	}
 	return shared
 }
+
+func (s RunSource) hasTemplate() bool { return s.Filter != "" && strings.Contains(s.Run, "{") }
 
 // shareRun compares the runs for sample topics, in which a placeholder stands for each unknown level. Sources that share
 // a run only by coincidence do not count, such as a run named nightly and a run for each sensor.
