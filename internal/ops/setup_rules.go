@@ -38,15 +38,22 @@ func (r *setupReader) addRules(ctx context.Context) error {
 		return err
 	}
 
-	rules := r.relay.Report.Rules
-	for _, rule := range rules {
+	subscribed := map[string]bool{}
+	var ignored []string
+	for _, rule := range r.relay.Report.Rules {
+		if subscribed[rule.Key()] = true; rule.Kind == setup.Ignore {
+			ignored = append(ignored, rule.Filter)
+		}
+	}
+
+	for _, rule := range r.relay.Report.Rules {
 		if c := counts[rule.Key()]; rule.Kind != setup.Unmatched || c.Messages > 0 {
-			r.addRule(rule, c, counts[setup.SkippedKey(rule.Key())].Messages)
+			r.addRule(rule, c, counts[setup.SkippedKey(rule.Key())].Messages, ignored)
 		}
 	}
 
 	for _, rule := range r.node.Report.AppRules {
-		if !slices.ContainsFunc(rules, func(other setup.Rule) bool { return other.Key() == rule.Key() }) {
+		if !subscribed[rule.Key()] {
 			r.Rules = append(r.Rules, SetupRule{
 				Kind: rule.Kind, Filter: rule.Filter, Agent: rule.Agent, Run: rule.Run, App: true,
 				State: "not_subscribed", Notes: []string{},
@@ -57,11 +64,12 @@ func (r *setupReader) addRules(ctx context.Context) error {
 	return nil
 }
 
-func (r *setupReader) addRule(rule setup.Rule, c setup.Count, skipped int64) {
+func (r *setupReader) addRule(rule setup.Rule, c setup.Count, skipped int64, ignored []string) {
 	shown := SetupRule{
 		Kind: rule.Kind, Filter: rule.Filter, Agent: rule.Agent, Run: rule.Run, App: rule.App, State: "matched",
 		Messages: c.Messages, Duplicates: c.Duplicates, DeadLetters: c.Dead,
-		LastTopic: c.LastTopic, LastTime: Time(c.LastUS), CountedSince: Time(c.SinceUS), Notes: r.notesOn(rule, c),
+		LastTopic: c.LastTopic, LastTime: Time(c.LastUS), CountedSince: Time(c.SinceUS),
+		Notes: r.notesOn(rule, c, ignored),
 	}
 	if skipped > 0 {
 		shown.Notes = append(shown.Notes, counted(skipped, "start was", "starts were")+" skipped for an unfinished run")
@@ -91,8 +99,9 @@ func (r *setupReader) addRule(rule setup.Rule, c setup.Count, skipped int64) {
 	r.Rules = append(r.Rules, shown)
 }
 
-// notesOn lists the reasons why a message that matches a rule may cause no step.
-func (r *setupReader) notesOn(rule setup.Rule, c setup.Count) []string {
+// notesOn lists the reasons why a message that matches a rule may cause no step. ignored has the filters of
+// --ignore.
+func (r *setupReader) notesOn(rule setup.Rule, c setup.Count, ignored []string) []string {
 	notes := []string{}
 	if c.Dead > 0 {
 		notes = append(notes, counted(c.Dead, "message became a dead letter", "messages became dead letters"))
@@ -107,9 +116,9 @@ func (r *setupReader) notesOn(rule setup.Rule, c setup.Count) []string {
 	if rule.Retained != "" {
 		notes = append(notes, "retained messages: "+rule.Retained)
 	}
-	for _, other := range r.relay.Report.Rules {
-		if other.Kind == setup.Ignore && record.FiltersOverlap(other.Filter, rule.Filter) {
-			notes = append(notes, fmt.Sprintf("--ignore %s takes precedence", other.Filter))
+	for _, filter := range ignored {
+		if record.FiltersOverlap(filter, rule.Filter) {
+			notes = append(notes, fmt.Sprintf("--ignore %s takes precedence", filter))
 		}
 	}
 	for _, skip := range r.node.Report.Skips {

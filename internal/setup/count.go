@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"slices"
 	"strings"
 
 	"postrider/internal/record"
@@ -92,17 +91,17 @@ func register(ctx context.Context, tx *sqlite.Tx, rules []Rule) error {
 		return err
 	}
 
-	keys := make([]string, len(rules))
-	for i, r := range rules {
-		keys[i] = r.Key()
+	keys := make(map[string]bool, len(rules))
+	for _, r := range rules {
+		keys[r.Key()] = true
 		const query = "INSERT INTO rule_count (rule, since_us) VALUES (?, ?) ON CONFLICT DO NOTHING"
-		if _, _, err := tx.Exec(ctx, query, keys[i], tx.WallUS); err != nil {
+		if _, _, err := tx.Exec(ctx, query, r.Key(), tx.WallUS); err != nil {
 			return err
 		}
 	}
 
 	for key := range stored {
-		if slices.Contains(keys, strings.TrimPrefix(key, skippedPrefix)) {
+		if keys[strings.TrimPrefix(key, skippedPrefix)] {
 			continue
 		}
 		if _, _, err := tx.Exec(ctx, "DELETE FROM rule_count WHERE rule = ?", key); err != nil {

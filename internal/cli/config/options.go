@@ -16,6 +16,7 @@ import (
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/wiring"
 	"postrider/node"
 )
@@ -43,13 +44,10 @@ func (s *Settings) NodeOptions(ctx context.Context, apps *app.Set, plan *app.Pla
 	o := s.Options
 	o.NotifySystemd = true
 	if !s.NoRelay {
-		for _, r := range plan.Subscriptions {
-			o.Messaging.Subscriptions = appendNew(o.Messaging.Subscriptions, node.Subscription(r))
-		}
+		o.Messaging.Subscriptions = appendNew(o.Messaging.Subscriptions, plan.Subscriptions,
+			func(r ingress.Rule) node.Subscription { return node.Subscription(r) })
 	}
-	for _, declared := range plan.Schedules {
-		o.Schedules = appendNew(o.Schedules, node.Schedule(declared))
-	}
+	o.Schedules = appendNew(o.Schedules, plan.Schedules, func(s app.Schedule) node.Schedule { return node.Schedule(s) })
 
 	if s.command != Relay {
 		if err := s.addCode(&o, apps, plan); err != nil {
@@ -75,12 +73,20 @@ func (s *Settings) validate(ctx context.Context, db string, o node.Options) erro
 	return err
 }
 
-// appendNew returns list with v, and leaves the original unchanged.
-func appendNew[T comparable](list []T, v T) []T {
-	if slices.Contains(list, v) {
-		return list
+// appendNew returns list with the declared items that it lacks, and leaves the original unchanged.
+func appendNew[T comparable, D any](list []T, declared []D, convert func(D) T) []T {
+	listed := map[T]bool{}
+	for _, v := range list {
+		listed[v] = true
 	}
-	return append(slices.Clip(list), v)
+
+	list = slices.Clip(list)
+	for _, d := range declared {
+		if v := convert(d); !listed[v] {
+			list, listed[v] = append(list, v), true
+		}
+	}
+	return list
 }
 
 // addCode creates the agents, and the tools unless the caller has done that.

@@ -3,6 +3,7 @@ package app
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -45,6 +46,9 @@ type Layout struct {
 	// The options of the Subscriptions.
 	Retained map[ingress.Rule]ingress.Retained `json:"-"`
 	Skips    []Skip                            `json:"-"`
+
+	// digest is a hash of the items, or "" if it is unknown. It keeps Changes cheap, which dev calls for every step.
+	digest string
 }
 
 // Agent is a declared agent.
@@ -120,19 +124,28 @@ func (l Layout) agent(name string) Agent {
 
 // Changes describes how next differs from l. It returns "" if a node that hosts l needs no restart for next.
 func (l Layout) Changes(next Layout) string {
+	if l.digest != "" && l.digest == next.digest {
+		return ""
+	}
+
 	before, after := l.items(), next.items()
-	var changes []string
-	for _, item := range after {
-		if !slices.Contains(before, item) {
-			changes = append(changes, "added "+item)
+	added, removed := describeMissing("added ", after, before), describeMissing("removed ", before, after)
+	return strings.Join(append(added, removed...), ", ")
+}
+
+// describeMissing returns the items that others lacks, each with the prefix.
+func describeMissing(prefix string, items, others []string) (missing []string) {
+	has := make(map[string]bool, len(others))
+	for _, item := range others {
+		has[item] = true
+	}
+
+	for _, item := range items {
+		if !has[item] {
+			missing = append(missing, prefix+item)
 		}
 	}
-	for _, item := range before {
-		if !slices.Contains(after, item) {
-			changes = append(changes, "removed "+item)
-		}
-	}
-	return strings.Join(changes, ", ")
+	return missing
 }
 
 func (l Layout) items() (items []string) {
@@ -194,6 +207,9 @@ func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declarati
 	if err != nil {
 		return nil, err
 	}
+
+	digest := sha256.Sum256([]byte(strings.Join(d.items(), "\x00")))
+	d.digest = string(digest[:])
 	return d, nil
 }
 
@@ -241,7 +257,8 @@ func (l *Layout) checkSchedules() error {
 }
 
 func (l *Layout) checkConnects() (err error) {
-	for i, c := range l.Connects {
+	named := map[string]bool{}
+	for _, c := range l.Connects {
 		switch runErr := record.CheckRunText(c.Run); {
 		case !l.HasAgent(c.Agent):
 			err = errors.New("the app has no such agent")
@@ -250,12 +267,13 @@ func (l *Layout) checkConnects() (err error) {
 			err = fmt.Errorf("run %w", runErr)
 		case strings.ContainsAny(c.Run, "{}"):
 			err = fmt.Errorf("the run %.80q contains braces; name one run, or use * for all", c.Run)
-		case slices.ContainsFunc(l.Connects[:i], func(e Connect) bool { return e.Run == c.Run }):
+		case named[c.Run]:
 			err = fmt.Errorf("another agent also names run %.80q, and a run belongs to one agent", c.Run)
 		}
 		if err != nil {
 			return fmt.Errorf("connect of agent %.80q: %w", c.Agent, err)
 		}
+		named[c.Run] = true
 	}
 	return nil
 }
@@ -322,9 +340,10 @@ func typeError(subject string, err error) error {
 }
 
 func distinct[T comparable](list []T) (kept []T) {
+	seen := make(map[T]bool, len(list))
 	for _, v := range list {
-		if !slices.Contains(kept, v) {
-			kept = append(kept, v)
+		if !seen[v] {
+			kept, seen[v] = append(kept, v), true
 		}
 	}
 	return kept
