@@ -45,6 +45,8 @@ type Connector struct {
 	deadline     time.Time // of that wait; set by the first round, because a node starts its apps before its relay
 	started      bool      // the input for the start is owed or stored
 	subscribedUS int64     // identifies the last connection that was seen
+	readAt       time.Time // when the relay's report was last read
+	unread       bool      // a round has been left out since then
 
 	owed, deferred []recipient // of this round, and of the next
 }
@@ -64,7 +66,7 @@ func NewConnector(
 
 // Waiting reports whether an input is still to be stored.
 func (c *Connector) Waiting() bool {
-	return len(c.connects) > 0 && !c.started || len(c.owed)+len(c.deferred) > 0
+	return len(c.connects) > 0 && !c.started || c.unread || len(c.owed)+len(c.deferred) > 0
 }
 
 // StoreBatch stores some of the inputs that are owed, and reports whether more are ready.
@@ -94,11 +96,25 @@ func (c *Connector) StoreBatch(ctx context.Context) (more bool, err error) {
 	return len(c.owed) > 0, err
 }
 
+// readGap is the shortest time between two rounds, for each 100 Connects. Every commit starts a round, and the report
+// that it reads has a rule for each device, so otherwise the cost of a message would grow with the devices.
+const readGap = 5 * time.Millisecond
+
 // startRound selects all recipients at the start and after a new connection, and otherwise the deferred ones.
 func (c *Connector) startRound(ctx context.Context) error {
-	b, err := setup.ReadDevicesBroker(ctx, c.store)
+	if c.unread = time.Since(c.readAt) < time.Duration(len(c.connects)/100)*readGap; c.unread {
+		return nil
+	}
+	c.readAt = time.Now()
+
+	brokers, err := setup.ReadBrokers(ctx, c.store)
 	if err != nil {
 		return err
+	}
+
+	var b setup.Broker // the device broker, or else the uplink
+	if len(brokers) > 0 {
+		b = brokers[len(brokers)-1]
 	}
 
 	if c.deadline.IsZero() {
