@@ -5,7 +5,7 @@ import * as json from "../base/json.js";
 import { isJournal } from "../base/limits.js";
 import { location } from "../base/stack.js";
 import * as time from "../base/time.js";
-import { checkFilter, overlap } from "../base/topics.js";
+import { FilterIndex, checkFilter, overlap } from "../base/topics.js";
 import { warn } from "../base/warnings.js";
 import * as failure from "../values/failure.js";
 import { detach, notesIn } from "../values/notes.js";
@@ -230,6 +230,12 @@ export class HandlerAgent {
   kind = "handler";
   /** @type {Handler[]} */
   #handlers = [];
+  /** @type {FilterIndex<Handler>} */
+  #byFilter = new FilterIndex();
+  /** @type {Map<string | undefined, Handler>} By run. */
+  #connects = new Map();
+  /** @type {Handler[]} */
+  #others = [];
   #state;
   #tools;
   #definedAt = location(new Error());
@@ -274,9 +280,27 @@ export class HandlerAgent {
 
     const { run = this.name, ...rest } = readTrigger(trigger);
     const handler = { ...rest, run, validator: optionalValidator("the second argument of on", validator), fn };
-    for (const earlier of this.#handlers) this.#checkDistinct(earlier, handler);
-    this.ignored.handler(this.name, handler, this.#handlers);
+    const rivals = this.#rivals(handler);
+    for (const earlier of rivals) this.#checkDistinct(earlier, handler);
+    this.ignored.handler(this.name, handler, rivals);
+
     this.#handlers.push(handler);
+    if (handler.kind === "topic") this.#byFilter.add(handler.key, handler);
+    else if (handler.kind === "connect") this.#connects.set(handler.run, handler);
+    else this.#others.push(handler);
+  }
+
+  /**
+   * Returns the handlers with which a new one may compete for an input.
+   * @param {Handler} handler
+   * @returns {Handler[]}
+   */
+  #rivals({ kind, key, run }) {
+    if (kind === "topic") return this.#byFilter.overlapping(key);
+    if (kind !== "connect") return this.#others;
+
+    const rival = this.#connects.get(run);
+    return rival ? [rival] : [];
   }
 
   /** Throws for a declaration that would make a step fail. */
@@ -447,7 +471,6 @@ export class HandlerAgent {
    */
   #checkDistinct(first, second) {
     if (first.kind !== second.kind) return;
-    if (first.kind === "connect" && first.run !== second.run) return;
     if (first.fn === second.fn && first.validator === second.validator && first.run !== second.run) return;
     if (first.key === second.key) {
       throw new TypeError(`the agent ${this.name} has two handlers for ${this.#toolName(first.key)}`);
@@ -471,18 +494,18 @@ export class HandlerAgent {
    */
   #find(input, runNames) {
     const { type, data } = input;
-    const specific = this.#handlers.find(
-      ({ kind, key, run, options }) =>
-        (kind === "connect" && type === CONNECTED && runNames.includes(run)) ||
-        (kind === "topic" && isMessage(input) && overlap(key, data.topic) && accepts(key, options, data)) ||
-        (kind === "schedule" && type === "schedule.tick" && key === data?.schedule) ||
-        (kind === "result" && type === CALL_RESULT && this.#toolName(key) === data.tool),
-    );
-    return (
-      specific ??
-      this.#handlers.find(({ kind, run }) => kind === "connect" && type === CONNECTED && run === EVERY_RUN) ??
-      this.readerOf(type)
-    );
+    if (type === CONNECTED) {
+      return [...runNames, EVERY_RUN].map((run) => this.#connects.get(run)).find(Boolean) ?? this.readerOf(type);
+    }
+
+    const specific = isMessage(input)
+      ? this.#byFilter.overlapping(data.topic).find(({ key, options }) => accepts(key, options, data))
+      : this.#others.find(
+          ({ kind, key }) =>
+            (kind === "schedule" && type === "schedule.tick" && key === data?.schedule) ||
+            (kind === "result" && type === CALL_RESULT && this.#toolName(key) === data.tool),
+        );
+    return specific ?? this.readerOf(type);
   }
 
   /**
@@ -490,7 +513,7 @@ export class HandlerAgent {
    * @param {boolean} [unattended]
    */
   #unhandled(input, unattended) {
-    if (isMessage(input) && this.subscriptions().some(({ filter }) => overlap(filter, input.data.topic))) {
+    if (isMessage(input) && this.#byFilter.overlapping(input.data.topic).length > 0) {
       return {}; // the handlers have declined a retained message
     }
     if (input.type === CONNECTED && input.source === "connect") return {}; // an edit has removed the handler

@@ -84,8 +84,9 @@ export class Devices {
     if (ctx.tenant !== "default") {
       throw new TypeError(`devices belong to the tenant default, so a run of ${ctx.tenant} cannot hold them`);
     }
-    if (!devices.includes(device)) {
-      throw new TypeError(`${name} has no device ${inspect(device)}; it has ${json.stringify(devices).slice(0, 200)}`);
+    if (!devices.has(device)) {
+      const known = json.stringify([...devices]).slice(0, 200);
+      throw new TypeError(`${name} has no device ${inspect(device)}; it has ${known}`);
     }
 
     const item = { agent: name, run: runOf(this.#group, device), type, data };
@@ -108,7 +109,7 @@ export class DeviceAgent extends HandlerAgent {
     this.#tools = tools;
 
     const { driver, devices, rest, byHand } = group;
-    driver.check(devices, tools);
+    driver.check([...devices], tools);
     if (driver.report === null && (rest === null || byHand)) {
       throw new TypeError("without report, a device needs rest, and cannot have byHand");
     }
@@ -207,7 +208,7 @@ function readNames(group, names) {
       throw new TypeError(`the device name ${inspect(name)} is too long, or has braces or control characters`);
     }
   }
-  return unique;
+  return new Set(unique);
 }
 
 /**

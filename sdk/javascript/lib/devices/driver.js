@@ -44,14 +44,14 @@ export class Driver {
   check(names, tools) {
     this.#checkFormat();
 
-    const reports = this.report === null ? [] : topicsOf("report", this.report, names);
+    const reports = new Set(this.report === null ? [] : topicsOf("report", this.report, names));
     if (typeof this.command === "function") {
       const { name, options } = tools.find(this.command);
       if (options.idempotent && !options.approve) return;
       throw new TypeError(`the tool ${name} is repeated, so it must be idempotent and need no approval`);
     }
 
-    const shared = topicsOf("command", this.command, names).find((topic) => reports.includes(topic));
+    const shared = topicsOf("command", this.command, names).find((topic) => reports.has(topic));
     if (shared) throw new TypeError(`command and report are both ${shared}, so a command would confirm itself`);
     if (this.report === null) {
       throw new TypeError("a command on a topic needs report, the topic on which the device confirms it");

@@ -5,7 +5,7 @@
 /**
  * @typedef {object} Group
  * @property {string} name
- * @property {string[]} devices
+ * @property {Set<string>} devices
  * @property {Driver} driver
  * @property {Value | null} rest
  * @property {number | null} byHand In seconds, as is retry.

@@ -49,7 +49,7 @@ export class Step {
     this.late = ctx.late / 1000;
 
     this.device = ctx.originalName.slice(runOf(group, "").length);
-    this.declared = group.devices.includes(this.device) && ctx.originalName === runOf(group, this.device);
+    this.declared = group.devices.has(this.device) && ctx.originalName === runOf(group, this.device);
   }
 
   get rest() {

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import inspect
 import sys
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
@@ -116,13 +115,18 @@ def on(
                 f"the handler {method.__qualname__} must not be async; to wait for something, use a workflow, "
                 "which takes no @on: write @app.workflow(topic=...) or @app.workflow(schedule=...)"
             )
-        setattr(method, _TRIGGERS, [Trigger(kind, key, run, options), *getattr(method, _TRIGGERS, [])])
+        add_triggers(method, [Trigger(kind, key, run, options)])
         if inspect.isfunction(method):
             body = sys._getframe(1).f_locals
             marked[method] = body if "__qualname__" in body else {}
         return method
 
     return decorate
+
+
+def add_triggers(method: Callable[..., Any], triggers: list[Trigger]) -> None:
+    """Puts triggers before those that a method has, as an outer decorator does."""
+    setattr(method, _TRIGGERS, [*triggers, *getattr(method, _TRIGGERS, [])])
 
 
 @dataclass(frozen=True)
@@ -262,8 +266,12 @@ class HandlerAgent:
         self.by_type = {h.trigger.key: h for h in reversed(self.handlers)}  # a CloudEvent's type may have a slash
         if not self.handlers:
             raise TypeError(f"the agent {name} has no handler; mark a method with @on")
-        for i, handler in enumerate(self.handlers):
-            for earlier in self.handlers[:i]:
+
+        self._by_filter: _topics.FilterIndex[_Handler] = _topics.FilterIndex()
+        self._connects: dict[str, _Handler] = {}  # by run
+        self._others: list[_Handler] = []
+        for handler in self.handlers:
+            for earlier in self._index(handler):
                 first, second = earlier.trigger, handler.trigger
                 if earlier.method is not handler.method or (first.key, first.run) == (second.key, second.run):
                     self._check_distinct(first, second)
@@ -363,6 +371,21 @@ class HandlerAgent:
         except (Stuck, Refused, _errors.Invalid) as error:
             raise Stuck(f"{error}{_stack.defined_at(handler.method if handler else self.cls)}") from None
 
+    def _index(self, handler: _Handler) -> list[_Handler]:
+        """Lets _find find a handler, and returns the earlier ones with which it may compete for an input."""
+        trigger = handler.trigger
+        if trigger.kind == "topic":
+            rivals = self._by_filter.overlapping(trigger.key)
+            self._by_filter.add(trigger.key, handler)
+        elif trigger.kind == "connect":
+            run = trigger.run or self.name
+            rivals = [self._connects[run]] if run in self._connects else []
+            self._connects[run] = handler
+        else:
+            rivals = list(self._others)
+            self._others.append(handler)
+        return rivals
+
     def _check_distinct(self, first: Trigger, second: Trigger) -> None:
         """The node does not say which rule an input has matched, so the input alone must determine its handler."""
         if first.kind != second.kind:
@@ -384,9 +407,8 @@ class HandlerAgent:
     def _find(self, input: Object, request: Object) -> _Handler | None:
         """Returns the first handler for the input's topic, schedule, tool or run, or else the one for its type."""
         if input["type"] == CONNECTED:
-            by_run = {h.trigger.run or self.name: h for h in self.handlers if h.trigger.kind == "connect"}
-            named = by_run.get(request["run"]) or by_run.get(request.get("original_name", ""))
-            return named or by_run.get(EVERY_RUN) or self.by_type.get(CONNECTED)
+            named = self._connects.get(request["run"]) or self._connects.get(request.get("original_name", ""))
+            return named or self._connects.get(EVERY_RUN) or self.by_type.get(CONNECTED)
         if input["type"] not in ("mqtt.message", "schedule.tick", "postrider.call.result"):
             return self.by_type.get(input["type"])
 
@@ -394,7 +416,7 @@ class HandlerAgent:
         for handler in self._subscribers(input):
             if handler.trigger.accepts(data):
                 return handler
-        for handler in self.handlers:
+        for handler in self._others:
             kind, key = handler.trigger.kind, handler.trigger.key
             if kind == "schedule" and input["type"] == "schedule.tick" and key == data.get("schedule"):
                 return handler
@@ -402,15 +424,12 @@ class HandlerAgent:
                 return handler
         return self.by_type.get(input["type"])
 
-    def _subscribers(self, input: Object) -> Iterator[_Handler]:
-        """Yields the handlers whose filters match a plain message."""
-        if _is_message(input):
-            for handler in self.handlers:
-                if handler.trigger.kind == "topic" and _topics.overlap(handler.trigger.key, input["data"]["topic"]):
-                    yield handler
+    def _subscribers(self, input: Object) -> list[_Handler]:
+        """Returns the handlers whose filters match a plain message."""
+        return self._by_filter.overlapping(input["data"]["topic"]) if _is_message(input) else []
 
     def _unhandled(self, input: Object, reply: Reply, unattended: bool) -> Object:
-        if any(self._subscribers(input)):  # they have declined a retained message
+        if self._subscribers(input):  # they have declined a retained message
             return {}
         if input["type"] == CONNECTED and input.get("source") == "connect":  # an edit has removed the handler
             return {}

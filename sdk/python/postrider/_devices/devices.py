@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
 from typing import Any, Callable
 
 from .._agents import effects as _effects
 from .._agents.effects import Effects
-from .._agents.handler import Context, HandlerAgent, on
+from .._agents.handler import Context, HandlerAgent, Trigger, add_triggers, on
+from .._agents.subscription import Options
 from .._agents.tool import Tools
 from .._base import guard as _guard, json as _json, time as _time
 from .._base.json import Object
@@ -64,7 +65,7 @@ class Devices:
         if ctx.tenant != "default":
             raise ValueError(f"devices belong to the tenant default, so a run of {ctx.tenant} cannot hold them")
         if device not in group.devices:
-            raise ValueError(f"{group.name} has no device {device!r}; it has {group.devices!r:.200}")
+            raise ValueError(f"{group.name} has no device {device!r}; it has {list(group.devices)!r:.200}")
         return {**_effects.command(group.name, group.run_of(device), type), "data": None}
 
 
@@ -81,11 +82,15 @@ class DeviceAgent(HandlerAgent):
 
         for type in (*TYPES, "postrider.call.result"):
             on(type)(Device.take)
+
+        triggers = []
         for device in group.devices:  # by name, because a restored backup or a new card may lack the run
             run = group.run_of(device)
-            on(connect=True, run=run)(Device.take)
+            triggers.append(Trigger("connect", True, run, Options()))
             if driver.report is not None:
-                on(topic=topic_of(driver.report, device), run=run, retained=group.rest is None)(Device.take)
+                options = Options(retained=group.rest is None)
+                triggers.append(Trigger("topic", topic_of(driver.report, device), run, options))
+        add_triggers(Device.take, triggers[::-1])
 
         super().__init__(Device, group.name, tools, pure=True, unattended=True)
 
@@ -119,7 +124,8 @@ class DeviceAgent(HandlerAgent):
             raise TypeError(f"cannot command {self.name} {device} to {rest!r}: {error}") from error
 
 
-def read_names(group: str, names: Iterable[str]) -> list[str]:
+def read_names(group: str, names: Iterable[str]) -> Collection[str]:
+    """Returns the names in sorted order, as a collection that finds one at once."""
     if isinstance(names, (str, bytes)) or not isinstance(names, Iterable):
         raise TypeError(f'the devices must be a list of names, such as ["2", "3"], not {names!r}')
 
@@ -127,7 +133,7 @@ def read_names(group: str, names: Iterable[str]) -> list[str]:
     for name in unique:
         if re.search(r"[{}\x00-\x1f\x7f-\x9f]", name) or len(_json.utf8(f"{group}-{name}")) > MAX_ORIGINAL_NAME:
             raise ValueError(f"the device name {name!r} is too long, or has braces or control characters")
-    return unique
+    return dict.fromkeys(unique).keys()
 
 
 def read_seconds(option: str, duration: Duration) -> float:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Callable, Optional, Union
 
@@ -48,7 +48,7 @@ class Driver:
     reads: Reads | None
     payload: Callable[[Any, int], Any] | None
 
-    def check(self, names: list[str], tools: Tools) -> None:
+    def check(self, names: Collection[str], tools: Tools) -> None:
         if self.field is not None and not (isinstance(self.field, str) and self.field):
             raise TypeError(f"field must name a member of a JSON payload, not {self.field!r}")
         if self.reads is not None and not (isinstance(self.reads, Mapping) or callable(self.reads)):
@@ -100,7 +100,7 @@ class Driver:
             raise Refused(f"{error}; set field or reads", "the report has no usable value") from None
 
 
-def _topics(option: str, template: object, names: list[str]) -> set[str]:
+def _topics(option: str, template: object, names: Collection[str]) -> set[str]:
     if not isinstance(template, str) or not template:
         raise TypeError(f'{option} must be a topic such as "valves/{{}}/state", not {template!r}')
     if len(names) > 1 and "{}" not in template:

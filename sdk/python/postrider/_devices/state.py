@@ -1,5 +1,6 @@
 """The declaration of a group of devices, and the stored state of each."""
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple, Optional
@@ -9,7 +10,7 @@ from .driver import Driver, Value
 
 class Group(NamedTuple):
     name: str
-    devices: list[str]
+    devices: Collection[str]
     driver: Driver
     rest: Optional[Value]
     by_hand: Optional[float]  # in seconds, as is retry

@@ -65,22 +65,22 @@ def of_process(served: Program, programs: list[Program], caller: FrameType) -> I
 
 
 def _of_handlers(agent: HandlerAgent) -> Iterator[str]:
-    for i, handler in enumerate(agent.handlers):
+    earlier: _topics.FilterIndex[Any] = _topics.FilterIndex()
+    for handler in agent.handlers:
         trigger, problem = handler.trigger, None
         if inspect.isgeneratorfunction(handler.method) or inspect.isasyncgenfunction(handler.method):
             problem = "never runs, because it has a yield; remove that"
         if trigger.kind == "type" and trigger.key in ("+", "#"):
             problem = f"waits for inputs of the type {trigger.key}; for a filter, write topic={trigger.key!r}"
 
-        for earlier in agent.handlers[:i] if trigger.kind == "topic" else ():
-            first = earlier.trigger
-            if (
-                first.kind == "topic"
-                and earlier.method is not handler.method
-                and _topics.covers(first.key, trigger.key)
-            ):
-                which = "live message" if first.options.retained != trigger.options.retained else "message"
-                problem = f"gets no {which} of {trigger.key}, because {first.key} comes first; move it up"
+        if trigger.kind == "topic":
+            for other in earlier.overlapping(trigger.key):
+                first = other.trigger
+                if other.method is not handler.method and _topics.covers(first.key, trigger.key):
+                    which = "live message" if first.options.retained != trigger.options.retained else "message"
+                    problem = f"gets no {which} of {trigger.key}, because {first.key} comes first; move it up"
+            earlier.add(trigger.key, handler)
+
         if problem:
             yield f"the handler {handler.method.__qualname__}{defined_at(handler.method)} {problem}"
 

@@ -12,3 +12,20 @@ export function overlap(first: string, second: string): boolean;
  * @param {string} second
  */
 export function covers(first: string, second: string): boolean;
+/**
+ * Finds items by their filters. Each device has an exact filter, so only those with wildcards are compared.
+ * @template T
+ */
+export class FilterIndex<T> {
+    /**
+     * @param {string} filter
+     * @param {T} item
+     */
+    add(filter: string, item: T): void;
+    /**
+     * Returns the items whose filters overlap a filter or match a topic, in the order in which they were added.
+     * @param {string} filter
+     */
+    overlapping(filter: string): T[];
+    #private;
+}

@@ -7,7 +7,7 @@ export function runOf(group: Group, device: string): string;
 /**
  * @typedef {object} Group
  * @property {string} name
- * @property {string[]} devices
+ * @property {Set<string>} devices
  * @property {Driver} driver
  * @property {Value | null} rest
  * @property {number | null} byHand In seconds, as is retry.
@@ -59,7 +59,7 @@ export class DeviceState {
 }
 export type Group = {
     name: string;
-    devices: string[];
+    devices: Set<string>;
     driver: Driver;
     rest: Value | null;
     /**
