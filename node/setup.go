@@ -48,9 +48,7 @@ func (n *Node) newReporter() *setup.NodeReporter {
 		}
 	}
 	fixed.Skips = o.skips()
-	for _, r := range o.apps.Rules {
-		fixed.AppRules = append(fixed.AppRules, o.describeRule(r))
-	}
+	fixed.AppRules = o.describeRules(o.apps.Rules)
 
 	var warned []setup.Pattern
 	return setup.NewNodeReporter(n.db.store, func() setup.Node {
@@ -161,9 +159,7 @@ func newMonitor(db *database, o *Options) *setup.Monitor {
 		report.Brokers = append(report.Brokers, setup.Broker{Role: setup.Device, Address: o.DeviceBroker.redactedURL()})
 	}
 
-	for _, s := range o.Messaging.Subscriptions {
-		report.Rules = append(report.Rules, o.describeRule(ingress.Rule(s)))
-	}
+	report.Rules = o.describeRules(o.ingress("node").Rules)
 	for _, name := range o.Messaging.Public {
 		report.Rules = append(report.Rules, o.describePublic(name))
 	}
@@ -182,17 +178,30 @@ func (n *Node) relayReport(ctx context.Context) (setup.Relay, error) {
 	if n.db.monitor == nil {
 		return setup.ReadSeparateRelay(ctx, n.db.store)
 	}
+
+	own := n.db.monitor.Report()
+	if slices.ContainsFunc(own.Brokers, func(b setup.Broker) bool { return b.Publishing || b.Receiving }) {
+		return own, nil // the executor polls, and the stored report grows with the devices
+	}
 	if stored, err := setup.ReadRelay(ctx, n.db.store); err == nil && stored.Current && stored.Report.Separate {
 		return stored.Report, nil
 	}
-	return n.db.monitor.Report(), nil
+	return own, nil
 }
 
-func (o *Options) describeRule(r ingress.Rule) setup.Rule {
-	return setup.Rule{
-		Kind: setup.Subscribe, Filter: r.Filter, Agent: r.Agent, Run: r.Run, App: slices.Contains(o.apps.Rules, r),
-		Retained: o.ingress("node").DescribeRetained(r),
+func (o *Options) describeRules(rules []ingress.Rule) (list []setup.Rule) {
+	in, declared := o.ingress("node"), map[ingress.Rule]bool{}
+	for _, r := range o.apps.Rules {
+		declared[r] = true
 	}
+
+	for _, r := range rules {
+		list = append(list, setup.Rule{
+			Kind: setup.Subscribe, Filter: r.Filter, Agent: r.Agent, Run: r.Run, App: declared[r],
+			Retained: in.DescribeRetained(r),
+		})
+	}
+	return list
 }
 
 func (o *Options) describePublic(name string) setup.Rule {
@@ -202,8 +211,8 @@ func (o *Options) describePublic(name string) setup.Rule {
 // countedIngress is ingress for a receiver whose inputs are counted by rule.
 func (o *Options) countedIngress(node string) *ingress.Ingress {
 	in := o.ingress(node)
-	for _, r := range in.Rules {
-		in.RuleKeys = append(in.RuleKeys, o.describeRule(r).Key())
+	for _, r := range o.describeRules(in.Rules) {
+		in.RuleKeys = append(in.RuleKeys, r.Key())
 	}
 	for _, name := range in.Public {
 		in.PublicKeys = append(in.PublicKeys, o.describePublic(name).Key())

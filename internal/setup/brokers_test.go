@@ -14,7 +14,7 @@ func TestReadBrokersDecodesNoRules(t *testing.T) {
 	store := testkit.NewStore(t, sqlite.Options{})
 	read := func(want []Broker) {
 		t.Helper()
-		if got, err := ReadBrokers(t.Context(), store); err != nil || !slices.Equal(got, want) {
+		if got, err := readBrokers(t.Context(), store); err != nil || !slices.Equal(got, want) {
 			t.Fatalf("got %.200v, %v; want %.200v", got, err, want)
 		}
 	}

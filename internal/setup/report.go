@@ -196,16 +196,6 @@ func ReadSeparateRelay(ctx context.Context, store *sqlite.Store) (Relay, error) 
 	return s.Report, nil
 }
 
-// ReadDevicesBroker returns the last reported state of the device broker, or else of the uplink, or else the zero value.
-// The relay may have stopped since.
-func ReadDevicesBroker(ctx context.Context, store *sqlite.Store) (Broker, error) {
-	var r Relay
-	if _, _, err := readRow(ctx, store, processRelay, &r); err != nil || len(r.Brokers) == 0 {
-		return Broker{}, err
-	}
-	return r.Brokers[len(r.Brokers)-1], nil
-}
-
 func read[T any](ctx context.Context, store *sqlite.Store, process string) (s Stored[T], err error) {
 	holder, running, err := sqlite.LockHolder(store.Path(), "."+process)
 	if err != nil {

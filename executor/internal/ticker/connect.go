@@ -107,14 +107,9 @@ func (c *Connector) startRound(ctx context.Context) error {
 	}
 	c.readAt = time.Now()
 
-	brokers, err := setup.ReadBrokers(ctx, c.store)
+	b, err := setup.ReadDevicesBroker(ctx, c.store)
 	if err != nil {
 		return err
-	}
-
-	var b setup.Broker // the device broker, or else the uplink
-	if len(brokers) > 0 {
-		b = brokers[len(brokers)-1]
 	}
 
 	if c.deadline.IsZero() {
