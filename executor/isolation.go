@@ -3,10 +3,12 @@ package executor
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
@@ -15,15 +17,16 @@ import (
 // which a valve must not stay open. So after isolationGrace, some steps run beside it:
 //
 //	run                        after most crashes          after an unexplained crash
-//	is a device                every step                  due timers, unless its agent was in flight at that crash
+//	is a device                every step                  due timers, unless its agent is barred
 //	awaits an isolated retry   due timers, cancellations   none
-//	any other                  all but outside inputs      none
+//	any other                  all but outside inputs      due timers, unless its agent is barred
 //
 // A timer takes along the inputs that are queued ahead of it. A device is a run of a pure and unattended agent, which
 // app.devices declares.
 //
 // A crash is unexplained if it has interrupted an isolated retry, and counts against nobody because other steps were in
-// flight too. Without the second column, busy timers could hide the cause of every crash.
+// flight too. The agents of those steps are then barred, also after further such crashes. Otherwise busy timers could hide
+// the cause of every crash.
 
 // isolationGrace is how long all other runs wait. Most retries have ended by then, in a commit or in a crash.
 const isolationGrace = 500 * time.Millisecond
@@ -36,8 +39,7 @@ type isolation struct {
 	retry    *worker   // the latest one
 	deadline time.Time // until when other runs wait for it
 
-	// unexplained has the agents that were in flight at the crash, if that was unexplained.
-	unexplained []string
+	barred map[string]bool // by agent; nil unless the crash is unexplained
 
 	held    map[int64]time.Time // when the queue of each run was last found not to be urgent
 	waiting int64               // the due runs that the current scan has passed over
@@ -46,15 +48,45 @@ type isolation struct {
 // holdsAll reports whether nothing may run beside the retries yet.
 func (i *isolation) holdsAll() bool { return i.active && time.Since(i.started) < isolationGrace }
 
-// agentsBesideRetry returns the agents of the steps that a previous process of this boot left in flight, if one of those
-// was an isolated retry.
-func agentsBesideRetry(ctx context.Context, tx *sqlite.Tx, boot string) ([]string, error) {
-	const inFlight = "status = 'running' AND claim_alone IS NOT NULL AND claim_boot = ?1"
-	return sqlite.All(ctx, tx, "find the steps in flight at the crash", `SELECT DISTINCT agent
-		FROM run
-		WHERE `+inFlight+` AND EXISTS (SELECT 1 FROM run WHERE `+inFlight+` AND alone_us IS NOT NULL)`,
-		[]any{boot}, func(name *string) []any { return []any{name} })
+// interruptedRun is a run that a previous process of this boot has left claimed, or has recently given an isolated retry.
+type interruptedRun struct {
+	agent             string
+	claimed, inFlight bool
+	isolated          bool // its last claim was an isolated retry
+	timer             bool // the input of the claimed step is a timer
 }
+
+const interruptedQuery = `SELECT r.agent, 1, r.claim_alone IS NOT NULL, r.alone_us IS NOT NULL,
+		EXISTS (SELECT 1 FROM inbox i WHERE i.id = r.claim_input AND ` + inbox.TimerSQL + `)
+	FROM run r
+	WHERE r.status = 'running' AND r.claim_boot = ?2
+	UNION ALL
+	SELECT agent, 0, 0, 1, 0
+	FROM run
+	WHERE status IN ('ready', 'waiting') AND alone_us > ?3`
+
+// barredAgents examines a crash that counts against nobody. It returns nil unless that is unexplained.
+func (e *Executor) barredAgents(ctx context.Context, tx *sqlite.Tx) (map[string]bool, error) {
+	recentUS := tx.SteadyUS - 5*e.o.Alone.Microseconds() // the previous isolation, and a slow restart
+	runs, err := sqlite.All(ctx, tx, "find the steps that the crash has interrupted", interruptedQuery,
+		[]any{tx.SteadyUS, e.boot, recentUS},
+		func(r *interruptedRun) []any { return []any{&r.agent, &r.claimed, &r.inFlight, &r.isolated, &r.timer} })
+	if err != nil || !slices.ContainsFunc(runs, func(r interruptedRun) bool { return r.inFlight && r.isolated }) {
+		return nil, err
+	}
+
+	barred := map[string]bool{}
+	for _, r := range runs {
+		// Devices are busy after every start, but not with timers. A run that has had no step since its retry was barred.
+		beside := !r.isolated && !e.isDevice(r.agent)
+		if r.timer || beside || !r.claimed {
+			barred[r.agent] = true
+		}
+	}
+	return barred, nil
+}
+
+func (e *Executor) isDevice(name string) bool { return e.isPure(name) && e.isUnattended(name) }
 
 // awaitedRetry is a run that awaits its isolated retry.
 type awaitedRetry struct {
@@ -132,21 +164,24 @@ func (e *Executor) mayRunBesideRetry(ctx context.Context, run int64, agentName s
 	return false
 }
 
+// isUrgent reports whether the table above admits a run. After an error it does not, and the run's claim will handle that.
 func (e *Executor) isUrgent(ctx context.Context, run int64, agentName string, awaitsRetry bool) bool {
-	t, unexplained := e.traitsOf(agentName), e.isolation.unexplained
-	device := t.pure && t.unattended
-	if device && len(unexplained) == 0 {
+	barred := e.isolation.barred
+	if barred == nil && e.isDevice(agentName) {
 		return true
 	}
 
 	w, err := e.readDueWork(ctx, run)
 	switch {
-	case err != nil: // its claim will handle the error, after isolation
+	case err != nil, barred != nil && awaitsRetry:
 		return false
 	case !w.hasInput && !w.continues && !w.cancels: // the claim only marks the run as idle or waiting
 		return true
-	case len(unexplained) > 0:
-		return device && w.timerDueUS != 0 && !slices.Contains(unexplained, agentName)
+	case barred[agentName]:
+		return false
+	case barred != nil: // unlike w, this leaves out the connect inputs, of which a start has one for each device
+		timer, _ := inbox.FirstDueTimer(ctx, e.store, run, math.MinInt64)
+		return timer != 0
 	case awaitsRetry:
 		return w.timerDueUS != 0 || w.cancels
 	}

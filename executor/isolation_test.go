@@ -15,7 +15,7 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// gateway is a node that a test can kill. Its agent "valves" is declared as app.devices does, and "a" and "b" are ordinary.
+// gateway is a node that a test can kill. Its agent "valves" is declared as app.devices does, and the others are ordinary.
 // The type of an input says what its step does:
 //
 //	sleep-10s   takes that long
@@ -91,7 +91,7 @@ func startGateway(t *testing.T) *gateway {
 func (g *gateway) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	store := testkit.OpenStore(g.test, g.path, "n1", sqlite.Options{BeforeStatement: func(string) error { return ctx.Err() }})
-	g.Executor = New(store, "n1", map[string]agent.Agent{"a": g, "b": backgroundWork{g}, "valves": g},
+	g.Executor = New(store, "n1", map[string]agent.Agent{"a": g, "b": backgroundWork{g}, "c": g, "valves": g},
 		Options{Pure: []string{"valves"}, Unattended: []string{"valves"}, Poll: time.Second, Grace: 1})
 
 	var running sync.WaitGroup
@@ -202,18 +202,50 @@ func TestCrashBesideAnIsolatedRetryCountsAgainstNobody(t *testing.T) {
 	}
 }
 
-func TestValveClosesOnTimeAfterRepeatedCrashes(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *gateway) {
-		due := time.Now().Add(30 * time.Second)
-		g.give("valves", "valve", "hold", timer("close", "30s"))
-		g.give("a", "other", "set", timer("sleep-5s", "10s"))
-		g.give("a", "slow", "sleep-50s", "{}")
-		g.killAndRestart()
-		advance(12 * time.Second)
-		g.killAndRestart()
+func TestTimersOfOtherAgentsAreOnTimeAfterASecondCrash(t *testing.T) {
+	for name, inFlight := range map[string]func(g *gateway){
+		"during a timer":            func(g *gateway) { g.give("c", "other", "set", timer("sleep-5s", "10s")) },
+		"during a device's command": func(g *gateway) { g.give("a", "other", "set", holdIn10s) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withGateway(t, func(t *testing.T, g *gateway) {
+				due := time.Now().Add(30 * time.Second)
+				g.give("valves", "valve", "hold", timer("close", "30s"))
+				g.give("a", "sleeper", "set", timer("wake", "30s"))
+				inFlight(g)
+				g.give("a", "slow", "sleep-50s", "{}")
+				g.killAndRestart()
+				advance(12 * time.Second)
+				g.wantValue("SELECT count(*) FROM run WHERE status = 'running'", "2")
+				g.killAndRestart()
 
-		advance(20 * time.Second)
-		g.mustBeOnTime("valve close", due)
+				advance(20 * time.Second)
+				g.mustBeOnTime("valve close", due)
+				g.mustBeOnTime("sleeper wake", due)
+			})
+		})
+	}
+}
+
+const holdIn10s = `{"commands":[{"type":"fire","in":"10s","data":
+	{"commands":[{"agent":"valves","run":"valve","type":"sleep-5s","data":{}}]}}]}`
+
+// Each crash finds one agent in flight. When that has to wait, the other has a timer due.
+func TestCrashingInputIsFoundAmongTimersThatTakeTurns(t *testing.T) {
+	withGateway(t, func(t *testing.T, g *gateway) {
+		g.give("b", "first", "set", timer("tick-9s", "1s"))
+		g.give("c", "second", "set", timer("tick-9s", "16s")) // during the second retry of the poison
+		g.give("a", "poison", "crash-5s", "{}")
+		g.killAndRestart()
+		for range 2 {
+			testkit.Receive(t, "a crash", g.crashed)
+			g.killAndRestart()
+		}
+
+		g.wantValue("SELECT attempts FROM run WHERE name = 'poison'", "1")
+		testkit.Receive(t, "a crash", g.crashed)
+		g.killAndRestart()
+		g.wantValue("SELECT attempts FROM run WHERE name = 'poison'", "2")
 	})
 }
 

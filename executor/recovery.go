@@ -107,7 +107,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	var suspect *claim
 	var f failure
 	var retries []int64
-	var unexplained []string
+	var barred map[string]bool
 	err = e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if err := e.register(ctx, tx); err != nil {
 			return err
@@ -128,7 +128,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 			if err := e.storeFailure(ctx, tx, suspect, f); err != nil {
 				return err
 			}
-		} else if unexplained, err = agentsBesideRetry(ctx, tx, e.boot); err != nil {
+		} else if barred, err = e.barredAgents(ctx, tx); err != nil {
 			return err
 		}
 
@@ -143,9 +143,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		e.recoveredAt = time.Now()
 	}
 	e.suspects.set(retries)
-	e.isolation = isolation{
-		active: len(retries) > 0, started: time.Now(), unexplained: unexplained, held: map[int64]time.Time{},
-	}
+	e.isolation = isolation{active: len(retries) > 0, started: time.Now(), barred: barred, held: map[int64]time.Time{}}
 	if suspect != nil {
 		e.m.steps.WithLabelValues(suspect.agent, string(f.status)).Inc()
 		e.announceFailure(ctx, suspect, errCrashed, f)

@@ -186,6 +186,26 @@ func TestOneHangingReportTakesNoOtherWithIt(t *testing.T) {
 	}
 }
 
+func TestTimeoutsOfAnEarlierBacklogTakeNoLaterReport(t *testing.T) {
+	t.Parallel()
+	for _, earlier := range []int{1, 3} {
+		runInBubble(t, fmt.Sprint(earlier), func(t *testing.T) {
+			d := &driver{slots: 2}
+			n, _ := startDriver(t, d, unattendedDrivers())
+			n.openValve("a", "r", "1s")
+			n.report("a", "r", hangingReports(earlier)...)
+			advance(4 * stepTimeout)
+
+			n.send("a", "r", "again", `{"commands":[{"type":"close","in":"1s","data":"close"}]}`)
+			n.Wake()
+			synctest.Wait()
+			n.report("a", "r", "flow=hang", "flow=1", "flow=2")
+			advance(3 * stepTimeout)
+			d.mustHaveTaken(t, "close 1 2 close")
+		})
+	}
+}
+
 func TestStalledTopicKeepsItsMessagesUntilATimerIsDue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

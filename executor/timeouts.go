@@ -31,6 +31,7 @@ const (
 
 	stalledCause  = "messages that keep timing out were holding up a timer"
 	stalledReason = "not handled, because steps on its topic keep timing out and it was holding up a due timer"
+	hangingReason = "not retried again, because its step keeps timing out and it was holding up a due timer"
 )
 
 // stepKind groups the steps that probably run the same code: by their topic, or else by their input's type.
@@ -43,18 +44,27 @@ func stepKindOf(topic, inputType string) stepKind {
 	return stepKind{inputType: inputType}
 }
 
-// timeoutSeries describes the timeouts in a row of one kind of step.
+// timeoutSeries describes the timeouts in a row of one kind of step, within one backlog.
 type timeoutSeries struct {
 	inputs    int   // that have timed out
 	lastInput int64 // inbox.id of the latest
 	attempts  int   // of that input
+	endUS     int64 // steady time of the latest timeout
 }
 
-func (s timeoutSeries) with(input int64) timeoutSeries {
-	if s.inputs == 0 || input != s.lastInput {
-		return timeoutSeries{inputs: s.inputs + 1, lastInput: input, attempts: 1}
+// concerns reports whether an input was already waiting at the latest timeout. The cause may be gone for a later one.
+func (s timeoutSeries) concerns(dueUS int64) bool { return s.inputs > 0 && dueUS <= s.endUS }
+
+// with adds a timeout of c's step.
+func (s timeoutSeries) with(c *claim, nowUS int64) timeoutSeries {
+	if c.input == nil || !s.concerns(c.input.dueUS) {
+		s = timeoutSeries{}
 	}
-	s.attempts++
+	if s.inputs == 0 || c.inputRow() != s.lastInput {
+		s = timeoutSeries{inputs: s.inputs + 1, lastInput: c.inputRow()}
+	}
+
+	s.attempts, s.endUS = s.attempts+1, nowUS
 	return s
 }
 
@@ -76,11 +86,16 @@ func (l *timeoutLog) of(run int64) *runTimeouts {
 	return r
 }
 
-// note records how a step has ended.
-func (l *timeoutLog) note(run int64, kind stepKind, input int64, timedOut bool) {
-	old := l.of(run)
+// note records how the step of c has ended.
+func (l *timeoutLog) note(c *claim, timedOut bool, nowUS int64) {
+	run, old := c.run, l.of(c.run)
 	if old == nil && !timedOut {
 		return
+	}
+
+	var kind stepKind
+	if c.input != nil {
+		kind = stepKindOf(c.input.topic, c.input.Type)
 	}
 
 	r := &runTimeouts{inARow: map[stepKind]timeoutSeries{}, lastStep: timedOut, timerFromUS: math.MinInt64}
@@ -88,7 +103,7 @@ func (l *timeoutLog) note(run int64, kind stepKind, input int64, timedOut bool) 
 		r.inARow, r.at = maps.Clone(old.inARow), old.at
 	}
 	if timedOut {
-		r.inARow[kind] = r.inARow[kind].with(input)
+		r.inARow[kind] = r.inARow[kind].with(c, nowUS)
 		r.at = time.Now()
 	} else {
 		delete(r.inARow, kind)
@@ -113,17 +128,12 @@ func (l *timeoutLog) expire() {
 
 // observeTimeout records whether an attempt has timed out.
 func (e *Executor) observeTimeout(a *attempt) {
-	var kind stepKind
-	if in := a.claim.input; in != nil {
-		kind = stepKindOf(in.topic, in.Type)
-	}
-
 	took := time.Since(a.begin)
 	timedOut := a.err != nil && (errors.Is(a.err, errcode.ErrNoReply) || took >= e.o.StepDeadline || failedSlowly(a, took))
 	if timedOut {
 		a.worker.pool.slow.noteTimeout(took, e.timeouts.of(a.claim.run) == nil)
 	}
-	e.timeouts.note(a.claim.run, kind, a.claim.inputRow(), timedOut)
+	e.timeouts.note(a.claim, timedOut, e.store.SteadyUS())
 }
 
 // failedSlowly reports whether a failure has held up an unattended run as a timeout does, for example because a driver
@@ -161,9 +171,10 @@ func (e *Executor) assess(ctx context.Context, run int64, agentName string) (out
 		return ordinaryStep, err
 	}
 	series := r.inARow[stepKindOf(next.Topic, next.Type)]
-	topicHangs, messageHangs := series.inputs >= stalledAfter, series.attempts >= stalledAfter
+	topicHangs := series.inputs >= stalledAfter
+	hangs := next.Topic != "" && series.concerns(next.DueUS) && (topicHangs || series.attempts >= stalledAfter)
 
-	if t := e.traitsOf(agentName); next.Topic != "" && (topicHangs || messageHangs) && t.unattended && !t.workflow {
+	if t := e.traitsOf(agentName); hangs && t.unattended && !t.workflow {
 		nowUS := e.store.SteadyUS()
 		timer, err := inbox.FirstDueTimer(ctx, e.store, run, r.timerFromUS)
 		if err != nil {
@@ -198,12 +209,15 @@ func (e *Executor) assess(ctx context.Context, run int64, agentName string) (out
 
 // refuseStalled makes dead letters of messages that are ahead of a timer, and reports that as a failure.
 func (e *Executor) refuseStalled(ctx context.Context, agentName string, stalled inbox.Stalled) (outlook, error) {
-	run := stalled.Run
+	run, reason := stalled.Run, stalledReason
+	if stalled.Only != 0 {
+		reason = hangingReason
+	}
 	cause, id := retry.Cause{Subject: "agent " + agentName, Text: stalledCause}, fmt.Sprint(run, e.store.SteadyUS())
 
 	var refused int
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		if refused, err = inbox.RefuseAhead(ctx, tx, stalled, stalledReason); err != nil || refused == 0 {
+		if refused, err = inbox.RefuseAhead(ctx, tx, stalled, reason); err != nil || refused == 0 {
 			return err
 		}
 		if count, report := e.failures.Peek(cause, id); report {

@@ -13,12 +13,13 @@ import (
 // Upcoming describes the input of a run's next step. It is zero if that step has none.
 type Upcoming struct {
 	Row    int64
+	DueUS  int64
 	Topic  string // "" unless a subscription rule has matched the input, and it has not been requeued
 	Type   string
 	Urgent bool // a timer, a delayed input, a tick or a cancellation
 }
 
-const upcomingSQL = `SELECT i.id, COALESCE(i.topic, ''), i.type, i.id IS r.cancel_input OR ` + TimerSQL + `
+const upcomingSQL = `SELECT i.id, i.due_us, COALESCE(i.topic, ''), i.type, i.id IS r.cancel_input OR ` + TimerSQL + `
 	FROM run r
 	JOIN branch b ON b.id = r.live
 	JOIN checkpoint c ON c.id = b.head_id
@@ -32,7 +33,7 @@ const upcomingSQL = `SELECT i.id, COALESCE(i.topic, ''), i.type, i.id IS r.cance
 
 // ReadUpcoming looks at a run's next input without claiming it. The claim may still skip that input.
 func ReadUpcoming(ctx context.Context, store *sqlite.Store, run int64) (u Upcoming, err error) {
-	err = store.Get(ctx, upcomingSQL, []any{store.SteadyUS(), run}, &u.Row, &u.Topic, &u.Type, &u.Urgent)
+	err = store.Get(ctx, upcomingSQL, []any{store.SteadyUS(), run}, &u.Row, &u.DueUS, &u.Topic, &u.Type, &u.Urgent)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return u, fmt.Errorf("read the next input of run %d: %w", run, err)
 	}
