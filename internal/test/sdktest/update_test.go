@@ -49,7 +49,12 @@ func testUpdate(t *testing.T, p *project, r *released.Release, old stack, first 
 	n.send("tank", "t1", "fill", nil)
 	n.settle()
 
-	wantText(t, "the output", p.cli(0, "sdk", "."), "from "+r.Version, "removed")
+	output := p.cli(0, "sdk", ".")
+	wantText(t, "the output", output, "from "+r.Version, "changed")
+	if !atLeast(r, released.V050) { // which has moved the modules into folders
+		wantText(t, "the output", output, "removed")
+	}
+
 	fresh := &project{stack: p.stack, t: t, dir: t.TempDir()}
 	fresh.cli(0, install...)
 	if got, want := copyOfSDK(t, p.dir), copyOfSDK(t, fresh.dir); !slices.Equal(got, want) {
