@@ -7,16 +7,14 @@ import contextvars
 import functools
 import sys
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from time import monotonic
-from typing import Any, Callable, TypeVar
+from typing import Any, Callable
 
 from . import debugger as _debugger
 
 _HEARTBEAT_SECONDS = 0.25
 _MAX_LINE = 4096  # the node logs no more
-
-_T = TypeVar("_T")
 
 _jobs: set[_Lines] = set()  # those in flight
 _job: contextvars.ContextVar[_Lines | None] = contextvars.ContextVar("postrider.output", default=None)
@@ -159,11 +157,17 @@ class _Heartbeats:
 heartbeats = _Heartbeats()
 
 
-def with_heartbeats(items: Iterable[_T], heartbeat: Callable[[], None]) -> Iterator[_T]:
-    """Sends heartbeats between the items of a slow loop. So the loop times out only if it hangs in one item."""
+def paced(heartbeat: Callable[[], None]) -> Callable[[], None]:
+    """Returns a function that a slow loop calls after each item, so that it times out only if it hangs in one.
+
+    With a generator in its place, pdb's command next would stop in the SDK at the end of a replay.
+    """
     last = monotonic()
-    for item in items:
-        yield item
+
+    def beat() -> None:
+        nonlocal last
         if (now := monotonic()) - last >= _HEARTBEAT_SECONDS:
             last = now
             heartbeat()
+
+    return beat

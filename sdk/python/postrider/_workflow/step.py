@@ -194,11 +194,13 @@ class Step:
         self.reply.enabled = False
         if entries := self.journal.entries[self._applied :]:
             self.execution.fingerprints.expect(entries)
+            heartbeat = _output.paced(self.heartbeat)
             with _output.muted(), _warnings.quiet(), self.execution:
-                for entry in _output.with_heartbeats(entries, self.heartbeat):
+                for entry in entries:
                     self._apply(entry, live=False)
                     if self.journal.expected is not None:
                         raise self.journal.mismatch(self.execution.scheduler.waiting_at() or self.agent.name, "waits")
+                    heartbeat()
             self.execution.fingerprints.check()
         self.replayed = True
 
