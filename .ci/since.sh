@@ -1,51 +1,80 @@
-# The rules of .ci/run --since, which CONTRIBUTING.md shows as a table.
+# The rules of .ci/run --since, which CONTRIBUTING.md describes.
 
-# A path gets the stages of every row whose pattern it matches, and all stages if it matches none.
-RULES='^(sdk|internal/(host|replay|test/sdktest))/   sdk-binary interpreters frameworks mcp
-^internal/web/                                       browser schemathesis
-^internal/cli/                                       recipes guides
-^packaging/                                          platforms dist
-^packaging/site/                                     site browser
-^(docs|examples|sdk)/                                site recipes guides
-^(README|CHANGELOG|CONTRIBUTING)\.md$                site recipes guides
-^examples/|^docs/(.*/)?(postgres|upgrading|brokers)  faults
-^docs/(frameworks|streaming)\.md$                    frameworks
-^docs/unattended\.md$                                sdk-binary
-^internal/test/e2e/                                  guides schemathesis faults measuring
-^internal/test/(bintest|released)/                   full
-\.go$|(^|/)schema\.sql$|^internal/sqlite/node\.sql$  full-size race-rest faults measuring'
+# The minutes that a change may add to the quick tier. Together they take at most 45 on two cores.
+BUDGET=27
+
+# The minutes that each stage adds, which is about half of the CPU time that .ci/run reports for it. The stages that a
+# change affects are chosen in this order, if they fit into the rest of the budget.
+MINUTES='site=1 recipes=1 guides=1 mcp=1 browser=1 schemathesis=1 faults=7 sdk-binary=8 frameworks=4
+	dist=4 platforms=2 measuring=2 race-rest=5 interpreters=5 sdk-released=6 full-size=10'
+
+# The code that stores, ships and folds records.
+CORE='executor|outbox|relay|fold|node|internal/(sqlite|mqtt|postgres|record|backups|systemd)'
+
+# A stage is affected by the paths that match one of its rows. A path needs no row, because the quick tier builds, lints
+# and tests everything.
+RULES="\
+site          ^(docs|packaging/site|\.ci/site)/|^[A-Z]+\.md$
+recipes       ^(examples|sdk|internal/cli/starter)/
+guides        ^(docs|examples|sdk|internal/(cli|test/e2e))/|^README\.md$
+mcp           ^(internal/host/tool|testdata/mcp|\.ci/mcp)/
+browser       ^(internal/(web|ops)|packaging/site)/
+schemathesis  ^(internal/(web|ops)|testdata/openapi|\.ci/api)/|^internal/test/e2e/openapi_
+faults        ^($CORE|internal/(cli|host))/|^schema\.sql$|^go\.(mod|sum)$
+faults        ^internal/test/(e2e|compat|released|bintest|mqtttest|pgtest)/|^testdata/(gateway|compat|consumer)/
+faults        ^examples/|^docs/(.*/)?(postgres|upgrading|brokers)
+sdk-binary    ^(sdk|testdata/sdk|internal/(host/(app|kind|tool)|replay|test/sdktest))/|^docs/unattended\.md$
+frameworks    ^sdk/.*(adapters/|/(ai|pydantic_ai|openai_agents)\.)|^(testdata|\.ci)/frameworks/
+frameworks    ^internal/test/sdktest/framework_|^docs/(frameworks|streaming)\.md$
+dist          ^packaging/|(^|/)(package\.json|pyproject\.toml)$|^\.ci/uv/|^\.dockerignore$
+platforms     _(linux|darwin|unix|other|arm)\.go$|^go\.(mod|sum)$|^packaging/.*\.go$
+measuring     ^(relay|internal/mqtt)/
+race-rest     \.go$|(^|/)(schema|node)\.sql$
+interpreters  ^sdk/.*\.(py|js)$|^\.ci/(oldest|newest|asyncio)/
+sdk-released  ^(sdk|internal/(host/(app|kind)|test/released))/|^internal/test/sdktest/.*(release|update)_
+full-size     \.go$|(^|/)(schema|node)\.sql$"
 
 # The Go packages for the stages full-size and race-rest. If it is empty, they test all.
 affected=
 
+# The stages that the changes select, but that do not fit into the budget.
+postponed=
+
 # Selects the stages for the differences between a revision and the working tree. A moved file counts in both places.
 select_changed() {
-	local base paths path pattern stages matched all_packages=
+	local base paths entry stage minutes left=$BUDGET named=$selected
 	base=$(git rev-parse --verify --quiet "$1^{commit}") || refuse "--since: \"$1\" is not a commit of this repository"
 	paths=$({ git diff -z --name-only --no-renames "$base" -- && git ls-files -z --others --exclude-standard; } | tr '\0' '\n')
-	[[ $paths ]] || return 0
+
+	for entry in $MINUTES; do
+		stage=${entry%=*} minutes=${entry#*=}
+		if [[ " $selected" == *" $stage "* ]] || ! is_affected "$stage" "$paths"; then
+			continue
+		elif ((minutes <= left)); then
+			select_stages "$stage"
+			left=$((left - minutes))
+		else
+			postponed+=" $stage"
+		fi
+	done
 
 	# A stage that the user has named is not narrowed.
-	[[ ! $selected =~ full-size|race-rest ]] || all_packages=1
-
-	while IFS= read -r path; do
-		matched=
-		while read -r pattern stages; do
-			[[ ! $path =~ $pattern ]] || matched+=" $stages "
-		done <<<"$RULES"
-
-		if [[ -z $matched || $matched == *' full '* ]]; then
-			echo "$path has changed, which needs the full tier."
-			select_stages full
-			return
-		fi
-		# shellcheck disable=SC2086 # a list of names
-		select_stages $matched
-	done <<<"$paths"
-
-	if [[ $selected == *full-size* && -z $all_packages ]]; then
+	if [[ $selected =~ full-size|race-rest && ! $named =~ full-size|race-rest ]]; then
 		affected=$(affected_packages "$paths")
 	fi
+}
+
+# Usage: is_affected STAGE PATHS
+is_affected() {
+	local stage pattern
+	while read -r stage pattern; do
+		[[ $stage != "$1" ]] || ! grep -Eq "$pattern" <<<"$2" || return 0
+	done <<<"$RULES"
+	return 1
+}
+
+report_postponed() {
+	[[ -z $postponed ]] || echo "Also affected, but left to the nightly run for lack of time: .ci/run$postponed"
 }
 
 # Prints the packages whose tests have changed, or import a changed package, also indirectly.

@@ -12,9 +12,10 @@ sdk           quick    left   the SDKs' own tests, their scenarios on the binary
 contract      quick    right  the contract suite and one kill test, on Mosquitto
 full-size     full     first  make test with the full number of cases, on the disk
 race-rest     full     first  the race detector on the other packages
-sdk-binary    full     left   the other tests of the SDKs on the binary, and the released apps
+sdk-binary    full     left   the other tests of the SDKs on the binary
 faults        full     left   kill loops, failing disks, power cuts, PostgreSQL and the released binaries; needs root
 frameworks    full     right  the adapters with the real agent frameworks
+sdk-released  full     right  the apps, clients and projects of every release, also with frameworks
 interpreters  full     right  the SDKs' own tests on other versions of Python and Node.js
 mcp           full     right  the reference MCP servers, and one on the Python MCP SDK
 site          full     right  a strict build of the manual's site
@@ -100,6 +101,7 @@ stage_race_rest() {
 
 QUICK_SDK_TESTS='^Test(Pin|ScenariosOnTheBinary$|Vectors)'
 FRAMEWORK_TESTS='^TestFramework'
+RELEASED_SDK_TESTS='^Test((Framework)?Released|AppSurvivesTheUpdateOfItsSDK$)'
 
 stage_sdk() {
 	run .ci/install python js
@@ -119,7 +121,13 @@ test_javascript_sdk_and_binary() {
 stage_sdk_binary() {
 	run .ci/install python js
 	build_binary
-	go_test sdk $SDKTEST -skip "$QUICK_SDK_TESTS|$FRAMEWORK_TESTS"
+	go_test sdk $SDKTEST -skip "$QUICK_SDK_TESTS|$FRAMEWORK_TESTS|$RELEASED_SDK_TESTS"
+}
+
+stage_sdk_released() {
+	run .ci/install python js frameworks
+	build_binary
+	go_test sdk $SDKTEST -parallel 2 -run "$RELEASED_SDK_TESTS"
 }
 
 stage_interpreters() {
@@ -140,7 +148,7 @@ stage_interpreters() {
 stage_frameworks() {
 	run .ci/install python js frameworks
 	build_binary
-	go_test sdk $SDKTEST -parallel 2 -run "$FRAMEWORK_TESTS"
+	go_test sdk $SDKTEST -parallel 2 -run "$FRAMEWORK_TESTS" -skip "$RELEASED_SDK_TESTS"
 	PYTHONPATH=sdk/python pytest .ci/frameworks/venv testdata/frameworks/python
 
 	create_vercel_project frameworks

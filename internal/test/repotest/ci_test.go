@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -166,23 +167,56 @@ func TestCISelectsStagesByChangedPaths(t *testing.T) {
 	c.append("packaging/unit", "text")
 	c.commit()
 
-	all := strings.Join(stagesOf(t, "full"), " ")
 	for change, want := range map[string]string{
-		"true":                               "",
-		"add sdk/python/a.py":                "sdk-binary frameworks interpreters mcp site recipes guides",
-		"add internal/host/a.go":             "full-size race-rest sdk-binary faults frameworks interpreters mcp measuring",
-		"add internal/web/a.js":              "schemathesis browser",
-		"add 'docs/a é.md'; add README.md":   "site recipes guides",
-		"add examples/mosquitto/acl":         "faults site recipes guides",
-		"add schema.sql":                     "full-size race-rest faults measuring",
-		"rm packaging/unit":                  "platforms dist",
-		"git mv packaging/unit CHANGELOG.md": "site recipes guides platforms dist",
-		"add docs/a.png; add go.sum":         all,
-		"add sdk.txt":                        all,
+		"true":                "",
+		"add sdk/python/a.py": "sdk-binary sdk-released interpreters recipes guides",
+		"add sdk/python/postrider/_adapters/a.txt": "sdk-binary frameworks sdk-released recipes guides",
+		"add executor/a.go":                        "full-size race-rest faults",
+		"add internal/web/a.js":                    "schemathesis browser",
+		"add 'docs/a é.md'; add README.md":         "site guides",
+		"add examples/mosquitto/acl":               "faults recipes guides",
+		"add schema.sql":                           "full-size race-rest faults",
+		"rm packaging/unit":                        "dist",
+		"git mv packaging/unit CHANGELOG.md":       "site dist",
+		"add docs/a.png; add go.sum":               "faults site guides platforms",
+		"add sdk.txt; add testdata/script/a.txtar": "",
 	} {
-		out := c.sh(0, `add() { mkdir -p "$(dirname "$1")"; echo >"$1"; }; `+change+
-			"; .ci/run --dry-run --since HEAD; git reset -q --hard; git clean -qfd")
+		out := c.sh(0, addFile+change+"; .ci/run --dry-run --since HEAD; git reset -q --hard; git clean -qfd")
 		wantWords(t, change, matches(`(?m)^Stages: (.*)`, out), quickStages+" "+want)
+		wantWords(t, change+": postponed", matches(postponedStages, out), "")
+	}
+}
+
+const (
+	addFile         = `add() { mkdir -p "$(dirname "$1")"; echo >"$1"; }; `
+	postponedStages = `left to the nightly run.*: \.ci/run (.*)`
+)
+
+func TestCIKeepsToItsBudgetAndNamesTheRest(t *testing.T) {
+	c := newCheckout(t)
+	c.stubAllBut()
+	c.commit()
+
+	out := c.sh(0, addFile+`for dir in docs examples relay packaging internal/{web,host/tool} sdk/adapters; do
+		add $dir/a.go; add $dir/a.js; done; .ci/run --dry-run --since HEAD`)
+	chosen := strings.Fields(strings.TrimPrefix(matches(`(?m)^Stages: (.*)`, out)[0], quickStages))
+	named := slices.Concat(chosen, strings.Fields(strings.Join(matches(postponedStages, out), " ")))
+	wantWords(t, "chosen or postponed", slices.Sorted(slices.Values(named)),
+		strings.Join(slices.Sorted(slices.Values(stagesOf(t, "full"))), " "))
+
+	number := func(name string) int {
+		n, err := strconv.Atoi(matches(`[\s']`+name+`=(\d+)`, read(t, ".ci/since.sh"))[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	minutes := 0
+	for _, stage := range chosen {
+		minutes += number(stage)
+	}
+	if budget := number("BUDGET"); minutes > budget || minutes < budget/2 {
+		t.Errorf("%q take %d minutes of %d", chosen, minutes, budget)
 	}
 }
 
@@ -196,7 +230,6 @@ func TestCITestsThePackagesThatACommitAffects(t *testing.T) {
 		"outbox/a_test.go": "PACKAGES=internal/test/compat outbox",
 		"schema.sql":       "PACKAGES=internal/sqlite internal/test/compat outbox relay",
 		"fold/schema.sql":  "PACKAGES=fold internal/test/compat",
-		"fold/a.go go.mod": "",
 	} {
 		for file := range strings.FieldsSeq(files) {
 			c.append(file, "\n")
