@@ -1,19 +1,21 @@
 // The work of an app grows no faster than its devices.
 
 import assert from "node:assert/strict";
-import { Session } from "node:inspector/promises";
+import { Session } from "node:inspector";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { App, Sim } from "../index.js";
 
 /** Returns how many functions work calls in the SDK's folders for agents and devices. */
 async function callsOf(work) {
   const session = new Session();
+  const post = promisify(session.post.bind(session));
   session.connect();
-  await session.post("Profiler.enable");
-  await session.post("Profiler.startPreciseCoverage", { callCount: true });
+  await post("Profiler.enable");
+  await post("Profiler.startPreciseCoverage", { callCount: true });
 
   await work();
-  const { result } = await session.post("Profiler.takePreciseCoverage");
+  const { result } = await post("Profiler.takePreciseCoverage");
   session.disconnect();
 
   const scripts = result.filter(({ url }) => /\/lib\/(agents|devices)\//.test(url));
