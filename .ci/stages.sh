@@ -127,7 +127,8 @@ stage_sdk_binary() {
 stage_sdk_released() {
 	run .ci/install python js frameworks
 	build_binary
-	go_test sdk $SDKTEST -parallel 2 -run "$RELEASED_SDK_TESTS"
+	go_test sdk $SDKTEST -run "$RELEASED_SDK_TESTS" -skip "$FRAMEWORK_TESTS"
+	go_test sdk $SDKTEST -parallel 2 -run "${FRAMEWORK_TESTS}Released"
 }
 
 stage_interpreters() {
