@@ -200,9 +200,13 @@ func TestPackagesDeclareTheTestedFrameworks(t *testing.T) {
 		}
 	}
 
-	tested := regexp.MustCompile(`"ai": "(.*?)"`).FindStringSubmatch(read(".ci/frameworks/package.json"))[1]
+	major := regexp.MustCompile(`"ai": "(\d+)\.`).FindStringSubmatch(read(".ci/frameworks/package.json"))[1]
+	if !strings.Contains(read(javaScriptSDK+"/lib/adapters/version.js"), `startsWith("`+major+`.")`) {
+		t.Errorf("the adapter does not require version %s of ai, which the tests use", major)
+	}
+
 	for _, manifest := range []string{"package.json", javaScriptSDK + "/package.json"} {
-		for _, field := range []string{`"version": "` + cli.Version + `"`, `"ai": "^` + tested + `"`, `"ai": { "optional": true }`} {
+		for _, field := range []string{`"version": "` + cli.Version + `"`, `"ai": "*"`, `"ai": { "optional": true }`} {
 			if !strings.Contains(read(manifest), field) {
 				t.Errorf("%s lacks %s", manifest, field)
 			}
