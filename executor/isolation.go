@@ -48,39 +48,44 @@ type isolation struct {
 // holdsAll reports whether nothing may run beside the retries yet.
 func (i *isolation) holdsAll() bool { return i.active && time.Since(i.started) < isolationGrace }
 
-// interruptedRun is a run that a previous process of this boot has left claimed, or has recently given an isolated retry.
-type interruptedRun struct {
-	agent             string
-	claimed, inFlight bool
-	isolated          bool // its last claim was an isolated retry
-	timer             bool // the input of the claimed step is a timer
+// interruptedStep is a step that a previous process of this boot has left claimed.
+type interruptedStep struct {
+	agent    string
+	inFlight bool // otherwise it was awaiting its isolated retry
+	isolated bool // its last claim was an isolated retry
+	timer    bool // its input is a timer
 }
 
-const interruptedQuery = `SELECT r.agent, 1, r.claim_alone IS NOT NULL, r.alone_us IS NOT NULL,
+const interruptedQuery = `SELECT r.agent, r.claim_alone IS NOT NULL, r.alone_us IS NOT NULL,
 		EXISTS (SELECT 1 FROM inbox i WHERE i.id = r.claim_input AND ` + inbox.TimerSQL + `)
 	FROM run r
-	WHERE r.status = 'running' AND r.claim_boot = ?2
-	UNION ALL
-	SELECT agent, 0, 0, 1, 0
-	FROM run
-	WHERE status IN ('ready', 'waiting') AND alone_us > ?3`
+	WHERE r.status = 'running' AND r.claim_boot = ?2`
 
 // barredAgents examines a crash that counts against nobody. It returns nil unless that is unexplained.
 func (e *Executor) barredAgents(ctx context.Context, tx *sqlite.Tx) (map[string]bool, error) {
+	steps, err := sqlite.All(ctx, tx, "find the steps that the crash has interrupted", interruptedQuery,
+		[]any{tx.SteadyUS, e.boot},
+		func(s *interruptedStep) []any { return []any{&s.agent, &s.inFlight, &s.isolated, &s.timer} })
+	if err != nil || !slices.ContainsFunc(steps, func(s interruptedStep) bool { return s.inFlight && s.isolated }) {
+		return nil, err
+	}
+
+	// The runs that an earlier crash has barred have taken no step since their own retries.
 	recentUS := tx.SteadyUS - 5*e.o.Alone.Microseconds() // the previous isolation, and a slow restart
-	runs, err := sqlite.All(ctx, tx, "find the steps that the crash has interrupted", interruptedQuery,
-		[]any{tx.SteadyUS, e.boot, recentUS},
-		func(r *interruptedRun) []any { return []any{&r.agent, &r.claimed, &r.inFlight, &r.isolated, &r.timer} })
-	if err != nil || !slices.ContainsFunc(runs, func(r interruptedRun) bool { return r.inFlight && r.isolated }) {
+	earlier, err := sqlite.All(ctx, tx, "find the agents that an earlier crash has barred",
+		"SELECT DISTINCT agent FROM run WHERE status IN ('ready', 'waiting') AND alone_us > ?", []any{recentUS},
+		func(name *string) []any { return []any{name} })
+	if err != nil {
 		return nil, err
 	}
 
 	barred := map[string]bool{}
-	for _, r := range runs {
-		// Devices are busy after every start, but not with timers. A run that has had no step since its retry was barred.
-		beside := !r.isolated && !e.isDevice(r.agent)
-		if r.timer || beside || !r.claimed {
-			barred[r.agent] = true
+	for _, name := range earlier {
+		barred[name] = true
+	}
+	for _, s := range steps {
+		if s.timer || !s.isolated && !e.isDevice(s.agent) { // devices are busy after every start, but not with timers
+			barred[s.agent] = true
 		}
 	}
 	return barred, nil
