@@ -3,8 +3,8 @@
 # The minutes that a change may add to the quick tier. Together they take at most 45 on two cores.
 BUDGET=27
 
-# The minutes that each stage adds, which is about half of the CPU time that .ci/run reports for it. The stages that a
-# change affects are chosen in this order, if they fit into the rest of the budget.
+# Estimates of the minutes that each stage adds. Allow at least half of the CPU time that .ci/run reports for it. The
+# stages that a change affects are chosen in this order, if they fit into the rest of the budget.
 MINUTES='site=1 recipes=1 guides=1 mcp=1 browser=1 schemathesis=1 faults=7 sdk-binary=8 frameworks=4
 	dist=5 platforms=2 measuring=3 race-rest=5 interpreters=6 sdk-released=8 full-size=10'
 
