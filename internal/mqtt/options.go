@@ -31,8 +31,11 @@ type Options struct {
 	// addresses in a new order.
 	Failover *Failover
 
-	Limits   Limits
-	Throttle *Throttle // lowers Limits if the broker discards messages; pass the same one to each new connection; may be nil; ignored in a cluster
+	Limits Limits
+
+	// Throttle lowers Limits if the broker discards messages, except in a cluster. Pass the same one to each new
+	// connection. It may be nil.
+	Throttle *Throttle
 
 	// SubscribeRate limits the SUBSCRIBE and UNSUBSCRIBE requests per second. The default is 5, the limit of Azure Event
 	// Grid. With a Throttle, the default is higher for more filters than that service allows.
