@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
 	"time"
 
 	"postrider/internal/sqlite"
@@ -16,12 +17,21 @@ type Sweeper struct {
 	store *sqlite.Store
 	rules *SkipRules
 	pass  sweepPass
+	last  sweepResult // of the last complete pass
+}
+
+// sweepResult says for how long a further pass would find nothing new: until a commit, or until an input becomes too old.
+type sweepResult struct {
+	commit  int64 // sqlite.KnownCommit at the start of the pass
+	untilUS int64 // steady time
 }
 
 // sweepPass is the progress of one pass through index inbox_pending.
 type sweepPass struct {
 	next time.Time     // when the pass may start
 	took time.Duration // time spent reading
+
+	result sweepResult // zero until the pass has started
 
 	run, dueUS, row int64 // the last input examined; run 0 stands for the unassigned inputs
 	newest          map[topicQueue]queued
@@ -47,10 +57,13 @@ func NewSweeper(store *sqlite.Store, rules *SkipRules) *Sweeper {
 	return &Sweeper{store: store, rules: rules}
 }
 
-// Delay returns how long SweepBatch has nothing to do.
+// Delay returns how long SweepBatch has nothing to do if nothing is committed.
 func (s *Sweeper) Delay() time.Duration {
 	if s.rules.empty() {
 		return sqlite.Forever
+	}
+	if s.last.commit == sqlite.KnownCommit(s.store) {
+		return max(time.Until(s.pass.next), s.store.Until(s.last.untilUS))
 	}
 	return time.Until(s.pass.next)
 }
@@ -61,12 +74,19 @@ func (s *Sweeper) SweepBatch(ctx context.Context) (more bool, err error) {
 		return false, nil
 	}
 
+	if s.pass.result == (sweepResult{}) {
+		s.last, s.pass.result = sweepResult{}, sweepResult{sqlite.KnownCommit(s.store), math.MaxInt64}
+	}
+
 	begin := time.Now()
 	stale, more, err := s.findStale(ctx)
 	s.pass.took += time.Since(begin)
 
 	if err == nil && len(stale) > 0 {
 		err = s.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return skipUnclaimed(ctx, tx, stale) })
+	}
+	if err == nil && !more {
+		s.last = s.pass.result
 	}
 	if err != nil || !more {
 		s.pass = sweepPass{next: time.Now().Add(max(minSweepPause, sweepPauseFactor*s.pass.took))}
@@ -125,10 +145,14 @@ func (s *Sweeper) appendStale(stale []staleInput, in queued, steadyUS int64) []s
 		delete(s.pass.newest, key)
 	}
 
-	switch {
-	case in.olderThan(maxAge, steadyUS) && s.store.Downtime().InputWaitUS(in.row, 0) == 0:
-		stale = append(stale, staleInput{queued: in})
-	case latest:
+	if in.olderThan(maxAge, steadyUS) && s.store.Downtime().InputWaitUS(in.row, 0) == 0 {
+		return append(stale, staleInput{queued: in})
+	}
+
+	if maxAge != 0 {
+		s.pass.result.untilUS = min(s.pass.result.untilUS, in.receivedUS+maxAge.Microseconds()+1)
+	}
+	if latest {
 		s.pass.newest[key] = in
 	}
 	return stale
