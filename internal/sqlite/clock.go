@@ -22,6 +22,14 @@ type Clocks struct {
 	Status func() ClockStatus
 }
 
+const virtualBoot = "virtual"
+
+// VirtualClocks returns the clocks of a synctest bubble, which the kernel's uptime does not follow. No other process may use
+// a store with these clocks, because its pollers do not poll.
+func VirtualClocks() Clocks {
+	return Clocks{Boot: virtualBoot, Uptime: func() time.Duration { return time.Since(time.Unix(0, 0)) }}
+}
+
 // ClockStatus tells whether a time service has synchronized the wall clock.
 type ClockStatus int
 

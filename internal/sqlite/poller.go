@@ -67,6 +67,10 @@ func (p *Poller) startScan() {
 //   - polls have found nothing for fallbackPolls intervals.
 func (p *Poller) Wait(ctx context.Context, wake <-chan struct{}, delay time.Duration) bool {
 	defer p.startScan()
+	if p.store.clock.Boot == virtualBoot {
+		return p.awaitCommit(ctx, wake, delay)
+	}
+
 	start := time.Now()
 	for left := fallbackPolls * p.interval; left > 0; {
 		now, interval := time.Now(), p.interval
@@ -99,6 +103,20 @@ func (p *Poller) Wait(ctx context.Context, wake <-chan struct{}, delay time.Dura
 			p.quiet, p.written = quietPolls-1, p.store.changes.wal.nextWrite()
 		}
 		left -= interval
+	}
+	return ctx.Err() == nil
+}
+
+// awaitCommit is Wait in virtual time, where polls would make a day take minutes, and would delay the work that they find.
+func (p *Poller) awaitCommit(ctx context.Context, wake <-chan struct{}, delay time.Duration) bool {
+	if next := NextCommit(p.store); !p.changed() {
+		p.timer.Reset(delay)
+		select {
+		case <-ctx.Done():
+		case <-wake:
+		case <-next:
+		case <-p.timer.C:
+		}
 	}
 	return ctx.Err() == nil
 }

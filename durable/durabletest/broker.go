@@ -1,0 +1,158 @@
+package durabletest
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/internal/record/ingress"
+	"postrider/internal/setup"
+	"postrider/internal/sqlite"
+	"postrider/internal/wiring"
+)
+
+// Publish publishes an MQTT message, as a device would.
+func (n *Node) Publish(topic, payload string) {
+	n.T.Helper()
+	n.check(n.broker.publish(n.T.Context(), message{topic: topic, payload: []byte(payload)}))
+	n.settle()
+}
+
+// Retain is Publish for a message that the broker retains. An empty payload clears the topic's retained message.
+func (n *Node) Retain(topic, payload string) {
+	n.T.Helper()
+	n.check(n.broker.publish(n.T.Context(), message{topic: topic, payload: []byte(payload), retain: true}))
+	n.settle()
+}
+
+// Reconnect gives the app its retained messages and its connect inputs again, as a new connection to the broker does. It
+// takes a microsecond, because the node tells connections apart by their times.
+func (n *Node) Reconnect() {
+	n.T.Helper()
+	if n.node == nil {
+		n.T.Fatal("the node is stopped; call Deploy before Reconnect")
+	}
+
+	time.Sleep(time.Microsecond)
+	_, err := n.broker.subscribe(n.T.Context())
+	n.check(err)
+	n.settle()
+}
+
+type message struct {
+	topic   string
+	payload []byte
+	retain  bool
+}
+
+// broker takes the place of the relay and the broker, whose sockets cannot be used in a bubble.
+type broker struct {
+	disconnect func()
+	forwarded  int64 // the outbox.id of the app's last message that the broker has
+
+	mu       sync.Mutex
+	node     *wiring.Virtual // nil while the node is stopped
+	stopped  time.Time
+	queue    []message
+	retained map[string][]byte
+	served   []ingress.Rule // those that have had the retained messages
+}
+
+// connect precedes the node's Run. catchesUp reports whether messages have arrived after downtime.
+func (b *broker) connect(t *testing.T, node *wiring.Virtual, store *sqlite.Store) (catchesUp bool, err error) {
+	ctx, cancel := context.WithCancel(t.Context())
+	stopMonitor := node.Monitor.Start(ctx)
+	var forwarding sync.WaitGroup
+	b.node, b.disconnect = node, func() {
+		cancel()
+		forwarding.Wait()
+		stopMonitor()
+		b.node, b.stopped = nil, time.Now()
+	}
+
+	var queued []ingress.Inbound
+	for _, m := range b.queue {
+		queued = append(queued, node.Ingress.Decode(m.topic, m.payload, false)...)
+	}
+	for i := range queued {
+		queued[i].CatchingUp, queued[i].Gap = true, time.Since(b.stopped)
+	}
+	b.queue = nil
+	if _, err := node.Receive(ctx, queued); err != nil {
+		return false, err
+	}
+
+	retained, err := b.subscribe(ctx)
+	node.Monitor.CaughtUp(setup.Uplink)
+	synctest.Wait() // for the monitor's commit
+
+	forwarding.Go(func() {
+		if err := b.forward(ctx, store); ctx.Err() == nil {
+			t.Error(err)
+		}
+	})
+	return len(queued)+retained > 0 && time.Since(b.stopped) > 0, err
+}
+
+// subscribe delivers the retained messages, and returns the number of their inputs.
+func (b *broker) subscribe(ctx context.Context) (int, error) {
+	b.mu.Lock()
+	var inputs []ingress.Inbound
+	for _, topic := range slices.Sorted(maps.Keys(b.retained)) {
+		inputs = append(inputs, b.node.Ingress.DecodeStored(topic, b.retained[topic], len(b.retained[topic]), b.served)...)
+	}
+	b.served = b.node.Ingress.Rules
+	b.mu.Unlock()
+
+	for i := range inputs {
+		inputs[i].CatchingUp = !b.node.Monitor.Report().Brokers[0].CaughtUp
+	}
+	_, err := b.node.Receive(ctx, inputs)
+	b.node.Monitor.Up(setup.Connection{Role: setup.Uplink, Inbound: true})
+	return len(inputs), err
+}
+
+func (b *broker) publish(ctx context.Context, m message) error {
+	b.mu.Lock()
+	if m.retain && len(m.payload) == 0 {
+		delete(b.retained, m.topic)
+	} else if m.retain {
+		b.retained[m.topic] = m.payload
+	}
+	b.mu.Unlock()
+
+	if b.node == nil {
+		b.queue = append(b.queue, m)
+		return nil
+	}
+	if inputs := b.node.Ingress.Decode(m.topic, m.payload, false); len(inputs) > 0 {
+		_, err := b.node.Receive(ctx, inputs)
+		return err
+	}
+	return nil
+}
+
+// forward publishes the app's own messages until ctx ends, so that they reach its subscriptions and can be retained.
+func (b *broker) forward(ctx context.Context, store *sqlite.Store) error {
+	type row struct {
+		id int64
+		message
+	}
+
+	for poller := store.Poller(0); ; {
+		rows, err := sqlite.All(ctx, store, "list the app's messages",
+			"SELECT id, topic, data, retain FROM outbox WHERE kind = 3 AND id > ? ORDER BY id", []any{b.forwarded},
+			func(r *row) []any { return []any{&r.id, &r.topic, &r.payload, &r.retain} })
+		for i := 0; i < len(rows) && err == nil; i++ {
+			b.forwarded, err = rows[i].id, b.publish(ctx, rows[i].message)
+		}
+
+		if err != nil || !poller.Wait(ctx, nil, sqlite.Forever) {
+			return err
+		}
+	}
+}
