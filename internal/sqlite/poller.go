@@ -121,6 +121,15 @@ func (p *Poller) awaitCommit(ctx context.Context, wake <-chan struct{}, delay ti
 	return ctx.Err() == nil
 }
 
+// CleanupDelay returns how long a loop waits for a periodic cleanup that is due after d. In virtual time the cleanup waits
+// for the next commit, because it would otherwise be most of the cost of a day.
+func CleanupDelay(s *Store, d time.Duration) time.Duration {
+	if s.clock.Boot == virtualBoot {
+		return Forever
+	}
+	return d
+}
+
 // Changed takes the place of Wait in a loop that has its own timer, and relies on the polls of the other loops. It reports
 // whether they have noticed a change since its last call.
 func (p *Poller) Changed() bool {
