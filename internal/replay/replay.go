@@ -8,7 +8,7 @@
 //
 // history.go and records.go read a step. effects.go, commands.go and cancellations.go compare it with a reply, using
 // diff.go. report.go groups the results. unfinished.go and check.go decide whether code can continue a run, also for the
-// node's start and reloads.
+// node's start and reloads, and watcher.go keeps track of the runs that the running code cannot continue.
 package replay
 
 import (

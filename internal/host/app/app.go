@@ -311,7 +311,7 @@ func (a *App) replace(next generation) {
 	a.mu.Unlock()
 
 	if edited {
-		a.set.stranded.request()
+		a.set.stranded.Request()
 	}
 
 	if failed {

@@ -40,7 +40,7 @@ func (g gate) Running(version int, forced bool) {
 		g.wanted = max(g.wanted, version)
 	}
 	if forced {
-		g.set.stranded.request()
+		g.set.stranded.Request()
 	}
 }
 

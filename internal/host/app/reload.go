@@ -23,7 +23,7 @@ func (a *App) Reload(ctx context.Context, force bool) (needsRestart string, err 
 		return "", errors.Unwrap(err) // without the name
 	}
 
-	a.set.stranded.await(ctx, reportWait)
+	a.set.stranded.Await(ctx, reportWait)
 	if dev { // the node restarts by itself
 		return "", nil
 	}
@@ -165,7 +165,7 @@ func (a *App) loadTools(ctx context.Context) error {
 
 		previous.process.Retire()
 		a.log.Warn("no tool process of the old code is left, so calls use the app's refused files")
-		a.set.stranded.request()
+		a.set.stranded.Request()
 		return nil
 	})
 }

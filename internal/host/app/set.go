@@ -50,7 +50,7 @@ type Set struct {
 
 	runs     atomic.Pointer[replay.Runs] // nil before Attach
 	waiting  chan *App                   // a step of the app needs a process, but its files were edited
-	stranded strandedRuns
+	stranded *replay.Watcher
 }
 
 // Open starts each command and reads its declarations. The caller must call Close.
@@ -58,8 +58,8 @@ func Open(ctx context.Context, commands []string, o Options) (*Set, error) {
 	o.Tools.LogExceptions = o.Exec.Reload
 	o.Tools, o.IdleTimeout = o.Tools.Share(), cmp.Or(o.IdleTimeout, idleTimeout)
 	s := &Set{o: o, log: cmp.Or(o.Exec.Logger, slog.New(slog.DiscardHandler)).With("component", "app")}
-	s.waiting, s.stranded.requested = make(chan *App, len(commands)), make(chan struct{}, 1)
-	s.stranded.byID = map[int64]strandedRun{}
+	s.waiting = make(chan *App, len(commands))
+	s.stranded = replay.NewWatcher(s.runningCode, s.refreshDeclarations, s.log)
 
 	for i, command := range commands {
 		name := kind.ProgramName(command)

@@ -32,10 +32,8 @@ func (s *Set) ToolNames() (names []string) {
 
 // ListTools describes the tools to a model. For an app that cannot be loaded, it uses the last declaration.
 func (s *Set) ListTools(ctx context.Context) (tools []agent.ToolInfo, _ error) {
+	s.refreshDeclarations(ctx)
 	for _, a := range s.Apps {
-		if version := a.target(); a.generation().version < version {
-			_ = a.refresh(ctx, version) // it logs the error
-		}
 		for _, t := range a.Declaration().Tools {
 			if !strings.Contains(t.Name, ".") { // the app declares no schemas for its MCP servers
 				tools = append(tools, t.ToolInfo)

@@ -29,7 +29,7 @@ type trial struct {
 	version   int // of the files after the candidate started
 
 	checked   int
-	found     []strandedRun
+	found     []replay.StrandedRun
 	oldIsMute bool // the running code could not be asked
 }
 
@@ -80,7 +80,7 @@ func (t *trial) accept() error {
 
 	t.candidate.Promote()
 	gate{t.app}.Running(t.version, false)
-	t.app.set.stranded.request() // an old process may have answered the check that install has requested
+	t.app.set.stranded.Request() // an old process may have answered the check that install has requested
 	return nil
 }
 
@@ -89,9 +89,9 @@ func (t *trial) verdict(err error) error {
 	var text string
 	switch {
 	case t.found != nil && err != nil:
-		text = "the new code cannot continue " + describe(t.found) + "; the check stopped there"
+		text = "the new code cannot continue " + replay.Describe(t.found) + "; the check stopped there"
 	case t.found != nil:
-		text = "the new code cannot continue " + describe(t.found)
+		text = "the new code cannot continue " + replay.Describe(t.found)
 	case errors.Is(err, context.DeadlineExceeded):
 		text = fmt.Sprintf("the check timed out after %d runs; check them with postrider replay --all", t.checked)
 	case err != nil:
@@ -140,7 +140,7 @@ func (t *trial) check(ctx context.Context, u *replay.Unfinished) error {
 		return err
 	}
 
-	if slices.Equal(subjects(problems), t.app.set.stranded.subjects(u.ID)) && t.app.set.stranded.current() { // saves a request
+	if slices.Equal(replay.Subjects(problems), t.app.set.stranded.Subjects(u.ID)) && t.app.set.stranded.Current() { // saves a request
 		return nil
 	}
 
@@ -150,8 +150,8 @@ func (t *trial) check(ctx context.Context, u *replay.Unfinished) error {
 			continue
 		}
 
-		t.found = append(t.found, newStrandedRun(u, []replay.Problem{p}))
-		if p.Fault || len(t.found) == maxNamed {
+		t.found = append(t.found, replay.NewStrandedRun(u, []replay.Problem{p}))
+		if p.Fault || len(t.found) == replay.MaxNamed {
 			return errEnough
 		}
 		break
@@ -169,7 +169,7 @@ func (t *trial) oldProblems(ctx context.Context, u *replay.Unfinished, first rep
 
 	problems, err := u.Check(ctx, target)
 	t.oldIsMute = t.oldIsMute || err != nil
-	old := subjects(problems)
+	old := replay.Subjects(problems)
 	if target.Ask != nil && err == nil {
 		return old
 	}
@@ -177,7 +177,7 @@ func (t *trial) oldProblems(ctx context.Context, u *replay.Unfinished, first rep
 	if cause := messageStart.FindString(first.Message); cause != "" && strings.Contains(u.LastError, cause) {
 		old = append(old, first.Subject)
 	}
-	return append(old, t.app.set.stranded.subjects(u.ID)...)
+	return append(old, t.app.set.stranded.Subjects(u.ID)...)
 }
 
 // messageStart matches the part of an error that names its kind.
