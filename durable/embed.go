@@ -2,10 +2,8 @@ package durable
 
 import (
 	"context"
-	"errors"
 
 	"postrider/internal/builtin"
-	"postrider/internal/wiring"
 	"postrider/node"
 )
 
@@ -17,9 +15,8 @@ func (app App) Open(ctx context.Context, path string, o node.Options) (*node.Nod
 		return nil, err
 	}
 
-	if err = errors.Join(err, declared.AddTools(&o), declared.AddAgents(&o)); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	declared.Subscribe(&o)
-	return node.Open(wiring.WithApps(ctx, declared.Wire(wiring.AppsOf(ctx))), path, o)
+	return declared.Open(ctx, path, o)
 }

@@ -15,8 +15,8 @@ func (n *Node) addAdminAPI() {
 		o.Fold = n.dev.fold.Fold
 	}
 
-	api := adminapi.New(n.http.admin.Access, o)
-	n.http.admin.API, n.http.admin.Wait, n.http.admin.Result = api, api.Wait, api.Result
+	n.api = adminapi.New(n.http.admin.Access, o)
+	n.http.admin.API, n.http.admin.Wait, n.http.admin.Result = n.api, n.api.Wait, n.api.Result
 	n.http.inputs.ShareResults = slices.Clone(n.o.ShareResults)
 }
 

@@ -23,6 +23,8 @@ type (
 	appAgentDescriber interface {
 		DescribeResults() []string
 		DescribeWorkflow() bool
+	}
+	devicesDescriber interface {
 		DescribeDevices() *setup.Devices
 	}
 	serverDescriber interface {
@@ -97,6 +99,8 @@ func (n *Node) describeAgents() (list []setup.Agent) {
 		a.Kind, a.Source = describe(n.o.Agents[name])
 		if declared, ok := n.o.Agents[name].(appAgentDescriber); ok {
 			a.Results, a.Workflow = declared.DescribeResults(), declared.DescribeWorkflow()
+		}
+		if declared, ok := n.o.Agents[name].(devicesDescriber); ok {
 			a.Devices = declared.DescribeDevices()
 		}
 		list = append(list, a)
@@ -120,6 +124,7 @@ func (n *Node) describeTools() (list []setup.Tool) {
 		var listed []string
 		if tool := n.o.Tools[key]; tool != nil {
 			t.Kind, t.Source = describe(tool)
+			t.Approve, t.Idempotent = slices.Contains(n.o.apps.Approve, key), slices.Contains(n.o.apps.Idempotent, key)
 			listed, failure = describeServer(tool, &t)
 		} else if apps != nil {
 			t.Kind = "app"

@@ -1,25 +1,33 @@
-// Package cli gives an app's program Postrider's command line.
+// Package cli gives a program Postrider's command line under the program's own name, with a [durable.App] built in.
+// A program that has its own command line uses [durable.App.Open] instead, and does not link this package.
 package cli
 
 import (
 	"context"
-	"fmt"
+	"flag"
+	"log/slog"
 	"os"
 
 	"postrider/durable"
-	"postrider/internal/builtin"
 	"postrider/internal/cli"
 )
 
 // Options adds to the command line. The zero value works.
-type Options struct{}
+type Options struct {
+	// Flags has the program's own flags, which Main parses. serve, dev, doctor and replay accept them with two dashes, or
+	// from a variable such as POSTRIDER_BANK_URL for --bank-url. A name that one of these commands uses is an error.
+	Flags *flag.FlagSet
 
-// Main runs the command that os.Args names, such as dev, serve or send, and exits.
-func Main(app durable.App, _ Options) {
-	declared, err := builtin.Of(context.Background(), app, nil)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "error:", err)
-		os.Exit(2)
-	}
-	os.Exit(cli.MainWith(declared))
+	// Setup prepares what the tools and the functions of Run need, such as a connection. Only serve and dev call it: once,
+	// after they have locked the database, and before the first step or call. An error ends the command with exit code 1.
+	// ctx ends at the first signal, when calls may still be running. log is the node's logger.
+	//
+	// cleanup may be nil. It is called after the node has stopped, unless Setup has failed.
+	Setup func(ctx context.Context, log *slog.Logger) (cleanup func() error, err error)
+}
+
+// Main runs the command that os.Args names, such as dev, serve or send, and exits. Every command executes the code
+// before Main, so put whatever has an effect into [Options.Setup].
+func Main(app durable.App, o Options) {
+	os.Exit(cli.MainWith(cli.Program{App: app, Flags: o.Flags, Setup: o.Setup})) //nolint:forbidigo // it stands for main
 }

@@ -23,6 +23,6 @@ func (a *app) printCallTable(title string, calls []query.CallInfo) error {
 	if err := errors.Join(a.blank(), a.table(header, rows)); err != nil || len(calls) <= ops.ShownCalls {
 		return err
 	}
-	_, err := fmt.Fprintf(a.Stdout, "and more; use postrider calls ls --run %s to list them all\n", calls[0].Run)
+	_, err := fmt.Fprintf(a.Stdout, "and more; use %s calls ls --run %s to list them all\n", a.name(), calls[0].Run)
 	return err
 }

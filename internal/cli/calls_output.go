@@ -79,7 +79,7 @@ func (a *app) printCall(c *query.CallInfo) error {
 	}
 	label := "next"
 	for _, line := range callAdvice(c) {
-		pairs, label = append(pairs, label, line), ""
+		pairs, label = append(pairs, label, a.named(line)), ""
 	}
 	if err := a.fields(pairs...); err != nil {
 		return err

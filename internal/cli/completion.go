@@ -3,6 +3,7 @@ package cli
 import (
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,12 +30,13 @@ var choices = map[string][]string{
 
 // completion returns the completion command, which has one subcommand per shell.
 func (a *app) completion(root *cobra.Command) *cobra.Command {
+	rename := strings.NewReplacer("postrider", a.name()).Replace // also in the names of files
 	shell := func(name, needs, install string, write func(io.Writer) error) *cobra.Command {
 		return &cobra.Command{
 			Use:     name,
 			Short:   "Print the completion script for " + name,
 			Long:    "Print the " + name + " script that completes commands, flags, agents and runs." + needs,
-			Example: install,
+			Example: rename(install),
 			Args:    a.noArgs,
 			RunE:    func(*cobra.Command, []string) error { return write(a.Stdout) },
 		}
@@ -42,9 +44,9 @@ func (a *app) completion(root *cobra.Command) *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:   "completion",
 		Short: "Print a shell completion script",
-		Example: "  source <(postrider completion bash)\n" +
+		Example: rename("  source <(postrider completion bash)\n" +
 			"  postrider completion zsh > \"${fpath[1]}/_postrider\"\n" +
-			"  postrider completion fish > ~/.config/fish/completions/postrider.fish",
+			"  postrider completion fish > ~/.config/fish/completions/postrider.fish"),
 	},
 		shell("bash", " It requires the bash-completion package.", "  source <(postrider completion bash)\n  postrider completion bash > ~/.local/share/bash-completion/completions/postrider",
 			func(w io.Writer) error { return root.GenBashCompletionV2(w, true) }),

@@ -54,7 +54,7 @@ func (a *app) dropPending(c *cobra.Command, r ops.DropPending) error {
 		if out.Pending > 0 {
 			defer fmt.Fprintf(a.Stderr, "timers, commands, cancellations and call results are kept; "+
 				"so is what a workflow waits for; "+
-				"list them with postrider inbox ls --run %s, and drop one with postrider inbox drop N\n", out.Run)
+				"list them with %s inbox ls --run %s, and drop one with %[1]s inbox drop N\n", a.name(), out.Run)
 		}
 
 		if a.output != "table" {

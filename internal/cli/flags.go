@@ -20,6 +20,7 @@ var errAllTenants = cmdkit.Usagef("--tenant: this command requires a single tena
 func (a *app) prepare(c *cobra.Command) error {
 	if completing(c) { // the request is for another command, whose flags are not parsed yet
 		c.Root().SetErr(io.Discard)
+		a.help.rewrite = nil // the candidates include names
 		return nil
 	}
 	if err := config.ApplyEnvironment(c); err != nil {
@@ -67,6 +68,9 @@ func (a *app) prepare(c *cobra.Command) error {
 		format = func(w io.Writer) slog.Handler { return newTerminalHandler(w, level) }
 	}
 	a.Log = slog.New(systemd.NewHandler(a.Stderr, format))
+	if a.program != nil {
+		a.programLog, a.Log = a.Log, slog.New(namedLog{a.Log.Handler(), a.named})
+	}
 	return nil
 }
 

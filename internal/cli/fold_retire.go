@@ -76,7 +76,7 @@ func (a *app) retirement(r *fold.Retirement) error {
 	}
 
 	for _, hint := range retirementHints(r) {
-		fmt.Fprintln(a.Stderr, "hint:", hint)
+		fmt.Fprintln(a.Stderr, "hint:", a.named(hint))
 	}
 	return nil
 }

@@ -285,7 +285,8 @@ func (a *app) retiredNodes(list []fold.RetiredNode) error {
 		rows[i] = []string{r.Node, number(r.Gaps), number(r.Undelivered), number(r.Lost), number(r.Unconfirmed)}
 	}
 	return errors.Join(a.blank(),
-		a.fields("retired", "the fold lacks events of these retired nodes, or may lack some; postrider fold retire NODE lists them"),
+		a.fields("retired", "the fold lacks events of these retired nodes, or may lack some; "+
+			a.name()+" fold retire NODE lists them"),
 		a.table([]string{"NODE", "GAPS", "UNDELIVERED", "LOST", "UNCONFIRMED"}, rows))
 }
 

@@ -17,14 +17,21 @@ import (
 type helpOutput struct {
 	io.Writer
 	err error
+
+	rewrite func(string) string // may be nil; cobra writes whole paragraphs
 }
 
 func (h *helpOutput) Write(p []byte) (int, error) {
-	n, err := h.Writer.Write(p)
-	if h.err == nil {
-		h.err = err
+	text := string(p)
+	if h.rewrite != nil {
+		text = h.rewrite(text)
 	}
-	return n, err
+
+	if _, err := io.WriteString(h.Writer, text); err != nil {
+		h.err = cmp.Or(h.err, err)
+		return 0, err
+	}
+	return len(p), nil
 }
 
 // helpCommand returns the help command. It replaces cobra's, which exits successfully even for an unknown command.

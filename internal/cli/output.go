@@ -145,7 +145,7 @@ func yesNo(b bool) string {
 // warn prints a warning, unless it is empty.
 func (a *app) warn(warning string) {
 	if warning != "" {
-		fmt.Fprintln(a.warningOutput(), "warning:", cmdkit.Escape(warning))
+		fmt.Fprintln(a.warningOutput(), "warning:", cmdkit.Escape(a.named(warning)))
 	}
 }
 
@@ -155,8 +155,8 @@ func (a *app) warningOutput() io.Writer { return systemd.AtLevel(a.Stderr, slog.
 // printError writes the error of a failed command to stderr as one line, followed by a line with the hint, if any.
 func (a *app) printError(err error, hint string) {
 	out := systemd.AtLevel(a.Stderr, slog.LevelError)
-	fmt.Fprintf(out, "postrider: %s\n", cmdkit.Escape(err.Error()))
+	fmt.Fprintf(out, "%s: %s\n", a.name(), cmdkit.Escape(err.Error()))
 	if hint != "" {
-		fmt.Fprintf(out, "hint: %s\n", cmdkit.Escape(hint))
+		fmt.Fprintf(out, "hint: %s\n", cmdkit.Escape(a.named(hint)))
 	}
 }

@@ -66,6 +66,9 @@ and under dev, the code is loaded anyway, and the log and postrider health name 
 }
 
 func (a *app) printReloaded(reloaded ops.Reloaded) error {
+	if a.program != nil {
+		defer a.warn("the built-in app is not reloaded; to change it, build the program again and restart the node")
+	}
 	for _, note := range reloaded.Restarts() {
 		defer fmt.Fprintln(a.warningOutput(), "warning:", cmdkit.Escape(note))
 	}

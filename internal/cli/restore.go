@@ -138,9 +138,10 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		fields = append(fields, "commands with new IDs", number(out.NewIDs)+"; a receiver of an earlier version executes one again if it already got it")
 	}
 	if uncertain > 0 {
-		fields = append(fields, "uncertain calls", number(uncertain)+"; list them with postrider calls ls --tenant '' --status uncertain")
+		fields = append(fields, "uncertain calls", number(uncertain)+
+			a.named("; list them with postrider calls ls --tenant '' --status uncertain"))
 	}
-	return a.fields(append(fields, "next", "run postrider doctor, start the node, then resend any inputs that it received "+
+	return a.fields(append(fields, "next", "run "+a.name()+" doctor, start the node, then resend any inputs that it received "+
 		"after the backup; their calls will be performed again, or be uncertain in a restored workflow")...)
 }
 

@@ -147,7 +147,7 @@ func (a *app) printRewound(out *admin.Rewound, queue string) error {
 		pairs = append(pairs, "resumes", "yes: the run was paused, with "+queue)
 	}
 	if out.Resumes && out.DryRun {
-		pairs = append(pairs, "", "to discard its queue first: postrider inbox drop --pending --run "+out.Run)
+		pairs = append(pairs, "", a.named("to discard its queue first: postrider inbox drop --pending --run ")+out.Run)
 	}
 	if out.DryRun {
 		pairs[4], pairs[5] = "dry run", "nothing was changed"

@@ -96,12 +96,12 @@ func (a *app) stopRun(c *cobra.Command, do func(context.Context, *sqlite.Store) 
 		if a.output != "table" {
 			return a.printJSON(ops.AppendJSON(nil, out))
 		}
-		return a.fields(stoppedFields(&out)...)
+		return a.fields(a.stoppedFields(&out)...)
 	})
 }
 
 // stoppedFields describes a stopped run. It leaves out the counts that are zero.
-func stoppedFields(s *admin.Stopped) []string {
+func (a *app) stoppedFields(s *admin.Stopped) []string {
 	pairs := []string{"tenant", s.Tenant, "run", s.Run, "was", s.Was, "status", s.Status, "step", number(s.Step)}
 	for _, count := range []struct {
 		label string
@@ -116,7 +116,7 @@ func stoppedFields(s *admin.Stopped) []string {
 		{"pending inputs", s.Pending, ", kept"},
 	} {
 		if count.n > 0 {
-			pairs = append(pairs, count.label, number(count.n)+count.note)
+			pairs = append(pairs, count.label, number(count.n)+a.named(count.note))
 		}
 	}
 
@@ -130,17 +130,17 @@ func stoppedFields(s *admin.Stopped) []string {
 	case s.Warning != "" && s.Input != 0: // the warning says what follows
 	case s.Held && s.Status != "paused":
 		pairs = append(pairs, "next", "unless that step ends the run, it is paused again, and its clean-up waits for "+
-			"postrider runs resume "+s.Run)
+			a.named("postrider runs resume ")+s.Run)
 	case s.Held:
-		pairs = append(pairs, "next", "postrider runs resume "+s.Run)
+		pairs = append(pairs, "next", a.named("postrider runs resume ")+s.Run)
 	case s.Input != 0:
-		pairs = append(pairs, "next", "check the clean-up with postrider runs show "+s.Run)
+		pairs = append(pairs, "next", a.named("check the clean-up with postrider runs show ")+s.Run)
 	}
-	return append(pairs, unsentFields(s.Unsent)...)
+	return append(pairs, a.unsentFields(s.Unsent)...)
 }
 
 // unsentFields lists the unsent messages of a run. u may be nil.
-func unsentFields(u *admin.Unsent) (pairs []string) {
+func (a *app) unsentFields(u *admin.Unsent) (pairs []string) {
 	if u == nil {
 		return nil
 	}
@@ -151,5 +151,5 @@ func unsentFields(u *admin.Unsent) (pairs []string) {
 	if u.More {
 		pairs = append(pairs, "unsent message", "and more")
 	}
-	return append(pairs, "next", "these messages will still be sent; to drop them, run "+u.DropCommand)
+	return append(pairs, "next", "these messages will still be sent; to drop them, run "+a.named(u.DropCommand))
 }

@@ -62,7 +62,7 @@ func (a *app) printSalvaged(file string, s admin.Salvaged) error {
 	if len(s.Ended) > 0 {
 		fields = append(fields, "ended as failed", strings.Join(s.Ended, ", "))
 	}
-	fields = append(fields, "next", fmt.Sprintf("postrider restore %s --db %s, then postrider doctor", file, a.db))
+	fields = append(fields, "next", fmt.Sprintf("%s restore %s --db %s, then %[1]s doctor", a.name(), file, a.db))
 	if err := a.fields(fields...); err != nil {
 		return err
 	}

@@ -53,11 +53,16 @@ After you edit the files of an app or an agent, run postrider reload.
 }
 
 func (a *app) devCommand() *cobra.Command {
+	sample := " Without --app and --agent, the node\nhosts the built-in sample agent, counter. "
+	if a.program != nil {
+		sample = " After a change of the built-in app,\nstart the command again. "
+	}
+
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a node with an embedded broker and fold, for development",
-		Long: `Run a node as serve does, with an MQTT broker and a fold in the same process. Without --app and --agent, the node
-hosts the built-in sample agent, counter. When the source files of an app or an exec agent change, it is reloaded before
+		Long: `Run a node as serve does, with an MQTT broker and a fold in the same process.` + sample +
+			`When the source files of an app or an exec agent change, it is reloaded before
 its next step. The agents, subscriptions and schedules that an edit adds to an app or removes from it take effect too.
 
 Two databases are created if they do not exist: the node's at --db, and the fold's next to it with the extension

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -38,13 +39,23 @@ func programName() string {
 	self := os.Args[0]
 	switch dir := filepath.Dir(self); {
 	case strings.Contains(filepath.ToSlash(self), "/go-build"):
-		return "go run ."
+		return "go run " + mainPackage()
 	case projectBin() != "":
 		self = filepath.Join(projectBin(), filepath.Base(self))
 	case filepath.IsAbs(self) && slices.Contains(filepath.SplitList(os.Getenv("PATH")), dir):
 		self = filepath.Base(self)
 	}
 	return shellQuote(self)
+}
+
+// mainPackage returns the directory of this program's source, if the working directory is the root of its module.
+func mainPackage() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		if dir, below := strings.CutPrefix(info.Path, info.Main.Path+"/"); below && cmdkit.Exists(dir) {
+			return shellQuote("./" + dir)
+		}
+	}
+	return "."
 }
 
 // projectBin returns the directory of this command if pip, uv or npm has installed it for a project, and otherwise "". Such

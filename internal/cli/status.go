@@ -63,10 +63,11 @@ func (a *app) printSetup(s *ops.Setup) error {
 		summary = "Node " + s.Node + " is running.\n"
 	}
 	for _, warning := range s.Warnings {
-		summary += "warning: " + cmdkit.Escape(warning) + "\n"
+		summary += "warning: " + cmdkit.Escape(a.named(warning)) + "\n"
 	}
 	if s.Running {
-		summary += "Run postrider health for stranded runs, failed reloads and recent failures, which are not shown here.\n"
+		summary += a.named("Run postrider health for stranded runs, failed reloads and recent failures, " +
+			"which are not shown here.\n")
 	}
 	if _, err := fmt.Fprint(a.Stdout, summary); err != nil {
 		return err

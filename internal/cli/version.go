@@ -49,6 +49,10 @@ func (a *app) printVersion(c *cobra.Command) error {
 		fields = append(fields, "modified", "yes")
 	}
 
+	if a.program != nil {
+		fields = append([]string{"program", a.name()}, fields...)
+	}
+
 	if a.output != "table" {
 		return a.printJSON(ops.Object(pairs...))
 	}

@@ -46,7 +46,7 @@ type Unfinished struct {
 	Step      agent.Step // the request for a check; its State is nil if that is damaged
 	Revision  string     // see Runs.Revision
 	LastError string
-	Orphaned  bool // it has work left, but the node no longer hosts its agent, which was a process
+	Orphaned  bool // it has work left, but the node no longer hosts its agent, which was a process or Go code
 
 	paused  bool
 	pending []agent.Input
@@ -143,7 +143,7 @@ func (r *Runs) Read(ctx context.Context, id int64) (*Unfinished, error) {
 		s := &u.Step
 		err := tx.QueryRowContext(ctx, `SELECT
 				r.tenant, r.name, r.agent, b.ulid, b.head_step + 1, b.head_id, COALESCE(r.last_error, ''), r.status = 'paused',
-				EXISTS (SELECT 1 FROM agent WHERE name = r.agent AND kind = 'exec' AND hosted = 0)
+				EXISTS (SELECT 1 FROM agent WHERE name = r.agent AND kind IN ('exec', 'go') AND hosted = 0)
 					AND NOT EXISTS (SELECT 1 FROM route WHERE agent = r.agent),
 				COALESCE(r.original_name, ''), `+revisionSQL+`
 			FROM run r

@@ -18,6 +18,9 @@ func checkApps(ctx context.Context, d Options) (set *app.Set, found []Finding) {
 		return nil, []Finding{failedCheck("app", err)}
 	}
 
+	if d.Program != "" {
+		found = describeApp(d, d.Program, new(d.BuiltinApp().Declaration), set.ToolNames())
+	}
 	for _, a := range set.Apps {
 		found = append(found, describeApp(d, a.Name, a.Declaration(), set.ToolNames())...)
 	}

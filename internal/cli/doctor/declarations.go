@@ -34,7 +34,7 @@ func checkReception(d Options, apps *app.Set) []Finding {
 		return nil
 	}
 	return []Finding{ineffective("with --no-relay, the node does not receive the apps' subscriptions, and no relay is running",
-		"give the same --app to postrider relay")}
+		d.RelayHint())}
 }
 
 // checkStoredRuns reports the runs in the database that do not fit the settings.
@@ -65,6 +65,7 @@ func checkStoredRuns(ctx context.Context, d Options, apps *app.Set, sources []in
 	}
 
 	given := slices.AppendSeq(cmdkit.SpecNames(d.AgentSpecs), maps.Keys(apps.Plan().Agents))
+	given = slices.AppendSeq(given, maps.Keys(d.Builtin.Agents))
 	return append(found, checkFormerAgents(ctx, d, store, given)...)
 }
 
@@ -79,7 +80,9 @@ func checkFormerAgents(ctx context.Context, d Options, store *sqlite.Store, give
 
 	former, err := setup.FormerAgents(ctx, store, func(name string, hosted bool) bool {
 		_, routed := d.Routes[name]
-		return !routed && !slices.Contains(given, name) && (!hosted || adds)
+		wasBuiltIn := d.Program != "" &&
+			slices.ContainsFunc(stored, func(a query.AgentInfo) bool { return a.Name == name && a.Kind == "go" })
+		return !routed && !slices.Contains(given, name) && (!hosted || adds || wasBuiltIn)
 	})
 	if err != nil {
 		return []Finding{{check, StateSkip, err.Error(), ""}}

@@ -111,7 +111,7 @@ func Run(ctx context.Context, d Options) (Report, error) {
 		return Report{}, errors.New("the checks were interrupted")
 	}
 
-	if len(d.AgentSpecs)+len(d.Apps) == 0 {
+	if !d.HostsAgents() {
 		rest = append(rest, Finding{"agents", StateSkip, "no app or agent specified",
 			"use --app COMMAND or --agent NAME=KIND:SPEC to check one"})
 	}

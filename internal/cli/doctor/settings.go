@@ -22,7 +22,7 @@ func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChe
 	dry.Tools = append(apps.ToolNames(), d.toolNames...)
 
 	var declarations []Finding
-	if len(d.AgentSpecs)+len(d.Apps) > 0 { // otherwise an app that is left out may have the subscriptions
+	if d.HostsAgents() { // otherwise an app that is left out may have the subscriptions
 		dry.Warn = func(message string, args ...any) { declarations = append(declarations, warning(message, args)) }
 	}
 
@@ -39,7 +39,7 @@ func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChe
 	switch missing := cmp.Or(d.Missing(), missingDatabase(d, store.openErr)); {
 	case err != nil, missing != nil && !d.MayBePartial():
 		f = failedCheck(f.Check, config.InFlagTerms(cmp.Or(err, missing)))
-	case missing != nil && len(d.AgentSpecs)+len(d.Apps) == 0:
+	case missing != nil && !d.HostsAgents():
 		f.State, f.Detail = StateSkip, "apps, agents and brokers are checked only if their flags are given"
 		f.Hint = "to check the whole node, give the flags of its serve command, such as --app or --agent, and --broker"
 	case missing != nil:
@@ -50,7 +50,7 @@ func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChe
 		f.State = StateWarn
 	}
 	return slices.Concat(declarations, checkReception(d, apps), checkStoredRuns(ctx, d, apps, dry.RunSources),
-		checkRunNames(dry.RunSources), []Finding{f})
+		checkStranded(ctx, d, apps, store.setup.Report), checkRunNames(dry.RunSources), []Finding{f})
 }
 
 // missingDatabase returns an error if serve would neither find a node database nor create one.

@@ -19,7 +19,6 @@ import (
 // closeTools is called. apps may be nil.
 func checkTools(ctx context.Context, d *Options, apps *app.Set) (found []Finding, closeTools func()) {
 	tools, problems := tool.Inspect(d.ToolOptions)
-	d.tools = tools
 	if !slices.ContainsFunc(problems, func(p tool.Problem) bool { return !p.Warning }) {
 		d.Tools = tools // checkSettings must not read the files again, which may be pipes
 	}
@@ -45,12 +44,15 @@ func checkTools(ctx context.Context, d *Options, apps *app.Set) (found []Finding
 		})
 	}
 	each.Wait()
-	d.toolNames = slices.Concat(names...)
+	d.toolNames = slices.AppendSeq(slices.Concat(names...), maps.Keys(d.Builtin.Tools))
 
 	if apps != nil && len(d.Apps) > 0 {
 		tools[glob.Apps] = apps
 	}
-	return slices.Concat(found, slices.Concat(checked...), checkPatterns(ctx, d.Calls, tools)), func() {
+	d.tools = maps.Clone(tools)
+	maps.Copy(d.tools, d.Builtin.Tools)
+
+	return slices.Concat(found, slices.Concat(checked...), checkPatterns(ctx, d.Calls, d.tools)), func() {
 		for _, t := range tools {
 			if closer, ok := t.(interface{ Close(context.Context) error }); ok {
 				each.Go(func() { _ = closer.Close(ctx) }) // the findings are complete

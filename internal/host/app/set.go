@@ -34,7 +34,16 @@ type Options struct {
 
 	Pure, Unattended []string // the agents that these flags name
 
+	Builtin Builtin
+
 	IdleTimeout time.Duration // for a starting program that neither answers nor computes; 0: 10 s
+}
+
+// Builtin is the app that is compiled into the program, if there is one. A Set includes its declarations in the plan,
+// and checks its runs. Its agents and tools need no process, so the caller gives them to the node.
+type Builtin struct {
+	Declaration
+	Target func(agent string, hasTool func(string) bool) replay.Target
 }
 
 // Set holds the apps of a node. It is also the tool that stands for all their functions; see tools.go.
@@ -99,6 +108,16 @@ func (s *Set) install(a *App, next generation) error {
 // checkNames returns an error if d, which a has declared, uses a name that belongs to a flag or to another app, or
 // if a flag does not fit the agent that it names.
 func (s *Set) checkNames(a *App, d *Declaration) error {
+	for _, own := range s.o.Builtin.Agents {
+		if d.HasAgent(own.Name) {
+			return fmt.Errorf("its agent %s is also built into this program; rename one of them", own.Name)
+		}
+	}
+	for _, own := range s.o.Builtin.Tools {
+		if d.tool(own.Name) != nil {
+			return fmt.Errorf("its tool %s is also built into this program; rename one of them", own.Name)
+		}
+	}
 	for _, name := range s.o.OtherAgents {
 		if d.HasAgent(name) {
 			return fmt.Errorf("its agent %s is also given with --agent; rename one of them", name)
@@ -143,8 +162,8 @@ func (s *Set) checkNames(a *App, d *Declaration) error {
 
 // Plan is what a node must host for the apps, as they were declared at one moment.
 type Plan struct {
-	Agents        map[string]agent.Agent
-	Declared      []Agent // of all apps
+	Agents        map[string]agent.Agent // without the built-in ones
+	Declared      []Agent                // of all apps
 	Subscriptions []ingress.Rule
 	Retained      map[ingress.Rule]ingress.Retained
 	Skips         []Skip
@@ -161,21 +180,27 @@ func (s *Set) Plan() *Plan {
 		Retained:    map[ingress.Rule]ingress.Retained{},
 		generations: map[*App]generation{},
 	}
+	p.add(s.o.Builtin.Layout)
+
 	for _, a := range s.Apps {
 		g := a.generation()
 		p.generations[a] = g
-		p.Subscriptions = append(p.Subscriptions, g.Subscriptions...)
-		maps.Copy(p.Retained, g.Retained)
-		p.Skips = append(p.Skips, g.Skips...)
-		p.Schedules = append(p.Schedules, g.Schedules...)
-		p.Connects = append(p.Connects, g.Connects...)
-		p.Declared = append(p.Declared, g.Agents...)
+		p.add(g.Layout)
 
 		for _, declared := range g.Agents {
 			p.Agents[declared.Name] = hostedAgent{a, declared.Name}
 		}
 	}
 	return p
+}
+
+func (p *Plan) add(l Layout) {
+	p.Subscriptions = append(p.Subscriptions, l.Subscriptions...)
+	maps.Copy(p.Retained, l.Retained)
+	p.Skips = append(p.Skips, l.Skips...)
+	p.Schedules = append(p.Schedules, l.Schedules...)
+	p.Connects = append(p.Connects, l.Connects...)
+	p.Declared = append(p.Declared, l.Agents...)
 }
 
 // Adopt notes that the node hosts the plan.

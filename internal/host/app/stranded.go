@@ -66,5 +66,8 @@ func (s *Set) runningCode(u *replay.Unfinished) replay.Target {
 	if a := s.hostOf(u.Step.Agent); a != nil {
 		return a.running(u.Step.Agent, a.generation().rewrote)
 	}
+	if b := &s.o.Builtin; b.HasAgent(u.Step.Agent) {
+		return b.Target(u.Step.Agent, func(tool string) bool { return s.hasTool(tool, nil) })
+	}
 	return replay.Target{Missing: u.Orphaned}
 }

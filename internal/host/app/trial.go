@@ -209,12 +209,17 @@ func (a *App) checkTarget(g generation, name string, ask agent.Func) replay.Targ
 			if t := g.tool(name); t != nil {
 				return t.Schema, true
 			}
-
-			owner, _ := a.set.owner(name)
-			ofServer := strings.Contains(name, ".")
-			return nil, owner != nil && owner != a || ofServer || slices.Contains(a.set.o.OtherTools, name)
+			return nil, a.set.hasTool(name, a)
 		},
 	}
+}
+
+// hasTool reports whether the node may have a tool outside the app except, which may be nil.
+func (s *Set) hasTool(name string, except *App) bool {
+	owner, _ := s.owner(name)
+	ofServer := strings.Contains(name, ".")
+	return owner != nil && owner != except || ofServer ||
+		slices.Contains(s.o.OtherTools, name) || s.o.Builtin.tool(name) != nil
 }
 
 // CheckTarget returns the code of a hosted agent for package replay.

@@ -79,9 +79,6 @@ func (a *API) Result(ctx context.Context, r httpapi.ResultRequest) (body []byte,
 		if p != nil || settled || waiting.Err() != nil {
 			return append(result.JSON, '\n'), settled, p
 		}
-
-		// Without a pause, the end of each child would cause a read of all others.
-		retry.Sleep(waiting, min(time.Duration(len(result.Runs)-1)*minScanPause, maxSweepPause))
-		a.awaitChange(waiting, result.Family)
+		a.AwaitChange(waiting, result.Family)
 	}
 }

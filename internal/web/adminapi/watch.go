@@ -43,8 +43,11 @@ func newWatcher() *watcher {
 	}
 }
 
-// awaitChange returns when ctx ends, or when the family may differ from what was read.
-func (a *API) awaitChange(ctx context.Context, f query.Family) {
+// AwaitChange returns when ctx ends, or when the family may differ from what was read.
+func (a *API) AwaitChange(ctx context.Context, f query.Family) {
+	// Without a pause, the end of each child would cause a read of all others.
+	retry.Sleep(ctx, min(time.Duration(len(f.Runs)-1)*minScanPause, maxSweepPause))
+
 	ctx, wake := context.WithCancel(ctx)
 	defer wake()
 

@@ -1,0 +1,113 @@
+package builtin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"postrider/agent"
+	"postrider/internal/replay"
+	"postrider/internal/wiring"
+	"postrider/node"
+)
+
+// Open opens a node that hosts the app, besides the agents and tools of the options.
+func (a App) Open(ctx context.Context, path string, o node.Options) (*node.Node, error) {
+	if err := cmp.Or(a.AddTools(&o), a.AddAgents(&o)); err != nil {
+		return nil, err
+	}
+
+	o.Schedules = slices.Concat(o.Schedules, a.Schedules)
+	for _, r := range a.Rules {
+		if list := o.Messaging.Subscriptions; !slices.Contains(list, node.Subscription(r)) {
+			o.Messaging.Subscriptions = append(slices.Clip(list), node.Subscription(r))
+		}
+	}
+
+	w := wiring.AppsOf(ctx)
+	w.Rules, w.Retained, w.Skips, w.Connects = a.Rules, a.Retained, a.Skips, a.Connects
+	w.Approve, w.Idempotent, w.Checker = a.Approve, a.Idempotent, a.newChecker(o)
+	return node.Open(wiring.WithApps(ctx, w), path, o)
+}
+
+// AddTools adds the tools. It comes before AddAgents, because an llm agent looks up its tools when it is created.
+func (a App) AddTools(o *node.Options) (err error) {
+	o.Tools, err = merge("tool", o.Tools, a.Tools)
+	return err
+}
+
+// AddAgents adds the agents.
+func (a App) AddAgents(o *node.Options) (err error) {
+	for _, name := range o.Pure {
+		if a.IsWorkflow(name) {
+			return fmt.Errorf("the workflow %s cannot be pure, because its steps start the functions of Run", name)
+		}
+	}
+
+	o.Agents, err = merge("agent", o.Agents, a.Agents)
+	return err
+}
+
+func merge[T any](kind string, others, own map[string]T) (map[string]T, error) {
+	all := map[string]T{}
+	maps.Copy(all, others)
+	for _, name := range slices.Sorted(maps.Keys(own)) {
+		if _, taken := all[name]; taken {
+			return nil, fmt.Errorf("the %s %s is built into this program; rename the other one", kind, name)
+		}
+		all[name] = own[name]
+	}
+	return all, nil
+}
+
+// IsWorkflow reports whether the app has a workflow of that name.
+func (a App) IsWorkflow(name string) bool {
+	w, ok := a.Agents[name].(interface{ Workflow() bool })
+	return ok && w.Workflow()
+}
+
+// Target returns the code of one of the app's agents for package replay. hasTool knows the node's other tools.
+func (a App) Target(name string, hasTool func(string) bool) replay.Target {
+	t := replay.Target{Workflow: a.IsWorkflow(name), Results: []string{}, Ask: a.Agents[name].Step}
+	if handlers, ok := a.Agents[name].(interface{ DescribeResults() []string }); ok {
+		t.Results = append(t.Results, handlers.DescribeResults()...)
+	}
+
+	t.Tool = func(name string) (json.RawMessage, bool) {
+		return a.ToolInfo(name).Schema, a.Tools[name] != nil || hasTool(name)
+	}
+	return t
+}
+
+// ToolInfo describes one of the app's tools.
+func (a App) ToolInfo(name string) agent.ToolInfo {
+	if t, ok := a.Tools[name].(interface{ Info() agent.ToolInfo }); ok {
+		return t.Info()
+	}
+	return agent.ToolInfo{Name: name}
+}
+
+// checker is the wiring.Checker of an embedded node, which has no processes and no reloads.
+type checker struct{ *replay.Watcher }
+
+func (checker) FailedReloads() []string    { return nil }
+func (checker) ResidentProblems() []string { return nil }
+
+func (a App) newChecker(o node.Options) checker {
+	hasTool := func(name string) bool {
+		tool, _ := o.Tools.Find(name)
+		return tool != nil
+	}
+	target := func(u *replay.Unfinished) replay.Target {
+		if a.Agents[u.Step.Agent] == nil {
+			return replay.Target{Missing: u.Orphaned}
+		}
+		return a.Target(u.Step.Agent, hasTool)
+	}
+
+	log := cmp.Or(o.Logger, node.Defaults().Logger).With("component", "app")
+	return checker{replay.NewWatcher(target, nil, log)}
+}

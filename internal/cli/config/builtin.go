@@ -1,0 +1,61 @@
+package config
+
+import (
+	"maps"
+	"slices"
+
+	"postrider/internal/host/app"
+)
+
+// BuiltinApp returns the app of this program as the apps of --app declare themselves.
+func (s *Settings) BuiltinApp() app.Builtin {
+	b := s.Builtin
+	d := app.Builtin{Target: b.Target}
+	d.Subscriptions, d.Retained = b.Rules, b.Retained
+
+	for _, name := range slices.Sorted(maps.Keys(b.Agents)) {
+		d.Agents = append(d.Agents, s.builtinAgent(name))
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.Tools)) {
+		t := app.Tool{Approve: slices.Contains(b.Approve, name), Idempotent: slices.Contains(b.Idempotent, name)}
+		t.Name = name
+		d.Tools = append(d.Tools, t)
+	}
+
+	for _, skip := range b.Skips {
+		d.Skips = append(d.Skips, app.Skip(skip))
+	}
+	for _, schedule := range b.Schedules {
+		d.Schedules = append(d.Schedules, app.Schedule(schedule))
+	}
+	for _, c := range b.Connects {
+		d.Connects = append(d.Connects, app.Connect(c))
+	}
+	return d
+}
+
+func (s *Settings) builtinAgent(name string) app.Agent {
+	a := app.Agent{Name: name, Kind: "handler", Inputs: []app.Input{}}
+	if s.Builtin.IsWorkflow(name) {
+		a.Kind = "workflow"
+	}
+	if declared, ok := s.Builtin.Agents[name].(interface{ Pure() bool }); ok {
+		a.Pure = declared.Pure()
+	}
+	if declared, ok := s.Builtin.Agents[name].(interface{ Unattended() bool }); ok {
+		a.Unattended = new(declared.Unattended())
+	}
+
+	for _, in := range s.Builtin.Inputs[name] {
+		a.Inputs = append(a.Inputs, app.Input(in))
+	}
+	return a
+}
+
+// RelayHint says how a separate relay gets the apps' subscriptions.
+func (s *Settings) RelayHint() string {
+	if len(s.Apps) == 0 {
+		return "run postrider relay"
+	}
+	return "give the same --app to postrider relay"
+}
