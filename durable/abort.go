@@ -1,0 +1,184 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"postrider/agent"
+	"postrider/internal/delta"
+	"postrider/internal/errcode"
+	"postrider/internal/record/journal"
+)
+
+// A run that is unattended or cancelled must not wait for new code. If its code cannot continue, the run aborts: it gives
+// up the code, and performs the undo list that its last step has stored.
+
+// attemptLimit is the number of failed attempts of a step, such as crashes, after which the code is given up.
+const attemptLimit = 3
+
+// abortion is what an abort keeps of the step that has failed.
+type abortion struct {
+	problem *agent.Error
+	leftover
+	sent    agent.Effects
+	handled bool // the code has registered an undo for the step's input
+}
+
+func (x *execution) mayAbort() bool {
+	return x.request.Unattended || x.cancellationText() != "" || x.state.abortIndex() >= 0
+}
+
+// cancellationText returns the error of a run that has been cancelled, or "". It reads no variable that the code changes.
+func (x *execution) cancellationText() string {
+	for _, e := range x.state.entries {
+		if e.Kind == journal.Cancel {
+			return cancellation(e.Reason).Error()
+		} else if e.Kind == journal.Abort && e.Cause == ErrCancelled.Error() {
+			return e.Error
+		}
+	}
+
+	if x.request.Cancelled {
+		return cancellation(new(reasonOf(x.request.Input))).Error()
+	}
+	return ""
+}
+
+// stepOrAbort takes a step of a run that may abort. It returns the execution that has the step's effects.
+func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execution, context.Context, error) {
+	s, aborted := x.request, x.state.abortIndex() >= 0
+	refused := s.Attempt > 1 && errcode.OfAttempt(s.LastError) == errcode.RefusedReply
+	a := abortion{leftover: x.state.leftover}
+
+	var err error
+	if s.Attempt > attemptLimit && !aborted {
+		err = bug("a step has failed %d times", s.Attempt-1)
+		x.close()
+	} else {
+		err = x.replay(ctx)
+	}
+	if err != nil && aborted {
+		return nil, nil, err
+	} else if err != nil {
+		return h.abort(ctx, x, a, err, refused)
+	}
+
+	a.leftover = x.leftover()
+	isTurn := s.Input == nil && x.ofKind("turn") != nil
+	err = x.guard(ctx, func() { x.step(refused && isTurn) })
+	if x.idle {
+		a.keep(x, refused)
+	}
+
+	// An attended run without an undo list has any cleanup in its code, which a person can still fix.
+	mustAbort := !isTurn && (s.Unattended || len(a.Undo) > 0)
+	var until context.Context
+	if err == nil && refused && mustAbort {
+		err = bug("the node has refused the effects of a step")
+		x.close()
+	} else if err == nil {
+		until, err = h.advanceJobs(x, mustAbort)
+	}
+
+	if err != nil && mustAbort {
+		return h.abort(ctx, x, a, err, refused)
+	}
+	return x, until, err
+}
+
+// keep takes the undos of a failed step, and the effects that leave nothing to wait for.
+func (a *abortion) keep(x *execution, refused bool) {
+	a.Undo, a.handled = append(a.Undo, x.registered...), len(x.registered) > 0
+	if refused || x.compensating {
+		return
+	}
+
+	a.sent = agent.Effects{Events: x.out.Events, Messages: x.out.Messages}
+	a.sent.Commands = slices.DeleteFunc(slices.Clone(x.out.Commands), func(c agent.Command) bool {
+		return c.ID != "" || c.ReplyTo != ""
+	})
+}
+
+// abort replaces the step of failed, unless its error is no bug. With singly, each undo gets a step of its own.
+func (h *hostedWorkflow) abort(
+	ctx context.Context, failed *execution, a abortion, cause error, singly bool,
+) (*execution, context.Context, error) {
+	if a.problem, _ = errors.AsType[*agent.Error](cause); a.problem == nil || a.problem.Code != agent.Pause {
+		return nil, nil, cause
+	}
+
+	x, err := h.load(failed.request)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	if x.silent = failed.silent; !x.silent {
+		h.log.Warn("workflow cannot continue; its undo list is performed", "tenant", x.request.Tenant, "run", x.request.Run,
+			"agent", x.request.Agent, "err", a.problem.Message, "stack", a.problem.Detail)
+	}
+	if failed.idle {
+		x.state.Progress = failed.state.Progress
+	}
+	if err := x.guard(ctx, func() { x.abort(a, singly) }); err != nil {
+		return nil, nil, err
+	}
+
+	until, err := h.advanceJobs(x, false)
+	return x, until, err
+}
+
+func (x *execution) abort(a abortion, singly bool) {
+	reason, _, _ := strings.Cut(a.problem.Message, "; ") // the advice is for a paused run
+	e := &entry{Kind: journal.Abort, Cause: "bug", Error: reason, Singly: singly, leftover: a.leftover}
+	if text := x.cancellationText(); text != "" {
+		e.Cause, e.Error = ErrCancelled.Error(), text
+	}
+
+	in, start := x.request.Input, x.storedStart()
+	starts := start == nil && in != nil && in.Type == journal.Start
+	if starts {
+		e.Asker = askerOf(in)
+	} else if start != nil {
+		e.Asker = start.Asker
+	}
+
+	if len(x.request.State) > delta.MaxSize/2 {
+		x.state.replaceEntries(nil) // the earlier steps still have them
+	}
+	x.out, x.live, x.state.Next = a.sent, true, nil
+	x.emit(journal.TypeAborted, map[string]string{"reason": reason})
+	x.append(e, "/abort")
+
+	if in != nil && !starts && x.outcome == nil {
+		if following := x.readInput(false); following != nil {
+			x.append(x.withoutData(following, a.handled), "")
+		}
+	}
+}
+
+// storedStart returns the latest start or abort that has been committed, or nil.
+func (x *execution) storedStart() (start *entry) {
+	for _, e := range append(slices.Clip(x.state.entries), cmp.Or(x.state.Next, &entry{})) {
+		if e.Kind == journal.Start || e.Kind == journal.Abort {
+			start = e
+		}
+	}
+	return start
+}
+
+// withoutData prepares an entry that no code will see, and so cannot answer with an undo.
+func (x *execution) withoutData(e *entry, handled bool) *entry {
+	acted := e.Status == journal.OK || e.Status == string(agent.CallUncertain)
+	if op := x.byID(e.Op); op != nil && acted && !op.Compensation && !handled {
+		e.NotUndone = true
+		x.emit(journal.TypeNotUndone, map[string]string{"operation": op.String()})
+	}
+
+	if e.Data != nil {
+		e.Data = []byte("null")
+	}
+	return e
+}

@@ -1,0 +1,115 @@
+package durable
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+
+	"postrider/agent"
+	"postrider/durable/internal/value"
+	"postrider/internal/rawjson"
+	"postrider/internal/record/ingress"
+)
+
+// content is the data of an input, with what is needed to read it.
+type content struct {
+	Data json.RawMessage `json:"data,omitempty"`
+	Form bool            `json:"form,omitempty"`
+
+	// These are set if the data is the payload of a plain MQTT message. Encoding is json, text or base64. Text is a JSON
+	// payload with the bytes around it, if there are any.
+	Topic    string `json:"topic,omitempty"`
+	Encoding string `json:"encoding,omitempty"`
+	Text     string `json:"text,omitempty"`
+}
+
+// message is the data of an input that has a plain MQTT message.
+type message struct {
+	Topic              string
+	JSON, Text, Base64 json.RawMessage
+	Retained           bool
+	Filters            []string // for which a retained message is meant; nil: all
+	Waits              []string // the operations that wait for it
+}
+
+// messageOf returns nil unless the input has a plain message.
+func messageOf(in *agent.Input) *message {
+	var m message
+	if !ingress.IsPlain(in.Type, in.Source) || json.Unmarshal(in.Data, &m) != nil || m.Topic == "" {
+		return nil
+	}
+	return &m
+}
+
+// contentOf returns the content of an input. m is the result of messageOf.
+func contentOf(in *agent.Input, m *message) content {
+	switch {
+	case m == nil:
+	case m.JSON != nil:
+		text := string(ingress.JSONPayload(in.Data))
+		_ = json.Unmarshal(m.Text, &text) // it exists only for padded JSON
+		if text == string(m.JSON) {
+			text = ""
+		}
+		return content{Data: m.JSON, Topic: m.Topic, Encoding: "json", Text: text}
+	case m.Text != nil:
+		return content{Data: m.Text, Topic: m.Topic, Encoding: "text"}
+	case m.Base64 != nil:
+		return content{Data: m.Base64, Topic: m.Topic, Encoding: "base64"}
+	}
+	return content{Data: rawjson.TrimSpace(in.Data), Form: in.Form}
+}
+
+// payload returns the bytes of a message.
+func (c content) payload() (payload []byte) {
+	switch {
+	case c.Encoding == "base64":
+		_ = json.Unmarshal(c.Data, &payload) // the node has encoded it
+		return payload
+	case c.Encoding == "text":
+		_ = json.Unmarshal(c.Data, &c.Text) // the node has encoded it
+	case c.Text == "":
+		return c.Data
+	}
+	return []byte(c.Text)
+}
+
+// decode converts the content. isNew is false for a value that the app has already accepted or has built itself, because
+// its type may have gained a field since.
+func decode[T any](c content, isNew bool) (v T, err error) {
+	if _, ignored := any(v).(struct{}); ignored || c.Encoding != "" && value.SetPayload(c.payload(), &v) {
+		return v, nil
+	}
+
+	data := c.Data
+	switch {
+	case c.Encoding == "base64":
+		return v, errors.New("the payload is binary")
+	case len(data) == 0:
+		data = []byte("null")
+	case c.Form:
+		data = value.FromForm(data, reflect.TypeFor[T]())
+	}
+
+	if isNew {
+		err = value.DecodeNew(data, &v)
+	} else {
+		err = value.Decode(data, &v)
+	}
+	return v, err
+}
+
+// acceptor decodes the content that may end an operation. It stores the value if that is valid and matches.
+type acceptor func(c content, isNew bool) (taken bool, err error)
+
+// into returns an acceptor that stores the value in to. match may be nil.
+func into[T any](to *T, match func(T) bool) acceptor {
+	return func(c content, isNew bool) (bool, error) {
+		v, err := decode[T](c, isNew)
+		if err != nil || match != nil && !match(v) {
+			return false, err
+		}
+		*to = v
+		return true, nil
+	}
+}

@@ -1,0 +1,49 @@
+package durable
+
+import "slices"
+
+// Future is the outcome of a branch that [Go] has started.
+type Future[T any] struct {
+	w     *Workflow
+	b     *branch
+	value T
+}
+
+// Go runs f as a branch of the workflow, and returns when f first waits. Branches take turns at their waits, so they
+// share variables without locks. The error of one branch stops no other.
+//
+// When the workflow's function returns, the waits of its branches return [ErrCancelled]. So wait for each branch whose
+// work must be done.
+func Go[T any](w *Workflow, f func() (T, error)) *Future[T] {
+	x, future := w.enter(), &Future[T]{w: w}
+	future.b = x.spawn(func(b *branch) {
+		if future.value, b.err = f(); b.err != nil && !x.closed.Load() {
+			x.futures = append(x.futures, b)
+		}
+	})
+	return future
+}
+
+// Wait returns what the branch has returned.
+func (f *Future[T]) Wait() (T, error) {
+	f.w.enter().await(f.Done)
+	f.b.waited = true
+	return f.value, f.b.err
+}
+
+// Done reports whether the branch has returned.
+func (f *Future[T]) Done() bool { return f.b.done }
+
+// Cancel makes the waits of the branch, and of those that it has started, return [ErrCancelled]. A call that has not
+// started is withdrawn, and a child is cancelled. A started call still returns its outcome, so use Wait to learn whether
+// the branch has acted.
+func (f *Future[T]) Cancel() { f.w.enter().cancelBranch(f.b) }
+
+// First waits until one of the futures is done, and returns its index. The others continue.
+func First(w *Workflow, futures ...interface{ Done() bool }) (index int) {
+	w.enter().await(func() bool {
+		index = slices.IndexFunc(futures, interface{ Done() bool }.Done)
+		return index >= 0
+	})
+	return index
+}

@@ -1,0 +1,77 @@
+package durable
+
+import (
+	"context"
+	"time"
+
+	"postrider/agent"
+)
+
+// A workflow's own code may take blockLimit in one step. It is counted in ticks, so that a process that was suspended
+// meanwhile does not count as blocked.
+const (
+	blockLimit = 30 * time.Second
+	blockTicks = 10
+)
+
+// guard runs f on another goroutine, because Go cannot interrupt code that blocks. After an error, x closes itself, and
+// its fields may be read only if x.idle is set.
+func (x *execution) guard(ctx context.Context, f func()) error {
+	done, failed := make(chan struct{}), make(chan bool, 1)
+	x.host.tasks.start(func() {
+		defer func() {
+			close(done)
+			if <-failed {
+				x.close()
+			}
+		}()
+		defer func() {
+			if p := recover(); p != nil { // in a function such as a match, which runs on no branch
+				x.report(panicked(p))
+			}
+		}()
+		f()
+	})
+
+	x.idle = x.awaitCode(ctx, done)
+	err := x.failed()
+	if failed <- err != nil; err != nil {
+		return err
+	}
+	return nil
+}
+
+// awaitCode reports a problem and returns false unless done is closed in time.
+func (x *execution) awaitCode(ctx context.Context, done <-chan struct{}) bool {
+	limit := blockLimit
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, max(time.Until(deadline)*9/10, time.Millisecond))
+	}
+
+	ticker := time.NewTicker(limit / blockTicks)
+	defer ticker.Stop()
+	for range blockTicks {
+		select {
+		case <-done:
+			return true
+		case <-x.misused:
+			return false
+		case <-ctx.Done():
+			x.report(&agent.Error{Code: agent.Retryable, Message: context.Cause(ctx).Error()})
+			return false
+		case <-ticker.C:
+		}
+	}
+
+	var stack, line string
+	if b := x.running.Load(); b != nil {
+		stack, line = stackOf(b.goroutine)
+		line = " at " + line
+	}
+
+	err := bug("the workflow has blocked%s for %s; wait only through its operations, and put slow work into a tool or Run",
+		line, limit.Round(time.Millisecond))
+	err.Detail = stack
+	x.report(err)
+	return false
+}

@@ -1,0 +1,257 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"postrider/agent"
+	"postrider/durable/internal/value"
+	"postrider/internal/record"
+	"postrider/internal/record/journal"
+	"postrider/internal/setup"
+	"postrider/internal/wiring"
+	"postrider/node"
+)
+
+const (
+	typeConnected = "mqtt.connected"
+	typeTick      = "schedule.tick"
+	everyRun      = "*"
+)
+
+func (a Agent[S]) declare(p *program) error {
+	if len(a.handlers) == 0 {
+		return fmt.Errorf("the agent %s has no handler", a.name)
+	}
+
+	a.handlers = slices.Clone(a.handlers)
+	for i := range a.handlers {
+		h := &a.handlers[i]
+		h.topic.Run = cmp.Or(h.topic.Run, a.name)
+		if err := cmp.Or(a.checkHandler(*h, a.handlers[:i]), a.declareHandler(p, *h)); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(checkTypes("the agent "+a.name, reflect.TypeFor[S]()), p.addAgent(a.name, hostedAgent[S]{a, p}))
+}
+
+// checkHandler makes sure that the input alone determines its handler, because the node does not say which rule it matched.
+func (a Agent[S]) checkHandler(h Handler[S], earlier []Handler[S]) error {
+	if h.bind == nil || h.key == "" && h.trigger != byConnect {
+		return fmt.Errorf("a handler of %s has no type, filter, schedule or tool", a.name)
+	}
+
+	for _, other := range earlier {
+		sameRun := h.topic.Run == other.topic.Run
+		switch {
+		case h.trigger != other.trigger:
+		case h.trigger == byConnect && sameRun:
+			return fmt.Errorf("the agent %s has two connect handlers for the run %s", a.name, h.topic.Run)
+		case h.trigger != byConnect && h.key == other.key:
+			return fmt.Errorf("the agent %s has two handlers for %s", a.name, h.key)
+		case h.trigger == byTopic && !sameRun && record.FiltersOverlap(h.key, other.key):
+			return fmt.Errorf("the filters %s and %s of %s overlap, so they need the same run", other.key, h.key, a.name)
+		}
+	}
+	return checkTypes("the agent "+a.name, h.types...)
+}
+
+func (a Agent[S]) declareHandler(p *program, h Handler[S]) error {
+	switch h.trigger {
+	case byType:
+		p.Inputs[a.name] = append(p.Inputs[a.name], h.input)
+	case byTopic:
+		return p.subscribe(a.name, h.topic)
+	case bySchedule:
+		p.Schedules = append(p.Schedules, node.Schedule{Spec: h.key, Agent: a.name, Run: h.topic.Run})
+	case byConnect:
+		p.Connects = append(p.Connects, wiring.Connect{Agent: a.name, Run: h.topic.Run})
+	}
+	return nil
+}
+
+// hostedAgent is an Agent as the node calls it.
+type hostedAgent[S any] struct {
+	a Agent[S]
+	p *program
+}
+
+func (h hostedAgent[S]) Pure() bool                      { return h.a.pure }
+func (h hostedAgent[S]) Unattended() bool                { return h.a.unattended }
+func (hostedAgent[S]) InStrictApp() bool                 { return true }
+func (hostedAgent[S]) DescribeWorkflow() bool            { return false }
+func (h hostedAgent[S]) DescribeDevices() *setup.Devices { return h.a.devices }
+
+// DescribeResults returns the tools whose results have a handler. "*" stands for all.
+func (h hostedAgent[S]) DescribeResults() []string {
+	if h.handlerOf(byType, agent.TypeCallResult) != nil {
+		return []string{"*"}
+	}
+
+	tools := []string{}
+	for _, handler := range h.a.handlers {
+		if handler.trigger == byResult {
+			tools = append(tools, handler.key)
+		}
+	}
+	return tools
+}
+
+// Step implements agent.Agent.
+func (h hostedAgent[S]) Step(_ context.Context, r agent.Step) (out agent.Effects, err error) {
+	s := &Step{Name: cmp.Or(r.OriginalName, r.Run), Now: r.Now, Late: r.Late, program: h.p, request: r}
+	s.sink = stepSink{s}
+	defer func() {
+		if p := recover(); s.problem != nil {
+			out, err = agent.Effects{}, s.problem
+		} else if p != nil {
+			out, err = agent.Effects{}, panicked(p)
+		}
+	}()
+
+	var state S
+	switch {
+	case journal.Is(r.State):
+		return out, broken("the run's state is the journal of a workflow, but %s is now an agent with handlers", h.a.name)
+	case r.State != nil:
+		if err := value.Decode(r.State, &state); err != nil {
+			return out, broken("the stored state does not fit %T: %v", state, err)
+		}
+	}
+
+	if r.Input == nil {
+		return out, h.checkPending(s)
+	}
+	out, err = h.handle(&state, s)
+	out.Cancellable = h.handlerOf(byType, agent.TypeCancel) != nil
+	return out, err
+}
+
+// checkPending returns an error unless the inputs of a ReplayCheck would be accepted. It calls no handler.
+func (h hostedAgent[S]) checkPending(s *Step) error {
+	for _, in := range s.request.Pending {
+		if _, err := h.bind(s, &in); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h hostedAgent[S]) handle(state *S, s *Step) (out agent.Effects, _ error) {
+	f, err := h.bind(s, s.request.Input)
+	if f == nil {
+		return s.out, err
+	}
+
+	asker := askerOf(s.request.Input)
+	answer, err := f(state, s)
+	switch failure, failed := errors.AsType[*Failure](err); {
+	case failed && asker != nil:
+		asker.answer(&out, typeFailedAnswer, value.MustEncode(answerOf(failure)))
+		return out, nil
+	case failed:
+		return out, refusal("%v", failure)
+	case err != nil:
+		return out, retryable(err)
+	case s.out.Next == agent.Done && len(s.out.Calls) > 0:
+		return out, bug("the handler requests a call, so Done belongs in the handler of OnResult")
+	}
+
+	encoded, err := value.Encode(answer)
+	if err != nil {
+		return out, bug("the answer is invalid: %v", err)
+	}
+	asker.answer(&s.out, typeAnswer, encoded)
+
+	if s.out.State, err = value.EncodeState(state, s.request.State); err != nil {
+		return out, bug("the state is invalid: %v", err)
+	}
+	return s.out, nil
+}
+
+// retryable keeps the text of a handler's plain error out of the message, which is published.
+func retryable(err error) error {
+	if reported, ok := errors.AsType[*agent.Error](err); ok {
+		return reported
+	}
+	message := fmt.Sprintf("the handler has returned an error of the type %T", err)
+	return &agent.Error{Code: agent.Retryable, Message: message, Detail: privateText(err)}
+}
+
+// bind returns the function for an input. Without an error, nil means that the input is ignored.
+func (h hostedAgent[S]) bind(s *Step, in *agent.Input) (func(*S, *Step) (any, error), error) {
+	m := messageOf(in)
+	handler, declined := h.find(s, in, m)
+	if handler != nil {
+		c := contentOf(in, m)
+		s.Topic = c.Topic
+		return handler.bind(in, c)
+	}
+
+	switch {
+	case declined || in.Type == typeConnected && in.Source == "connect": // new code has removed that handler
+		return nil, nil
+	case in.Type == agent.TypeCallResult:
+		var r agent.CallResult
+		_ = json.Unmarshal(in.Data, &r) // the node has written it
+
+		// The node reports the failed calls of an unattended agent itself, at a bounded rate.
+		if r.Status != agent.CallOK && !s.request.Unattended {
+			s.Emit("call.failed", map[string]string{"tool": r.Tool, "status": string(r.Status)})
+		}
+		return nil, nil
+	case m != nil:
+		return nil, refusal("%s has no handler for the topic %s", h.a.name, m.Topic)
+	}
+	return nil, refusal("%s has no handler for the type %s", h.a.name, in.Type)
+}
+
+// find returns the handler for an input's topic, schedule, tool or run, or else the one for its type. declined says that
+// the matching filters do not want a retained message.
+func (h hostedAgent[S]) find(s *Step, in *agent.Input, m *message) (found *Handler[S], declined bool) {
+	var data struct{ Schedule, Tool string }
+	switch {
+	case m != nil:
+		found, declined = h.subscriber(m)
+	case in.Type == typeConnected:
+		found = cmp.Or(h.connector(s.request.Run), h.connector(s.Name), h.connector(everyRun))
+	case in.Type == typeTick && json.Unmarshal(in.Data, &data) == nil:
+		found = h.handlerOf(bySchedule, data.Schedule)
+	case in.Type == agent.TypeCallResult && json.Unmarshal(in.Data, &data) == nil:
+		found = h.handlerOf(byResult, data.Tool)
+	}
+	return cmp.Or(found, h.handlerOf(byType, in.Type)), declined
+}
+
+func (h hostedAgent[S]) subscriber(m *message) (found *Handler[S], declined bool) {
+	found = h.first(func(handler *Handler[S]) bool {
+		if handler.trigger != byTopic || !record.FilterMatches(handler.key, m.Topic) {
+			return false
+		}
+		declined = true
+		return !m.Retained || handler.topic.Retained && (m.Filters == nil || slices.Contains(m.Filters, handler.key))
+	})
+	return found, declined
+}
+
+func (h hostedAgent[S]) connector(run string) *Handler[S] {
+	return h.first(func(handler *Handler[S]) bool { return handler.trigger == byConnect && handler.topic.Run == run })
+}
+
+func (h hostedAgent[S]) handlerOf(t trigger, key string) *Handler[S] {
+	return h.first(func(handler *Handler[S]) bool { return handler.trigger == t && handler.key == key })
+}
+
+func (h hostedAgent[S]) first(match func(*Handler[S]) bool) *Handler[S] {
+	for i := range h.a.handlers {
+		if match(&h.a.handlers[i]) {
+			return &h.a.handlers[i]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+package durable
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+
+	"postrider/agent"
+	"postrider/durable/internal/value"
+	"postrider/internal/record/journal"
+)
+
+// This file starts a workflow's function, and ends the run when that has returned.
+
+// restartError is the error with which a workflow's function starts again.
+type restartError struct{ data json.RawMessage }
+
+func (*restartError) Error() string { return "the workflow restarts" }
+
+func (x *execution) begin(e *entry) {
+	f, err := x.host.bind(e.content, x.isNewInput())
+	if err != nil {
+		x.reject(err)
+		return
+	}
+
+	w := &Workflow{x: x, name: cmp.Or(x.state.OriginalName, x.request.Run)}
+	w.sink, x.start = workflowSink{w: w}, e
+	x.spawn(func(*branch) { x.end(f(w)) })
+}
+
+func (x *execution) end(result any, err error) {
+	if x.closed.Load() {
+		return
+	}
+
+	restart, restarts := errors.AsType[*restartError](err)
+	switch {
+	case restarts && x.stopped != nil:
+		err = x.stopped
+	case x.interrupted != nil && (err == nil || kindOf(err) != ErrUncertain): //nolint:errorlint // a sentinel
+		err = x.interrupted // the code may have ignored the error, but has not done its work
+	case restarts:
+		x.startAgain(restart.data)
+		return
+	case err == nil:
+		x.succeed(result)
+		return
+	}
+
+	x.record("fail")
+	x.logPrivate(err)
+	x.compensate(err, "", nil)
+}
+
+func (x *execution) startAgain(data json.RawMessage) {
+	x.record("restart")
+	x.stop(newError(ErrCancelled, "the workflow restarts"), false)
+
+	if x.drain(); x.cancelled != nil {
+		x.compensate(x.cancelled, "", nil)
+	} else {
+		x.restart = data
+	}
+}
+
+func (x *execution) succeed(result any) {
+	encoded, err := value.Encode(result)
+	if err != nil {
+		x.halt(bug("the result of %s is invalid: %v", x.host.name, err))
+	}
+
+	x.record("return")
+	x.stop(newError(ErrCancelled, "the workflow has ended"), false)
+	x.drain()
+
+	x.answer(typeAnswer, encoded)
+	x.conclude(agent.Event{Type: "workflow.done", Data: encoded})
+	x.result, x.outcome = agent.Done, value.MustEncode(map[string]any{"result": encoded})
+}
+
+// fail ends the run after its undo list. cause is empty except after an abort.
+func (x *execution) fail(err error, cause string) {
+	answer, _ := publicForm(err)
+	kind := kindOf(err)
+	if cause == "" && kind != nil {
+		cause = kind.Error()
+	}
+
+	event := map[string]any{"cause": cmp.Or(cause, "failure"), "error": answer.Error}
+	if answer.Failure.Code != nil {
+		event["code"] = answer.Failure.Code
+	}
+
+	switch {
+	case x.incomplete || errors.Is(kind, ErrUncertain): // a Failure would tell the parent that it may start another child
+		answer.Failure = failure{Class: []string{classUncertain}}
+	case errors.Is(kind, ErrTimeout):
+		answer.Failure.Code = []byte(`"timeout"`)
+	}
+
+	x.answer(typeFailedAnswer, value.MustEncode(answer))
+	x.result, x.outcome = agent.Fail, value.MustEncode(event)
+	x.conclude(agent.Event{Type: journal.TypeFailed, Data: x.outcome})
+}
+
+func (x *execution) answer(typ string, data json.RawMessage) {
+	if x.live {
+		x.start.Asker.answer(&x.out, typ, data)
+	}
+}
+
+func (x *execution) conclude(last agent.Event) {
+	if len(x.unread) > 0 {
+		x.emit("workflow.unread", x.countUnread())
+	}
+	if x.live {
+		x.out.Events = append(x.out.Events, last)
+	}
+}
+
+// logPrivate logs an error whose text is not published.
+func (x *execution) logPrivate(err error) {
+	if _, isWhole := publicForm(err); !isWhole && x.live && !x.silent {
+		x.host.log.Warn("workflow has returned a plain error",
+			"tenant", x.request.Tenant, "run", x.request.Run, "agent", x.host.name, "err", privateText(err))
+	}
+}

@@ -1,0 +1,169 @@
+package durable
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"postrider/agent"
+	"postrider/durable/internal/value"
+	"postrider/internal/record"
+	"postrider/internal/record/journal"
+)
+
+// This file ends the operations of a workflow or a branch that is cancelled, or has ended.
+
+const (
+	typeCancelChild = "postrider.ask.cancel"
+	childDeadline   = 5 * time.Minute // for the cancelled children of an unattended workflow
+)
+
+func cancellation(reason *string) error {
+	return newError(ErrCancelled, "%s", strings.TrimSuffix("cancelled: "+*cmp.Or(reason, new("")), ": "))
+}
+
+func (x *execution) cancel(e *entry) {
+	if x.compensating {
+		return
+	}
+
+	x.cancelled = cmp.Or(x.cancelled, cancellation(e.Reason))
+	x.stop(x.cancelled, true)
+	for _, op := range x.ops {
+		if op.Kind == "call" && x.live {
+			x.out.CancelCalls = append(x.out.CancelCalls, op.ID)
+		}
+	}
+
+	if x.start == nil {
+		x.start = &entry{}
+		if x.restarted != nil {
+			x.start.Asker = x.restarted.Asker
+		}
+		x.fail(x.cancelled, "")
+	}
+}
+
+// stop ends all waits, and refuses new operations. Calls and children stay open, because they may be acting.
+func (x *execution) stop(err error, cancelChildren bool) {
+	x.stopped = cmp.Or(x.stopped, err)
+	if cancelChildren {
+		for _, ask := range x.timedOut {
+			x.ops = append(x.ops, &operation{opened: ask, branch: &branch{}})
+		}
+		x.timedOut = nil
+	}
+
+	for _, op := range slices.Clone(x.ops) {
+		switch {
+		case op.Kind == "call" || op.Cancelling:
+		case op.Child != nil && cancelChildren && !x.isNew(op):
+			x.cancelChild(op)
+		default:
+			if x.isNew(op) && !op.Detach {
+				x.reportNotCalled(op)
+			}
+			x.finish(op, x.stopped)
+		}
+	}
+}
+
+// cancelBranch is stop for a branch and those that it has started.
+func (x *execution) cancelBranch(root *branch) {
+	err := newError(ErrCancelled, "the branch was cancelled")
+	var cancelled []*branch
+	for _, b := range x.branches {
+		if b.cancelled == nil && b.isWithin(root) {
+			b.cancelled, cancelled = err, append(cancelled, b)
+		}
+	}
+
+	for _, op := range slices.Clone(x.ops) {
+		if x.stopped == nil && slices.Contains(cancelled, op.branch) {
+			x.withdraw(op, err)
+		}
+	}
+}
+
+// withdraw ends an operation. A call or a child of an earlier step may be acting, so its result decides.
+func (x *execution) withdraw(op *operation, err error) {
+	if op.Kind == "call" || op.Kind == "ask" {
+		x.record("withdraw " + op.ID)
+	}
+
+	switch {
+	case x.isNew(op) || op.Kind != "call" && op.Child == nil:
+		x.out.Calls = slices.DeleteFunc(x.out.Calls, func(c agent.Call) bool { return c.ID == op.ID })
+		x.finish(op, err)
+	case op.Child != nil:
+		x.cancelChild(op)
+	case x.live:
+		x.out.CancelCalls = append(x.out.CancelCalls, op.ID)
+	}
+}
+
+func (x *execution) cancelChild(op *operation) {
+	x.record("cancel " + op.ID)
+	if op.Timer {
+		x.cancelCommand(op.ID)
+	}
+	x.cancelCommand(askPrefix + op.ID)
+
+	reason := "its parent no longer waits for it"
+	if x.stopped != nil {
+		reason = record.Truncate("its parent has stopped ("+x.stopped.Error()+")", 200)
+	}
+	x.command(agent.Command{
+		Agent: op.Child.Agent, Run: op.Child.Run, Type: typeCancelChild, ID: "cancel:" + op.ID,
+		Data: value.MustEncode(map[string]string{"id": askPrefix + op.ID, "reason": reason}),
+	})
+
+	if x.request.Unattended && !x.awaitsChildren() { // one timer serves all, because a step's commands are limited
+		const id = journal.ChildrenTimer
+		x.command(agent.Command{Type: journal.TypeTimer, ID: id, Data: []byte(`"` + id + `"`), In: childDeadline})
+	}
+	op.Cancelling, op.Timer = true, false
+}
+
+func (x *execution) awaitsChildren() bool {
+	return x.find(func(op *operation) bool { return op.Cancelling }) != nil
+}
+
+// endChild ends the ask of a cancelled child that has not succeeded.
+func (x *execution) endChild(op *operation, e *entry) {
+	if e.Status == statusUnconfirmed {
+		x.emit(journal.TypeCancelUnconfirmed, op.Child)
+	}
+
+	err := errorOf(op.String(), e)
+	if x.stopped != nil || kindOf(err) != ErrUncertain { //nolint:errorlint // a sentinel
+		err = cmp.Or(x.stopped, op.branch.cancelled, err)
+	}
+	x.finish(op, err)
+}
+
+// abandonChildren follows childDeadline.
+func (x *execution) abandonChildren() {
+	for _, op := range slices.Clone(x.ops) {
+		if op.Cancelling {
+			x.endChild(op, &entry{Status: statusUnconfirmed})
+		}
+	}
+}
+
+// drain waits until the calls and children have ended, and the other branches have returned.
+func (x *execution) drain() {
+	self := x.running.Load()
+	x.await(func() bool {
+		return len(x.ops) == 0 && !slices.ContainsFunc(x.branches, func(b *branch) bool { return b != self && !b.done })
+	})
+
+	for _, b := range x.futures {
+		if a, _ := publicForm(b.err); !b.waited && kindOf(b.err) != ErrCancelled { //nolint:errorlint // a sentinel
+			x.emit("workflow.unawaited_failure", map[string]string{"operation": b.latest, "error": a.Error})
+			x.logPrivate(b.err)
+		}
+	}
+	x.futures = nil
+}

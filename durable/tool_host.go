@@ -1,0 +1,92 @@
+package durable
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"postrider/agent"
+	"postrider/durable/internal/value"
+)
+
+func (t Tool[In, Out]) declare(p *program) error {
+	switch {
+	case t.f == nil:
+		return fmt.Errorf("the tool %s has no function; leave a NodeTool out of the App", t.name)
+	case p.Tools[t.name] != nil && !t.isFake:
+		return fmt.Errorf("the tool %s is declared twice", t.name)
+	}
+
+	p.Tools[t.name] = hostedTool[In, Out]{t, p}
+	p.arguments[t.name] = func(args json.RawMessage) error {
+		_, err := decode[In](content{Data: args}, true)
+		return err
+	}
+
+	if t.approve && !slices.Contains(p.Approve, t.name) {
+		p.Approve = append(p.Approve, t.name)
+	}
+	if t.idempotent && !slices.Contains(p.Idempotent, t.name) {
+		p.Idempotent = append(p.Idempotent, t.name)
+	}
+	return checkTypes("the tool "+t.name, reflect.TypeFor[In](), reflect.TypeFor[Out]())
+}
+
+// hostedTool is a tool as the node calls it.
+type hostedTool[In, Out any] struct {
+	t Tool[In, Out]
+	p *program
+}
+
+func (h hostedTool[In, Out]) Info() agent.ToolInfo { return h.t.Info() }
+
+func (h hostedTool[In, Out]) ListTools(context.Context) ([]agent.ToolInfo, error) {
+	return []agent.ToolInfo{h.t.Info()}, nil
+}
+
+// Call implements agent.Tool.
+func (h hostedTool[In, Out]) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+	// The app's own calls were checked when they were made. Their type may have gained a field since.
+	in, err := decode[In](content{Data: r.Args}, h.p.Agents[r.Agent] == nil)
+	if err != nil {
+		return nil, &Failure{Text: "invalid arguments: " + err.Error()}
+	}
+
+	out, err := h.t.f(context.WithValue(ctx, keyOfCall{}, r.Key), in)
+	var result json.RawMessage
+	if err == nil {
+		result, err = value.Encode(out)
+	}
+
+	failure, failed := errors.AsType[*Failure](err)
+	outage, isOutage := errors.AsType[*agent.OutageError](err)
+	switch {
+	case err == nil:
+		return result, nil
+	case failed && failure.Final:
+		return nil, &agent.FinalError{Err: failure}
+	case failed:
+		return nil, failure
+	case isOutage:
+		return nil, &agent.OutageError{Err: errors.New(privateText(err)), RetryAfter: outage.RetryAfter}
+	}
+	return nil, &agent.UncertainError{Err: errors.New(privateText(err))}
+}
+
+// CallDeferred is Call, but gives a Failure its structured content, which the SDKs read too.
+func (h hostedTool[In, Out]) CallDeferred(
+	ctx context.Context, r agent.ToolRequest,
+) (size int, load func() (result, structured json.RawMessage, err error), _ error) {
+	result, err := h.Call(ctx, r)
+
+	var structured json.RawMessage
+	if f, failed := errors.AsType[*Failure](err); !failed && err != nil {
+		return 0, nil, err
+	} else if failed && (f.Code != "" || f.Final) {
+		structured = value.MustEncode(map[string]failure{failureKey: answerOf(f).Failure})
+	}
+	return len(result), func() (_, _ json.RawMessage, _ error) { return result, structured, err }, nil
+}
