@@ -1,0 +1,128 @@
+// Package device has the rules of durable.NewDevices: a device is at rest unless it is held, every hold ends, and a command
+// is repeated until the device reports it. docs/reference/devices.md describes them.
+//
+// The Python and JavaScript SDKs have the same rules in files of the same names. All three store the same state, so each
+// can continue the runs of the others. The package does no I/O and reads no clock.
+package device
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"postrider/internal/record"
+)
+
+const (
+	year          = 365 * 24 * time.Hour
+	longestHold   = 292 * year
+	longestOption = 10 * year // so that a multiple of it is still a time.Duration
+)
+
+// Group is the declaration of devices that behave alike.
+type Group struct {
+	Driver
+	Name    string
+	Devices []string // sorted
+	Rest    Value
+
+	ByHand, Retry, Travel  time.Duration
+	ReportOnChange, CutOff bool
+	Tolerance              float64
+
+	Notify   string   // an agent
+	Notified []string // the types of the notices that it handles
+	Log      *slog.Logger
+}
+
+// RunOf returns the name of a device's run.
+func (g *Group) RunOf(device string) string { return g.Name + "-" + device }
+
+func (g *Group) has(device string) bool {
+	_, found := slices.BinarySearch(g.Devices, device)
+	return found
+}
+
+// Check returns the first mistake in the declaration.
+func (g *Group) Check() error {
+	for _, name := range g.Devices {
+		if name == "" || strings.ContainsAny(name, "{}") || record.CheckText(name) != nil ||
+			len(g.RunOf(name)) > record.MaxOriginalName {
+			return fmt.Errorf("the device name %q is empty or too long, or has braces or control characters", name)
+		}
+	}
+
+	err := cmp.Or(g.Driver.check(g.Devices),
+		checkDuration("ByHand", g.ByHand), checkDuration("Retry", g.Retry), checkDuration("Travel", g.Travel))
+	switch {
+	case err != nil:
+		return err
+	case !(g.Tolerance >= 0 && g.Tolerance < math.Inf(1)):
+		return fmt.Errorf("the Tolerance must be a number that is not negative, such as 0.5, not %v", g.Tolerance)
+	case g.Report == "" && (g.Rest == nil || g.ByHand > 0 || g.ReportOnChange):
+		return errors.New("without Report, a device needs Rest, and cannot have ByHand or ReportOnChange")
+	case g.Rest == nil:
+		return nil
+	}
+
+	// An app must not start if it could switch a device on, but not off.
+	for _, name := range g.Devices {
+		if _, err := g.encode(name, g.Rest, 0); err != nil {
+			return fmt.Errorf("cannot command %s to %s: %w", name, wordOf(g.Rest), err)
+		}
+	}
+	return nil
+}
+
+func checkDuration(option string, d time.Duration) error {
+	if d != 0 && (d < 100*time.Millisecond || d > longestOption) {
+		return fmt.Errorf("the option %s must be between 100ms and 10 years, not %v", option, d)
+	}
+	return nil
+}
+
+// CheckHolder returns an error unless a run of the tenant can hold the device.
+func (g *Group) CheckHolder(tenant, device string) error {
+	switch {
+	case tenant != record.DefaultTenant:
+		return fmt.Errorf("devices belong to the tenant default, so a run of %s cannot hold them", tenant)
+	case !g.has(device):
+		return fmt.Errorf("%s has no device %.80q; it has %.200s", g.Name, device, fmt.Sprintf("%q", g.Devices))
+	}
+	return nil
+}
+
+// HoldData returns the data of the input hold.
+func (g *Group) HoldData(v any, now time.Time, d time.Duration, lock bool) (map[string]any, error) {
+	value, err := ValueOf("the value", v)
+	if err != nil {
+		return nil, err
+	}
+	if d > longestHold {
+		return nil, errors.New("every hold ends, so its duration must be at most 292 years")
+	}
+
+	d = max(d, 0)
+	data := map[string]any{
+		"value":    value,
+		"duration": fmt.Sprintf("%dms", d.Round(time.Millisecond).Milliseconds()),
+		"until":    now.Add(d).UTC().Format("2006-01-02T15:04:05.000000Z"),
+	}
+	if lock {
+		data["lock"] = true
+	}
+	return data, g.checkLock(value, lock)
+}
+
+// checkLock refuses a lock that could keep a pump running.
+func (g *Group) checkLock(value Value, lock bool) error {
+	if lock && g.Rest != nil && !same(value, g.Rest) {
+		return fmt.Errorf("a lock on %s must be at its rest %s, not at %.80s", g.Name, wordOf(g.Rest), wordOf(value))
+	}
+	return nil
+}

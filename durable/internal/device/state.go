@@ -1,0 +1,91 @@
+package device
+
+import (
+	"encoding/json"
+	"math"
+	"time"
+
+	"postrider/durable/internal/value"
+)
+
+// No run has the name of these holders.
+const (
+	operator = "an operator"
+	person   = "by hand"
+)
+
+// State is the stored state of a device's run. The fields of version 2 are omitted while they are unset, so that a device
+// which needs none of them has the state of version 1.
+type State struct {
+	// What the device should do
+	Wanted   Value   `json:"wanted"` // nil while it gets no commands
+	Holds    []*hold `json:"holds"`  // the newest is last
+	ByHand   *hold   `json:"by_hand"`
+	CutOff   bool    `json:"cut_off"`  // until all holds have ended
+	Previous Value   `json:"previous"` // takes the place of rest, from the first hold until the return is confirmed
+
+	// What it has reported
+	Reported    Value   `json:"reported"`
+	ReportedOn  *string `json:"reported_on"`        // the branch, which a restore changes
+	Retained    bool    `json:"retained,omitempty"` // Reported is not from a live message of that branch
+	ConfirmedAt moment  `json:"confirmed_at"`       // of the wanted value
+	Presumed    bool    `json:"presumed,omitempty"` // only silence has confirmed the last command, so that is still repeated
+	Unconfirmed bool    `json:"unconfirmed"`        // the app has been told
+
+	// What it has been sent
+	Awaiting    bool    `json:"awaiting"`
+	SentAt      moment  `json:"sent_at"`
+	SentUntil   moment  `json:"sent_until"`  // the deadline in the last command
+	ReplacedAt  moment  `json:"replaced_at"` // when the previous value was last sent, if it had no confirmation
+	InFlight    []Value `json:"in_flight"`   // the commanded changes that it may yet report, in order
+	Repeats     int     `json:"repeats"`
+	Corrections int     `json:"corrections"` // the repeats that contradicting reports have caused
+	Call        *string `json:"call"`
+	Travel      *travel `json:"travel,omitempty"`
+}
+
+type hold struct {
+	Holder    string  `json:"holder"`
+	Value     Value   `json:"value"`
+	Until     moment  `json:"until"`
+	Seconds   float64 `json:"seconds"`
+	Accounted bool    `json:"accounted"` // it has taken effect, or has been reported as missed
+	Lock      bool    `json:"lock,omitempty"`
+}
+
+func (h *hold) duration() time.Duration { return time.Duration(math.Round(h.Seconds * 1e9)) }
+
+func (h *hold) isOperatorLock() bool { return h.Lock && h.Holder == operator }
+
+func (h *hold) rank() int {
+	switch {
+	case h.isOperatorLock():
+		return 2
+	case h.Lock:
+		return 1
+	}
+	return 0
+}
+
+// travel is the time after a command in which other values than the wanted one are not judged yet.
+type travel struct {
+	Underway    bool `json:"underway"`    // the last report in this time has had another value
+	Uncommanded bool `json:"uncommanded"` // that was an uncommanded change
+}
+
+// moment is a time in the form that the SDKs store, because replay compares states. The zero value is null.
+type moment struct{ time.Time }
+
+func (m moment) MarshalJSON() ([]byte, error) {
+	layout := `"2006-01-02T15:04:05.000000+00:00"`
+	switch {
+	case m.IsZero():
+		return []byte("null"), nil
+	case m.Nanosecond() < 1000:
+		layout = `"2006-01-02T15:04:05+00:00"`
+	}
+	return m.UTC().AppendFormat(nil, layout), nil
+}
+
+// jsonOf encodes data that consists of values, which cannot fail.
+func jsonOf(data any) json.RawMessage { return value.MustEncode(data) }
