@@ -42,7 +42,8 @@ func (f *Future[T]) Cancel() { f.w.enter().cancelBranch(f.b) }
 // First waits until one of the futures is done, and returns its index. The others continue.
 func First(w *Workflow, futures ...interface{ Done() bool }) (index int) {
 	w.enter().await(func() bool {
-		index = slices.IndexFunc(futures, interface{ Done() bool }.Done)
+		// The method expression interface{ Done() bool }.Done would crash go vet, which go test runs in each app.
+		index = slices.IndexFunc(futures, func(f interface{ Done() bool }) bool { return f.Done() })
 		return index >= 0
 	})
 	return index
