@@ -1,13 +1,171 @@
 package durabletest
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
 
 	"postrider/agent"
+	"postrider/internal/record"
 )
 
-type steps struct{}
+const (
+	// A range over a map of two keys swaps them one time in eight, and (7/8)^72 is less than one in 10,000.
+	repetitions = 72
 
-func (*steps) watch(a agent.Agent) agent.Agent { return a }
+	// A repetition replays the whole journal. So of the steps that look alike only the first ones are repeated, besides each
+	// run's last step, whose replay checks the operations of all the others.
+	stepsOfOneKind = 8
 
-func (*steps) repeat(context.Context, func(string) bool) []string { return nil }
+	// repetitionGap passes before each repetition, so that every field of time.Now changes.
+	repetitionGap = 37*24*time.Hour + time.Hour + time.Minute + 1001001001*time.Nanosecond
+)
+
+// workflow has the methods for which the node looks in a workflow's agent. Its Step has no side effects.
+type workflow interface {
+	agent.Agent
+	StepOrDefer(context.Context, agent.Step) (agent.Effects, context.Context, error)
+	Interrupt(tenant, run, branch string)
+	Close(context.Context) error
+	Unattended() bool
+	Workflow() bool
+	InStrictApp() bool
+	DescribeWorkflow() bool
+	DescribeResults() []string
+}
+
+// steps has the steps of workflows that are repeated after the test.
+type steps struct {
+	mu     sync.Mutex
+	first  []step
+	kinds  map[string]int
+	latest map[runOf]step // unless first has it
+}
+
+type step struct {
+	code    workflow
+	request agent.Step
+	effects agent.Effects
+}
+
+type runOf struct {
+	code workflow
+	name string
+}
+
+type watched struct {
+	workflow
+	steps *steps
+}
+
+// watch returns an agent that notes its steps if it is a workflow.
+func (s *steps) watch(a agent.Agent) agent.Agent {
+	if w, ok := a.(workflow); ok {
+		return watched{w, s}
+	}
+	return a
+}
+
+func (w watched) StepOrDefer(ctx context.Context, request agent.Step) (agent.Effects, context.Context, error) {
+	effects, until, err := w.workflow.StepOrDefer(ctx, request)
+	if err == nil {
+		w.steps.add(step{w.workflow, request, effects})
+	}
+	return effects, until, err
+}
+
+func (s *steps) add(taken step) {
+	e := taken.effects
+	kind := fmt.Sprintf("%p %s %d %d %d", taken.code, e.Next, len(e.Commands), len(e.Messages), len(e.Calls))
+	for _, event := range e.Events {
+		kind += " " + event.Type
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	run := runOf{taken.code, taken.request.Run}
+	if s.kinds[kind]++; s.kinds[kind] > stepsOfOneKind {
+		s.latest[run] = taken
+		return
+	}
+	s.first = append(s.first, taken)
+	delete(s.latest, run)
+}
+
+// repeat describes one difference of each run, except for runs with a known bug.
+func (s *steps) repeat(ctx context.Context, hasBug func(run string) bool) []string {
+	all := slices.AppendSeq(s.first, maps.Values(s.latest))
+	problems := map[string]string{}
+	for range repetitions {
+		time.Sleep(repetitionGap)
+		for _, taken := range all {
+			r := taken.request
+			if hasBug(r.Run) || problems[r.Run] != "" {
+				continue
+			}
+
+			if difference := taken.repeat(ctx); difference != "" {
+				problems[r.Run] = fmt.Sprintf("run %s of the workflow %s is not deterministic in step %d: %s\n"+
+					"Look for a range over a map, time.Now, a random number or a variable outside the workflow.",
+					r.Run, r.Agent, r.Number, difference)
+			}
+		}
+	}
+	return slices.Sorted(maps.Values(problems))
+}
+
+// repeat returns a difference, or "".
+func (s step) repeat(ctx context.Context) string {
+	effects, err := s.code.Step(ctx, s.request)
+	if err != nil {
+		return err.Error()
+	}
+
+	if got, want := members(effects), members(s.effects); !maps.Equal(got, want) {
+		return cmp.Or(s.mismatch(ctx), difference(got, want))
+	}
+	return ""
+}
+
+// mismatch replays the journal that the step has written, because a different operation then names its line.
+func (s step) mismatch(ctx context.Context) string {
+	check := s.request
+	check.State, check.Input, check.Cancelled, check.Replay = s.effects.State, nil, false, agent.ReplayCheck
+	for range repetitions {
+		if _, err := s.code.Step(ctx, check); err != nil {
+			return err.Error()
+		}
+	}
+	return ""
+}
+
+// members returns the JSON of each of a step's effects, and of each member of its state.
+func members(e agent.Effects) map[string]string {
+	var all map[string]json.RawMessage
+	_ = json.Unmarshal(e.State, &all) // package durable has written it
+	delete(all, "next")               // the result of a function of Run, which Step does not start
+
+	e.State = nil
+	encoded, _ := json.Marshal(e) // likewise
+	_ = json.Unmarshal(encoded, &all)
+
+	texts := map[string]string{}
+	for name, value := range all {
+		texts[name] = string(value)
+	}
+	return texts
+}
+
+func difference(got, want map[string]string) string {
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))) {
+		if got[name] != want[name] {
+			return fmt.Sprintf("%s: first %s, then %s", name, record.Truncate(want[name], 1000), record.Truncate(got[name], 1000))
+		}
+	}
+	return ""
+}
