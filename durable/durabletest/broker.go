@@ -1,6 +1,7 @@
 package durabletest
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -51,27 +52,29 @@ type message struct {
 
 // broker takes the place of the relay and the broker, whose sockets cannot be used in a bubble.
 type broker struct {
+	node       *wiring.Virtual // the one that has connected last
 	disconnect func()
-	forwarded  int64 // the outbox.id of the app's last message that the broker has
+	stopped    time.Time // zero while the node is connected
+	queue      []message
+	served     []ingress.Rule // those that have had the retained messages
+	forwarded  int64          // the outbox.id of the app's last message that the broker has
 
 	mu       sync.Mutex
-	node     *wiring.Virtual // nil while the node is stopped
-	stopped  time.Time
-	queue    []message
 	retained map[string][]byte
-	served   []ingress.Rule // those that have had the retained messages
 }
 
-// connect precedes the node's Run. catchesUp reports whether messages have arrived after downtime.
+// connect precedes the node's Run. catchesUp reports whether the broker had messages after downtime.
 func (b *broker) connect(t *testing.T, node *wiring.Virtual, store *sqlite.Store) (catchesUp bool, err error) {
+	gap := time.Since(cmp.Or(b.stopped, time.Now()))
 	ctx, cancel := context.WithCancel(t.Context())
 	stopMonitor := node.Monitor.Start(ctx)
+
 	var forwarding sync.WaitGroup
-	b.node, b.disconnect = node, func() {
+	b.node, b.stopped, b.disconnect = node, time.Time{}, func() {
 		cancel()
 		forwarding.Wait()
 		stopMonitor()
-		b.node, b.stopped = nil, time.Now()
+		b.stopped = time.Now()
 	}
 
 	var queued []ingress.Inbound
@@ -79,7 +82,7 @@ func (b *broker) connect(t *testing.T, node *wiring.Virtual, store *sqlite.Store
 		queued = append(queued, node.Ingress.Decode(m.topic, m.payload, false)...)
 	}
 	for i := range queued {
-		queued[i].CatchingUp, queued[i].Gap = true, time.Since(b.stopped)
+		queued[i].CatchingUp, queued[i].Gap = true, gap
 	}
 	b.queue = nil
 	if _, err := node.Receive(ctx, queued); err != nil {
@@ -95,7 +98,7 @@ func (b *broker) connect(t *testing.T, node *wiring.Virtual, store *sqlite.Store
 			t.Error(err)
 		}
 	})
-	return len(queued)+retained > 0 && time.Since(b.stopped) > 0, err
+	return len(queued)+retained > 0 && gap > 0, err
 }
 
 // subscribe delivers the retained messages, and returns the number of their inputs.
@@ -105,8 +108,8 @@ func (b *broker) subscribe(ctx context.Context) (int, error) {
 	for _, topic := range slices.Sorted(maps.Keys(b.retained)) {
 		inputs = append(inputs, b.node.Ingress.DecodeStored(topic, b.retained[topic], len(b.retained[topic]), b.served)...)
 	}
-	b.served = b.node.Ingress.Rules
 	b.mu.Unlock()
+	b.served = b.node.Ingress.Rules
 
 	for i := range inputs {
 		inputs[i].CatchingUp = !b.node.Monitor.Report().Brokers[0].CaughtUp
@@ -125,11 +128,11 @@ func (b *broker) publish(ctx context.Context, m message) error {
 	}
 	b.mu.Unlock()
 
-	if b.node == nil {
+	switch inputs := b.node.Ingress.Decode(m.topic, m.payload, false); {
+	case len(inputs) == 0:
+	case !b.stopped.IsZero():
 		b.queue = append(b.queue, m)
-		return nil
-	}
-	if inputs := b.node.Ingress.Decode(m.topic, m.payload, false); len(inputs) > 0 {
+	default:
 		_, err := b.node.Receive(ctx, inputs)
 		return err
 	}
