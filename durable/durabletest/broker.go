@@ -38,7 +38,7 @@ func (n *Node) Reconnect() {
 		n.T.Fatal("the node is stopped; call Deploy before Reconnect")
 	}
 
-	time.Sleep(time.Microsecond)
+	pass(time.Microsecond)
 	_, err := n.broker.subscribe(n.T.Context())
 	n.check(err)
 	n.settle()

@@ -12,6 +12,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/setup"
 )
 
 const (
@@ -37,6 +38,7 @@ type workflow interface {
 	InStrictApp() bool
 	DescribeWorkflow() bool
 	DescribeResults() []string
+	DescribeDevices() *setup.Devices
 }
 
 // steps has the steps of workflows that are repeated after the test.
@@ -102,7 +104,7 @@ func (s *steps) repeat(ctx context.Context, hasBug func(run string) bool) []stri
 	all := slices.AppendSeq(s.first, maps.Values(s.latest))
 	problems := map[string]string{}
 	for range repetitions {
-		time.Sleep(repetitionGap)
+		pass(repetitionGap)
 		for _, taken := range all {
 			r := taken.request
 			if hasBug(r.Run) || problems[r.Run] != "" {
@@ -148,7 +150,10 @@ func (s step) mismatch(ctx context.Context) string {
 func members(e agent.Effects) map[string]string {
 	var all map[string]json.RawMessage
 	_ = json.Unmarshal(e.State, &all) // package durable has written it
-	delete(all, "next")               // the result of a function of Run, which Step does not start
+
+	// These concern the functions of Run, which Step does not start.
+	delete(all, "next")
+	delete(all, "starts")
 
 	e.State = nil
 	encoded, _ := json.Marshal(e) // likewise
