@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"io"
-	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -28,6 +26,7 @@ type player struct {
 	t   *testing.T
 	app builtin.App
 	disk
+	wrap func(name string, a agent.Agent) agent.Agent // optional
 
 	now      time.Time
 	branch   int
@@ -72,7 +71,7 @@ func newPlayer(t *testing.T) *player {
 }
 
 func build(t *testing.T, app durable.App) (builtin.App, error) {
-	return builtin.Of(t.Context(), app, slog.New(slog.NewTextHandler(io.Discard, nil)))
+	return builtin.Of(t.Context(), app, nil)
 }
 
 func (p *player) install(app durable.App) {
@@ -80,6 +79,12 @@ func (p *player) install(app durable.App) {
 	var err error
 	if p.app, err = build(p.t, app); err != nil {
 		p.t.Fatal(err)
+	}
+
+	for name, a := range p.app.Agents {
+		if p.wrap != nil {
+			p.app.Agents[name] = p.wrap(name, a)
+		}
 	}
 }
 
