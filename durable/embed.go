@@ -1,22 +1,119 @@
 package durable
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 
+	"postrider/durable/internal/value"
+	"postrider/executor/query"
 	"postrider/internal/builtin"
+	"postrider/internal/record"
+	"postrider/internal/record/journal"
+	"postrider/internal/wiring"
 	"postrider/node"
 )
 
-// Open is [node.Open] with the app added to the options, for a program that has its own command line.
+// Open is [node.Open] for a program that has its own command line. The node hosts the app besides the agents and tools of
+// the options. The caller must call Run and Close on it.
 func (app App) Open(ctx context.Context, path string, o node.Options) (*node.Node, error) {
-	declared, err := app.build(o.Logger)
 	if wanted := builtin.Requested(ctx); wanted != nil {
-		*wanted = declared
+		var err error
+		*wanted, err = app.build(o.Logger)
 		return nil, err
 	}
 
+	declared, err := app.build(cmp.Or(o.Logger, node.Defaults().Logger))
 	if err != nil {
 		return nil, err
 	}
 	return declared.Open(ctx, path, o)
+}
+
+// Start begins a run of the workflow in the default tenant, and returns when the start is durable. Name the run after
+// its subject, such as an order. A repeat with the same run and data then changes nothing, within the node's
+// Retention.DedupWindow. Other data for that run is a [node.ErrConflict]. The other errors are those of [node.Node.Send].
+func (d WorkflowDef[In, Out]) Start(ctx context.Context, n *node.Node, run string, in In) error {
+	if run == "" {
+		return fmt.Errorf("start %s: %w: the run needs a name", d.o.name, node.ErrInvalid)
+	}
+	data, err := value.Encode(in)
+	if err != nil {
+		return fmt.Errorf("start run %s of %s: %w: %w", run, d.o.name, node.ErrInvalid, err)
+	}
+
+	id := "start:" + record.ResolveRun(run) // as in the SDKs' clients
+	if _, err := n.Send(ctx, node.Input{Agent: d.o.name, Run: run, ID: id, Type: journal.Start, Data: data}); err != nil {
+		return fmt.Errorf("start run %s of %s: %w", run, d.o.name, err)
+	}
+	return nil
+}
+
+// Result waits for the end of a run in the default tenant, and returns its result. The run may have ended long ago.
+//
+// If the workflow has failed, the error is a [*Failure], or matches [ErrCancelled], [ErrTimeout] or [ErrUncertain]. It has
+// only what the run has published. A run that an operator has ended by force counts as cancelled.
+//
+// Result keeps waiting while the run needs an operator: it is paused, or a call is uncertain or awaits approval. If ctx
+// ends first, the error wraps ctx.Err() and names that reason, and the run continues.
+//
+// Other errors: [node.ErrNotFound] (there is no such run), [node.ErrConflict] (it belongs to another agent),
+// [node.ErrNotConsumed] (its start was refused, or the node does not host the workflow), [node.ErrStopped].
+func (d WorkflowDef[In, Out]) Result(ctx context.Context, n *node.Node, run string) (out Out, err error) {
+	var last runStatus
+	wait := &wiring.ResultWait{Agent: d.o.name, Run: record.ResolveRun(run), Settled: last.update}
+
+	switch err = n.Wait(wiring.WithResultWait(ctx, wait), node.Sent{}); {
+	case errors.Is(err, node.ErrNotFound):
+		if other, unknown := query.Show(ctx, n.Store(), record.DefaultTenant, wait.Run); unknown == nil && other.Agent != d.o.name {
+			err = fmt.Errorf("%w: it belongs to agent %s", node.ErrConflict, other.Agent)
+		}
+	case err != nil && last.Reason != "":
+		err = fmt.Errorf("%s: %w", last.Reason, err)
+	case err == nil:
+		err = last.decode(&out)
+	}
+
+	if err != nil {
+		return *new(Out), fmt.Errorf("run %s of %s: %w", run, d.o.name, err)
+	}
+	return out, nil
+}
+
+// runStatus is a run as the HTTP route for results describes it.
+type runStatus struct {
+	Status, Reason, Cause string
+	Result, Code          json.RawMessage
+}
+
+// update reads a description, and reports whether further waiting would be in vain.
+func (s *runStatus) update(description []byte) bool {
+	*s = runStatus{}
+	_ = json.Unmarshal(description, s) // the node has built it
+
+	if s.Status == "needs_operator" {
+		return s.Cause == "dead_start" || s.Cause == "unhosted"
+	}
+	return s.Status != "running"
+}
+
+func (s *runStatus) decode(out any) error {
+	switch s.Status {
+	case "needs_operator":
+		return fmt.Errorf("%w: %s", node.ErrNotConsumed, s.Reason)
+	case "done":
+		if err := value.Decode(s.Result, out); err != nil {
+			return fmt.Errorf("read the result: %w", err)
+		}
+		return nil
+	}
+
+	for _, kind := range []error{ErrCancelled, ErrTimeout, ErrUncertain} {
+		if s.Cause == kind.Error() {
+			return newError(kind, "%s", s.Reason)
+		}
+	}
+	return failure{Code: s.Code}.rebuild(s.Reason)
 }

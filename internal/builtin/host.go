@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"postrider/agent"
 	"postrider/internal/replay"
 	"postrider/internal/wiring"
 	"postrider/node"
@@ -76,18 +75,9 @@ func (a App) Target(name string, hasTool func(string) bool) replay.Target {
 		t.Results = append(t.Results, handlers.DescribeResults()...)
 	}
 
-	t.Tool = func(name string) (json.RawMessage, bool) {
-		return a.ToolInfo(name).Schema, a.Tools[name] != nil || hasTool(name)
-	}
+	// There is no schema to check, because the stored arguments of the app's own calls may lack any field.
+	t.Tool = func(name string) (json.RawMessage, bool) { return nil, a.Tools[name] != nil || hasTool(name) }
 	return t
-}
-
-// ToolInfo describes one of the app's tools.
-func (a App) ToolInfo(name string) agent.ToolInfo {
-	if t, ok := a.Tools[name].(interface{ Info() agent.ToolInfo }); ok {
-		return t.Info()
-	}
-	return agent.ToolInfo{Name: name}
 }
 
 // checker is the wiring.Checker of an embedded node, which has no processes and no reloads.
