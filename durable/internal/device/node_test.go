@@ -149,7 +149,8 @@ func TestSilentDeviceIsReportedOnce(t *testing.T) {
 		b.want(command, command, command, command)
 
 		b.Publish("valves/2", "CLOSE")
-		if got, want := b.Events(), []string{"device.unconfirmed", "device.unconfirmed", "device.confirmed"}; !slices.Equal(got, want) {
+		want := []string{"device.unconfirmed", "device.unconfirmed", "device.confirmed"}
+		if got := b.Events(); !slices.Equal(got, want) {
 			b.T.Errorf("got the events %q, want %q", got, want)
 		}
 	})
@@ -196,11 +197,10 @@ func TestDeviceWithoutRestReturnsToItsRetainedReport(t *testing.T) {
 		Command: "z/{}/set", Report: "z/{}", Field: "target",
 	})
 
-	durabletest.Test(t, durable.App{radiators}, func(_ *testing.T, n *durabletest.Node) {
-		b := &bed{Node: n}
-		b.Stop()
+	inGarden(t, func(b *bed) {
 		b.Retain("z/Study", `{"target":19.5}`)
-		b.Deploy(durable.App{radiators})
+		b.Deploy(append(durable.App{radiators}, garden...))
+		b.answer("OPEN")
 
 		b.Send("radiator", "radiator-Study", "hold", map[string]any{"value": 5, "duration": "1m"})
 		b.Publish("z/Study", `{"target":5.0}`)

@@ -89,7 +89,8 @@ func (p *player) install(app durable.App) {
 }
 
 func (p *player) send(to, run, typ string, data any) {
-	p.inbox = append(p.inbox, &input{Input: agent.Input{Type: typ, Data: jsonOf(data), At: p.now, Source: "cli"}, agent: to, run: run})
+	in := agent.Input{Type: typ, Data: jsonOf(data), At: p.now, Source: "cli"}
+	p.inbox = append(p.inbox, &input{Input: in, agent: to, run: run})
 	p.settle()
 }
 

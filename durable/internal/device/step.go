@@ -94,7 +94,9 @@ func (s *step) tell(typ string, value Value, reason, detail string) {
 		text += " (" + reason + ")"
 	}
 
-	notice := jsonOf(map[string]any{"devices": g.Name, "device": s.device, "value": value, "text": text + detail, "reason": reason})
+	notice := jsonOf(map[string]any{
+		"devices": g.Name, "device": s.device, "value": value, "text": text + detail, "reason": reason,
+	})
 	s.out.Events = append(s.out.Events, agent.Event{Type: typ, Data: notice})
 	if isReminder := typ == unconfirmed && s.Unconfirmed; !isReminder && slices.Contains(g.Notified, typ) {
 		s.out.Commands = append(s.out.Commands, agent.Command{Agent: g.Notify, Run: g.Notify, Type: typ, Data: notice})
