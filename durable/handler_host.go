@@ -107,6 +107,7 @@ func (h hostedAgent[S]) Step(_ context.Context, r agent.Step) (out agent.Effects
 	s := &Step{Name: cmp.Or(r.OriginalName, r.Run), Now: r.Now, Late: r.Late, program: h.p, request: r}
 	s.sink = stepSink{s}
 	defer func() {
+		s.ended.Store(true)
 		if p := recover(); s.problem != nil {
 			out, err = agent.Effects{}, s.problem
 		} else if p != nil {

@@ -41,6 +41,9 @@ type hostedTool[In, Out any] struct {
 	p *program
 }
 
+// IsAppFunction makes the call uncertain if its result is too large. An error would say that the tool has not acted.
+func (hostedTool[In, Out]) IsAppFunction() {}
+
 func (h hostedTool[In, Out]) Info() agent.ToolInfo { return h.t.Info() }
 
 func (h hostedTool[In, Out]) ListTools(context.Context) ([]agent.ToolInfo, error) {

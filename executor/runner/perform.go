@@ -100,7 +100,8 @@ func (r *Runner) perform(running, inFlight context.Context, s *slot) {
 		r.commitOutcome(inFlight, s, key, loaded)
 	}()
 	a = r.invoke(inFlight, tool, *request)
-	a.ofFunction = s.function != nil
+	_, isBuiltIn := tool.(interface{ IsAppFunction() })
+	a.ofFunction = s.function != nil || isBuiltIn
 }
 
 // begin prepares the tool, and commits the start of the call. The request is nil if the call does not start now.

@@ -1,0 +1,201 @@
+package value_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/netip"
+	"os"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"postrider/durable/internal/value"
+)
+
+type Item struct {
+	SKU   string `json:"sku"`
+	Count int    `json:"count,omitzero"`
+}
+
+type audit struct {
+	By string `json:"by"`
+}
+
+type Order struct {
+	audit
+	ID     string          `json:"id"`
+	Paid   bool            // without a tag
+	Items  []Item          `json:"items"`
+	Gifts  map[string]Item `json:"gifts,omitempty"`
+	Extra  *Item           `json:"extra"`
+	At     time.Time       `json:"at,omitzero"`
+	Secret string          `json:"-"`
+}
+
+func TestNewInputNeedsItsFields(t *testing.T) {
+	const rest = `"by":"a","id":"1","paid":false`
+	for input, want := range map[string]string{
+		`{` + rest + `,"items":[{"sku":"x"}],"unknown":1}`:   "",
+		`{` + rest + `,"items":null,"extra":null,"at":null}`: "",
+		`{` + rest + `}`:                                         "the field items is missing",
+		`{"id":"1","paid":true,"items":[]}`:                      "the field by is missing",
+		`{"by":"a","id":"1","paid":null,"items":[]}`:             "the field Paid must be of the type bool, but is null",
+		`{` + rest + `,"items":[{"count":1}]}`:                   "the field items[].sku is missing",
+		`{` + rest + `,"items":[null]}`:                          "the field items[] must be an object, but is null",
+		`{` + rest + `,"items":[],"gifts":{"secret":{}}}`:        "the field gifts[].sku is missing",
+		`{` + rest + `,"items":[],"extra":{}}`:                   "the field extra.sku is missing",
+		`{` + rest + `,"items":[{"sku":"x","count":1234567.5}]}`: "the field items.count must be of the type int, but is a JSON number",
+		`null`: "the field Paid is missing",
+		`[]`:   "the value must be an object, but is a JSON array",
+	} {
+		var o Order
+		if got := errorText(value.DecodeNew([]byte(input), &o)); got != want {
+			t.Errorf("%s: got %q, want %q", input, got, want)
+		}
+		if err := value.Decode([]byte(input), &o); err != nil && !strings.Contains(want, "a JSON") {
+			t.Errorf("the stored value %s is refused: %v", input, err)
+		}
+	}
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+func TestNullNeedsATypeWithNil(t *testing.T) {
+	for _, to := range []any{new(bool), new(int), new(string), new(time.Time), new([2]int)} {
+		if value.DecodeNew([]byte("null"), to) == nil {
+			t.Errorf("%T accepts null", to)
+		}
+	}
+	for _, to := range []any{new(*bool), new(any), new([]int), new(json.RawMessage), new(struct{ A *int })} {
+		if err := value.DecodeNew([]byte("null"), to); err != nil {
+			t.Errorf("%T: %v", to, err)
+		}
+	}
+}
+
+type tree struct{ Children []*tree }
+
+func TestCheckRefusesWhatJSONWouldLose(t *testing.T) {
+	type hidden struct{ cents int }
+	type locked struct {
+		mu sync.Mutex `json:"-"` //nolint:unused // only its type matters
+	}
+
+	for _, v := range []any{hidden{cents: 1}, []map[string]*hidden{}, struct{ Err error }{}, struct{ F func() }{}, 1i} {
+		if _, err := value.Encode(v); err == nil {
+			t.Errorf("%T is accepted", v)
+		}
+	}
+	for _, v := range []any{Order{}, tree{}, &locked{}, netip.Addr{}, map[int]any{}} {
+		if _, err := value.Encode(v); err != nil {
+			t.Errorf("%T: %v", v, err)
+		}
+	}
+}
+
+func TestChecksumsAreThoseOfTheSDKs(t *testing.T) {
+	b, err := os.ReadFile("../../../testdata/sdk/checksums.json")
+	var vectors [][2]json.RawMessage
+	if err != nil || json.Unmarshal(b, &vectors) != nil || len(vectors) == 0 {
+		t.Fatal("cannot read the vectors: ", err)
+	}
+
+	for _, v := range vectors {
+		if bytes.Equal(v[0], []byte(`"\ud800"`)) { // no Go string has an unpaired surrogate
+			continue
+		}
+		if got := value.Checksum(v[0]); `"`+got+`"` != string(v[1]) {
+			t.Errorf("%s: got %s, want %s", v[0], got, v[1])
+		}
+	}
+}
+
+func TestChecksumIgnoresOnlyEmptyFieldsOfStructs(t *testing.T) {
+	type grown struct {
+		Note  string
+		Count int    `json:"count"`
+		SKU   string `json:"sku"`
+		Tags  []string
+		Inner Item
+	}
+	same := []any{Item{"x", 2}, &Item{"x", 2}, grown{SKU: "x", Count: 2, Tags: []string{}}, json.RawMessage(`{"sku": "x", "count": 2.0}`)}
+	for _, v := range same {
+		if value.Checksum(v) != value.Checksum(same[0]) {
+			t.Errorf("%#v has another checksum", v)
+		}
+	}
+
+	seen := map[string]any{}
+	for _, v := range []any{
+		Item{"x", 2}, Item{"x", 0}, Item{"", 2}, map[string]int{"a": 0}, map[string]int{"b": 0}, map[int]int{1: 0}, []int{0},
+		[]int{0, 0}, 0, "", false, nil, 0.5, time.Unix(1, 0).UTC(), time.Unix(2, 0).UTC(), []byte("a"), []byte("b"),
+		Order{audit: audit{"a"}}, Order{audit: audit{"b"}}, Order{Extra: &Item{}},
+	} {
+		sum := value.Checksum(v)
+		if other, taken := seen[sum]; taken {
+			t.Errorf("%#v and %#v have one checksum", v, other)
+		}
+		seen[sum] = v
+	}
+}
+
+func TestStateKeepsUnknownMembers(t *testing.T) {
+	stored := []byte(`{"SKU":"old","count":3,"newer":{"a": 1.50}}`)
+	for state, want := range map[any]string{
+		&Item{SKU: "x"}:           `{"sku":"x","newer":{"a": 1.50}}`,
+		&struct{}{}:               `{"SKU":"old","count":3,"newer":{"a": 1.50}}`,
+		&map[string]int{"own": 1}: `{"own":1}`,
+	} {
+		if got, err := value.EncodeState(state, stored); string(got) != want {
+			t.Errorf("%T: got %s, %v; want %s", state, got, err, want)
+		}
+	}
+}
+
+func TestFormFieldsGetTheirTypes(t *testing.T) {
+	type form struct {
+		Zip   string
+		Cents int
+		Gift  bool
+		Sizes []int
+		Tip   *float64
+	}
+
+	var got form
+	data := value.FromForm([]byte(`{"zip":"01234","cents":"12","gift":"on","sizes":"3","tip":""}`), reflect.TypeFor[form]())
+	want := form{Zip: "01234", Cents: 12, Gift: true, Sizes: []int{3}}
+	if err := value.DecodeNew(data, &got); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+// A value that a new input has given must be storable, and must have the same checksum in a replay.
+func FuzzDecodeNew(f *testing.F) {
+	f.Add(`{"by":"a","id":"1","paid":true,"items":[{"sku":"x"}],"gifts":{"a":{"sku":""}},"at":"2030-01-01T00:00:00Z"}`, false)
+	f.Add(`{"by":"a","id":"1","paid":"on","items":"{\"sku\":\"x\"}"}`, true)
+	f.Fuzz(func(t *testing.T, input string, isForm bool) {
+		data := []byte(input)
+		if !json.Valid(data) {
+			return
+		}
+		if value.Checksum(json.RawMessage(data)); isForm {
+			data = value.FromForm(data, reflect.TypeFor[Order]())
+		}
+
+		var first, second Order
+		if value.DecodeNew(data, &first) != nil {
+			return
+		}
+		stored, err := value.Encode(first)
+		if err == nil && (value.DecodeNew(stored, &second) != nil || value.Checksum(first) != value.Checksum(second)) {
+			t.Errorf("%s is stored as %s, which reads differently", data, stored)
+		}
+	})
+}
