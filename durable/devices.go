@@ -214,6 +214,10 @@ func (d Devices[V]) declare(p *program) error {
 		}
 	}
 
+	if g.Field != "" || g.Reads == nil {
+		p.ReportFields[g.Name] = g.Field
+	}
+
 	err := a.declare(p)
 	p.Inputs[g.Name] = []builtin.Input{} // they come from Devices
 	return err

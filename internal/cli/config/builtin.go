@@ -45,6 +45,9 @@ func (s *Settings) builtinAgent(name string) app.Agent {
 	if declared, ok := s.Builtin.Agents[name].(interface{ Unattended() bool }); ok {
 		a.Unattended = new(declared.Unattended())
 	}
+	if field, known := s.Builtin.ReportFields[name]; known {
+		a.Devices = &app.Devices{Field: &field}
+	}
 
 	for _, in := range s.Builtin.Inputs[name] {
 		a.Inputs = append(a.Inputs, app.Input(in))

@@ -57,8 +57,12 @@ func (s *Set) Rivals() (warnings []string) {
 	type source struct{ topic, field string }
 	readers, warned := map[source][]string{}, map[[2]string]bool{}
 
+	layouts := []Layout{s.o.Builtin.Layout}
 	for _, a := range s.Apps {
-		d := a.Declaration()
+		layouts = append(layouts, a.Declaration().Layout)
+	}
+
+	for _, d := range layouts {
 		for _, rule := range d.Subscriptions {
 			devices := d.agent(rule.Agent).Devices
 			if devices == nil || devices.Field == nil {

@@ -67,9 +67,13 @@ func TestRivalsNeedTheSameTopicAndAKnownField(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		set := &Set{Apps: []*App{{current: generation{Declaration: d}}}}
-		if got := set.Rivals(); len(got) != want {
-			t.Errorf("%v: got %q, want %d warnings", fields, got, want)
+		for _, set := range []*Set{
+			{Apps: []*App{{current: generation{Declaration: d}}}},
+			{o: Options{Builtin: Builtin{Declaration: *d}}},
+		} {
+			if got := set.Rivals(); len(got) != want {
+				t.Errorf("%v: got %q, want %d warnings", fields, got, want)
+			}
 		}
 	}
 }
