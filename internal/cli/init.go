@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -16,7 +17,7 @@ import (
 )
 
 func (a *app) initCommand() *cobra.Command {
-	var lang string
+	var lang, checkout string
 	var withSDK, withPackage bool
 	c := &cobra.Command{
 		Use:   "init DIR",
@@ -30,9 +31,14 @@ a package.json.
 
   --lang python   app.py and test_app.py, for Python 3.9 or later
   --lang node     app.mjs and app.test.mjs, for Node.js 18 or later
+  --lang go       main.go, main_test.go and go.mod; only with --sdk
 
-Otherwise it is one agent that is named after DIR. In a programming language, it uses the agent protocol directly,
-counts the inputs of each run, and emits an event for each.
+An app in Go gets no copy. Postrider's module has no public address, so the go.mod points at a checkout of its source:
+the one that --checkout names, or else the one that contains the current directory or this program. Go then downloads
+the module's dependencies.
+
+Without these flags, it is one agent that is named after DIR. In a programming language, it uses the agent protocol
+directly, counts the inputs of each run, and emits an event for each.
 
   --lang python   agent.py, for Python 3.9 or later
   --lang node     agent.mjs, for Node.js 18 or later
@@ -43,22 +49,24 @@ DIR is created if it does not exist. No file is overwritten: an existing go.mod,
 kept, and so is an up-to-date copy of the SDK. If another of the files exists, the command writes nothing, and fails
 with exit code 4.`,
 		Example: "  postrider init shop --sdk\n  postrider init . --package --lang node\n" +
+			"  postrider init shop --sdk --lang go --checkout ~/src/postrider\n" +
 			"  postrider init counter --lang python\n  postrider init . --lang go",
 		Args: a.rejectFlags(a.args(1, "DIR"), "db", "tenant"),
 		RunE: func(_ *cobra.Command, given []string) error {
-			return a.initProject(given[0], lang, withSDK, withPackage)
+			return a.initProject(given[0], lang, checkout, withSDK, withPackage)
 		},
 
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 	}
 	c.Flags().StringVar(&lang, "lang", "python", "`LANGUAGE` of the agent: python, node, go or llm")
-	c.Flags().BoolVar(&withSDK, "sdk", false, "write an app that uses the SDK, and its test; for python and node")
+	c.Flags().BoolVar(&withSDK, "sdk", false, "write an app that uses the SDK, and its test; for python, node and go")
 	c.Flags().BoolVar(&withPackage, "package", false, "like --sdk, but use the installed pip or npm package instead of a copy")
+	c.Flags().StringVar(&checkout, "checkout", "", "`DIR` with Postrider's source, for --sdk --lang go")
 	config.AllowVariables(c.Flags(), "lang", "sdk")
 	return c
 }
 
-func (a *app) initProject(dir, lang string, withSDK, withPackage bool) error {
+func (a *app) initProject(dir, lang, checkout string, withSDK, withPackage bool) error {
 	language, err := starter.Lookup(lang)
 	if err != nil {
 		return cmdkit.Usagef("--lang: %w", err)
@@ -67,7 +75,14 @@ func (a *app) initProject(dir, lang string, withSDK, withPackage bool) error {
 		return err
 	}
 
-	if withSDK || withPackage {
+	switch {
+	case language.Name == "go" && withPackage:
+		return cmdkit.Usagef("--package is only for python and node; for go, use --sdk")
+	case language.Name == "go" && withSDK:
+		return a.initGoApp(dir, checkout)
+	case checkout != "":
+		return cmdkit.Usagef("--checkout needs --sdk and --lang go")
+	case withSDK || withPackage:
 		return a.initApp(dir, language, withPackage)
 	}
 	return a.initAgent(dir, language)
@@ -96,28 +111,94 @@ func (a *app) initApp(dir string, language starter.Language, withPackage bool) e
 		return fmt.Errorf("write the app: %w", err)
 	}
 
-	var words []string
-	for _, word := range project.TestCommand() {
-		words = append(words, shellQuote(word)) // an interactive shell would expand a ! in double quotes
+	steps := appSteps{
+		next:    " Test the app",
+		test:    quoteEach(project.TestCommand()...),
+		dev:     programName() + " dev --app " + shellQuote(shellCommand(project.Command())),
+		program: programName(),
 	}
-	test := strings.Join(words, " ")
-	dev := programName() + " dev --app " + shellQuote(shellCommand(project.Command()))
-	start := programName() + " send order order-1 --type start --data 1250"
-	deliver := programName() + " send order order-1 --type delivered"
-	show := programName() + " fold show order-1"
+	if withPackage && projectBin() == "" {
+		steps.next = "\nInstall Postrider's " + sdk.Installer() + " package in this project, from its file. Then test the app"
+	}
+	return a.printAppSteps(language.Name, files, steps)
+}
+
+func (a *app) initGoApp(dir, checkoutFlag string) error {
+	checkout, err := findCheckout(checkoutFlag)
+	if err != nil {
+		return err
+	}
+	files, setup, err := checkout.WriteApp(dir)
+	if err != nil {
+		return fmt.Errorf("write the app: %w", err)
+	}
+
+	goInDir := "go "
+	if filepath.Clean(dir) != "." {
+		goInDir += quoteEach("-C", dir) + " "
+	}
+	var commands []string
+	for _, args := range append(setup, []string{"test"}) {
+		commands = append(commands, goInDir+quoteEach(args...))
+	}
+	return a.printAppSteps("go", files, appSteps{
+		next:    "\nThe app uses the checkout in " + cmdkit.Escape(checkout.Dir) + ". Get its dependencies, and test it",
+		test:    strings.Join(commands, " && "),
+		dev:     goInDir + "run . dev",
+		program: goInDir + "run .",
+	})
+}
+
+// findCheckout returns the checkout that --checkout names, or else the one around the current directory or this program.
+func findCheckout(flag string) (starter.Checkout, error) {
+	if flag != "" {
+		checkout, found := starter.FindCheckout(flag)
+		if _, err := os.Stat(flag); err != nil || !found {
+			return checkout, cmdkit.Usagef("--checkout: %q is not a checkout of Postrider that has the package durable", flag)
+		}
+		return checkout, nil
+	}
+
+	program, _ := os.Executable() // after an error, only the current directory is tried
+	for _, dir := range []string{".", filepath.Dir(program)} {
+		if checkout, found := starter.FindCheckout(dir); found {
+			return checkout, nil
+		}
+	}
+	return starter.Checkout{}, cmdkit.WithHint(
+		cmdkit.Usagef("an app in Go needs a checkout of Postrider's source, because go get cannot download its module"),
+		"name one with --checkout DIR; neither the current directory nor this program is in one")
+}
+
+// appSteps has the commands that try a new app.
+type appSteps struct {
+	next      string // introduces test
+	test, dev string
+	program   string // has the commands send and fold
+}
+
+func (a *app) printAppSteps(lang string, files []string, s appSteps) error {
+	start := s.program + " send order order-1 --type start --data 1250"
+	deliver := s.program + " send order order-1 --type delivered"
+	show := s.program + " fold show order-1"
 	if a.output != "table" {
-		return a.printJSON(ops.Object("agent", "order", "lang", language.Name, "files", files, "test", test, "dev", dev,
+		return a.printJSON(ops.Object("agent", "order", "lang", lang, "files", files, "test", s.test, "dev", s.dev,
 			"send", start, "deliver", deliver, "show", show))
 	}
 
-	next := " Test the app"
-	if withPackage && projectBin() == "" {
-		next = "\nInstall Postrider's " + sdk.Installer() + " package in this project, from its file. Then test the app"
-	}
-	_, err = fmt.Fprintf(a.Stdout, "Created %s.%s:\n\n  %s\n\nStart a node that hosts it:\n\n  %s\n\n"+
+	_, err := fmt.Fprintf(a.Stdout, "Created %s.%s:\n\n  %s\n\nStart a node that hosts it:\n\n  %s\n\n"+
 		"Then, in a second terminal in this directory, start an order, report its delivery, and list its events:\n\n"+
-		"  %s\n  %s\n  %s\n", strings.Join(files, ", "), next, test, dev, start, deliver, show)
+		"  %s\n  %s\n  %s\n", strings.Join(files, ", "), s.next, s.test, s.dev, start, deliver, show)
 	return err
+}
+
+// quoteEach is shellCommand for an interactive shell, which would expand a ! in double quotes.
+func quoteEach(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = shellQuote(word)
+	}
+	return strings.Join(quoted, " ")
 }
 
 func (a *app) initAgent(dir string, language starter.Language) error {
@@ -140,7 +221,7 @@ func (a *app) initAgent(dir string, language starter.Language) error {
 	}
 	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, send it an input:\n\n  %s\n",
 		strings.Join(files, " and "), dev, send)
-	if err == nil && language.HasSDK() {
+	if err == nil {
 		_, err = fmt.Fprint(a.Stdout, "\nTo write workflows, tools and agents as ordinary functions, with tests, run init with --sdk.\n")
 	}
 	return err

@@ -110,6 +110,10 @@ func projectLanguage(dir, lang string) (starter.Language, error) {
 
 func (a *app) embeddedSDK(language starter.Language) (starter.SDK, error) {
 	sdk, err := language.SDK(a.sdkSources, Version)
+	if errors.Is(err, starter.ErrGoProject) {
+		return sdk, cmdkit.WithHint(&cmdkit.UsageError{Err: err},
+			"start one with postrider init DIR --sdk --lang go; to update one, update the checkout and run go mod tidy")
+	}
 	if errors.Is(err, starter.ErrNoSDK) {
 		return sdk, cmdkit.Usagef("--lang %s: %w", language.Name, err)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -62,32 +61,32 @@ func (a App) Write() (created []string, err error) {
 		return nil, err
 	}
 
-	undo, err := makeDir(a.Dir)
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, removeEach(slices.Concat(undo, created)))
-			created = nil
-		}
-	}()
-	if err != nil {
-		return nil, err
-	}
-
-	for _, f := range a.newFiles() {
-		path := filepath.Join(a.Dir, f.name)
-		if err := create(path, f.text); err != nil {
-			return created, err
-		}
-		created = append(created, path)
-	}
-
-	if update == nil {
-		return created, nil
-	}
-	if err := a.apply(update); err != nil {
+	created, undo, err := createAll(a.Dir, a.newFiles())
+	if err != nil || update == nil {
 		return created, err
 	}
+	if err := a.apply(update); err != nil {
+		return nil, errors.Join(err, removeEach(undo))
+	}
 	return append(created, update.Path), nil
+}
+
+// createAll creates dir if necessary, and new files in it. It returns their paths, and all the paths that removeEach needs
+// to undo that. After an error, nothing has changed.
+func createAll(dir string, files []file) (created, undo []string, err error) {
+	undo, err = makeDir(dir)
+	if err != nil {
+		return nil, nil, errors.Join(err, removeEach(undo))
+	}
+
+	for _, f := range files {
+		path := filepath.Join(dir, f.name)
+		if err := create(path, f.text); err != nil {
+			return nil, nil, errors.Join(err, removeEach(undo))
+		}
+		created, undo = append(created, path), append(undo, path)
+	}
+	return created, undo, nil
 }
 
 // planCopy returns nil if the app needs no new copy of the SDK.

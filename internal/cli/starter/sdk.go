@@ -18,6 +18,9 @@ var (
 	// ErrNoSDK means that there is no SDK for a language.
 	ErrNoSDK = errors.New("there is an SDK only for python and node")
 
+	// ErrGoProject means that a project is written in Go, and so has no copy of an SDK.
+	ErrGoProject = errors.New("a Go project has no copy of an SDK, but imports postrider/durable from a checkout")
+
 	// ErrUnknownLanguage means that a project's files do not determine its language.
 	ErrUnknownLanguage = errors.New("cannot tell the project's language")
 )
@@ -115,6 +118,9 @@ type SDK struct {
 
 // SDK reads the language's SDK from sources, which has the layout of the repository.
 func (l Language) SDK(sources fs.FS, version string) (SDK, error) {
+	if l.Name == "go" {
+		return SDK{}, ErrGoProject
+	}
 	if l.sdk == nil {
 		return SDK{}, ErrNoSDK
 	}
@@ -154,6 +160,9 @@ func DetectLanguage(dir string) (Language, error) {
 
 	switch len(found) {
 	case 0:
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+			return Lookup("go")
+		}
 		return Language{}, fmt.Errorf("%w: %s has neither Python nor JavaScript files", ErrUnknownLanguage, dir)
 	case 1:
 		return found[0], nil

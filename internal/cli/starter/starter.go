@@ -79,7 +79,7 @@ func goRun(dir, source string) []string {
 
 // inWorkspace reports whether dir or a directory above it has a go.work.
 func inWorkspace(dir string) bool {
-	dir, _ = filepath.Abs(dir) // the agent was just written there
+	dir, _ = filepath.Abs(dir) // without a working directory, the files cannot be written either
 	for previous := ""; dir != previous; previous, dir = dir, filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "go.work")); err == nil {
 			return true
@@ -116,9 +116,6 @@ func Lookup(name string) (Language, error) {
 
 // IsLLM reports whether the agent is of kind llm, so that it has no Command.
 func (l Language) IsLLM() bool { return l.command == nil }
-
-// HasSDK reports whether there is an SDK for the language.
-func (l Language) HasSDK() bool { return l.sdk != nil }
 
 // Command returns the program and arguments that run the agent in dir from the current directory.
 func (l Language) Command(dir string) []string { return l.command(filepath.Clean(dir), l.source.name) }

@@ -31,7 +31,7 @@ func TestTutorialCommands(t *testing.T) {
 // The guides assume an installed program.
 func TestGuideCommands(t *testing.T) {
 	t.Parallel()
-	for _, guide := range []string{"agents", "workflows", "testing"} {
+	for _, guide := range []string{"agents", "workflows", "testing", "go"} {
 		t.Run(guide, func(t *testing.T) {
 			t.Parallel()
 			followPage(t, "docs/"+guide+".md", pathWith(filepath.Dir(binary(t))))
@@ -70,7 +70,7 @@ func pathWith(dir string) string { return "PATH=" + dir + ":" + os.Getenv("PATH"
 
 var (
 	// foreground matches a command that the reader leaves running in its own terminal or in the background.
-	foreground = regexp.MustCompile(`^(postrider|go run \.) dev [^&\n]*&?\n$`)
+	foreground = regexp.MustCompile(`^(postrider|go run \S+) dev( [^&\n]*&?)?\n$`)
 
 	// codeBlock matches a fenced block. Its groups are the file to save it as, its language, its code, and the expected output
 	// in a text block that follows it.
@@ -78,7 +78,7 @@ var (
 
 	// readOnly matches a block of one command that changes nothing. Its result depends on work that the node does in the
 	// background, so it is polled.
-	readOnly = regexp.MustCompile(`^((postrider|go run \.) (runs show|inbox ls|inbox dead|outbox ls|fold show|fold verify)|` +
+	readOnly = regexp.MustCompile(`^((postrider|go run \S+) (runs show|inbox ls|inbox dead|outbox ls|fold show|fold verify)|` +
 		`curl -s|mosquitto_sub) .*\n$`)
 
 	// varying matches ULIDs, which differ in every run.
@@ -88,10 +88,7 @@ var (
 // followPage does what a page tells its reader to do, in one shell and in a copy of the repository. It changes only the ports,
 // because the defaults may be in use. The shell also gets the variables in env.
 func followPage(t *testing.T, page string, env ...string) {
-	// Building the binary fills the build cache. With the same settings, "go run" finds every package there, although the copy
-	// has another path.
-	binary(t)
-	env = append(env, "CGO_ENABLED=0", "GOFLAGS="+strings.TrimSpace(output(t, "go", "env", "GOFLAGS"))+" -trimpath -tags=nethttpomithttp2")
+	env = append(env, goSettings(t)...)
 	dir := copyRepository(t)
 	text, err := os.ReadFile(filepath.Join(dir, page))
 	if err != nil {
@@ -126,6 +123,13 @@ func followPage(t *testing.T, page string, env ...string) {
 	if blocks := strings.Count(string(text), "```text\n"); checked == 0 || checked != blocks {
 		t.Errorf("%s shows %d outputs, of which %d were checked", page, blocks, checked)
 	}
+}
+
+// goSettings returns the variables with which the binary is built. Building it fills the build cache, where "go run" then finds
+// the packages, even in a copy of the repository.
+func goSettings(t *testing.T) []string {
+	binary(t)
+	return []string{"CGO_ENABLED=0", "GOFLAGS=" + strings.TrimSpace(output(t, "go", "env", "GOFLAGS")) + " -trimpath -tags=nethttpomithttp2"}
 }
 
 // copyRepository copies the files that git does not ignore to a temporary directory.

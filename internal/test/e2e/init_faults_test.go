@@ -88,6 +88,39 @@ func TestStarterApps(t *testing.T) {
 	}
 }
 
+// The same for the app in Go, which points at this checkout. An existing module and a workspace need further commands.
+func TestStarterAppInGo(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ dir, prepare string }{
+		"quotes":    {`-Bob's "new" $app!/Küche 1`, "true"},
+		"workspace": {".", "go mod init example.com/mine; go work init"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			addr, checkout := mqtttest.Port(t), filepath.Join(t.TempDir(), `Bob's "own" source`)
+			if err := os.Symlink(repositoryRoot(t), checkout); err != nil {
+				t.Fatal(err)
+			}
+			sh := startShell(t, t.TempDir(), append(goSettings(t), "BIN="+binary(t), "DIR="+c.dir, "CHECKOUT="+checkout,
+				"POSTRIDER_MQTT=127.0.0.1:0", "POSTRIDER_LISTEN="+addr)...)
+			sh.expect(c.prepare, "")
+
+			out, ok := sh.run(`"$BIN" init --sdk --lang go --checkout "$CHECKOUT" -- "$DIR"`)
+			commands := printedCommand.FindAllString(out, -1)
+			if !ok || len(commands) != 5 {
+				t.Fatalf("init printed:\n%s", out)
+			}
+			test, dev, start, deliver, show := commands[0], commands[1], commands[2], commands[3], commands[4]
+			sh.expect(test, "... PASS ok ...")
+
+			sh.expect(dev+" &\n", "")
+			awaitReady(t, addr)
+			sh.expect(start+"\n"+deliver, "")
+			sh.poll(show, `... workflow.done - "charged 1250" ...`)
+		})
+	}
+}
+
 // The installed package must work without the directory that it came from. pip downloads setuptools.
 func TestSDKInstallsFromAPath(t *testing.T) {
 	t.Parallel()
