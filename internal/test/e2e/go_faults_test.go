@@ -1,0 +1,64 @@
+//go:build faults
+
+package e2e
+
+import (
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"postrider/internal/test/llmtest"
+	"postrider/internal/test/mqtttest"
+)
+
+func TestGoExampleCommands(t *testing.T) {
+	t.Parallel()
+	followPage(t, "examples/go/README.md")
+}
+
+// The node is killed while the call awaits approval. The server refuses any request that a real one would.
+func TestGoAssistantSurvivesAKill(t *testing.T) {
+	t.Parallel()
+	call := func(id, tool, arguments string) llmtest.Reply {
+		reply := llmtest.Calls(tool, arguments)
+		reply.Body = strings.Replace(reply.Body, "call_0", id, 1)
+		return reply
+	}
+	server := llmtest.Start(t, llmtest.Script(
+		call("first", "read_temperature", `{"name":`),
+		call("second", "read_temperature", `{"name":"p3"}`),
+		call("third", "stop_pump", `{"name":"p3"}`),
+		llmtest.Error(http.StatusTooManyRequests, "busy"),
+		llmtest.Text("I have stopped p3."),
+	))
+
+	addr := mqtttest.Port(t)
+	sh := startShell(t, t.TempDir(), append(goSettings(t), "SOURCE="+filepath.Join(repositoryRoot(t), "examples/go/assistant"),
+		"MODEL_KEY=sk-secret", "POSTRIDER_MQTT=127.0.0.1:0", "POSTRIDER_LISTEN="+addr)...)
+	sh.expect(`go -C "$SOURCE" build -o "$PWD/assistant"`, "")
+	dev := "./assistant dev --model small --model-url " + server.URL + " &\n"
+
+	sh.expect(dev, "")
+	awaitReady(t, addr)
+	sh.expect(`./assistant send assistant question-1 --type start --data '"Check p3."'`, "")
+	sh.poll("./assistant calls ls", "... stop_pump ... awaiting ...")
+
+	sh.expect("kill -9 $!; wait $! || true\n"+dev, "")
+	awaitReady(t, addr)
+	sh.expect(`./assistant calls approve "$(./assistant calls ls | awk '/stop_pump/ { print $1 }')"`, "")
+	sh.poll("./assistant fold show question-1", `... workflow.done - "I have stopped p3." ...`)
+
+	var asked []string
+	for _, r := range server.Requests() {
+		asked = append(asked, r.Last().Content)
+		if r.Model != "small" || r.Header.Get("Authorization") != "Bearer sk-secret" {
+			t.Errorf("a request has the model %q and the headers %v", r.Model, r.Header)
+		}
+	}
+	want := []string{"Check p3.", "error: the arguments are not a JSON object", "96", `"stopped"`, `"stopped"`}
+	if !slices.Equal(asked, want) {
+		t.Errorf("the requests end with %q, want %q", asked, want)
+	}
+}
