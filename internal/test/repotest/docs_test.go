@@ -135,8 +135,9 @@ func (c linkChecker) check(t *testing.T, file, dir, link string) {
 
 func TestDocLinksResolve(t *testing.T) {
 	links := linkChecker{}
-	inPages(t, `\]\(([^)]*)\)`, func(page, link string) {
-		if !strings.HasPrefix(link, "https://") {
+	const code = "(?s:```.*?```)|`[^`\n]*`" // in which a generic call of Go looks like a link
+	inPages(t, code+`|\]\(([^)]*)\)`, func(page, link string) {
+		if link != "" && !strings.HasPrefix(link, "https://") {
 			links.check(t, page, filepath.Dir(page), link)
 		}
 	})
@@ -296,6 +297,21 @@ func TestDocumentedAgentExamples(t *testing.T) {
 	for _, reply := range replies {
 		if _, err := agent.DecodeReply([]byte(reply)); err != nil {
 			t.Errorf("the agent protocol shows an invalid reply: %v\n%s", err, reply)
+		}
+	}
+}
+
+func TestGoGuideShowsWhatInitWrites(t *testing.T) {
+	const shop = "internal/cli/starter/templates/shop/"
+	source := read(t, shop+"main.go") + read(t, shop+"main_test.go")
+
+	blocks := matches("(?s)```go\n(.*?)```", read(t, "docs/go.md"))
+	if len(blocks) == 0 {
+		t.Fatal("docs/go.md shows no code")
+	}
+	for _, block := range blocks {
+		if !strings.Contains(source, block) {
+			t.Errorf("docs/go.md shows code that init does not write:\n%s", block)
 		}
 	}
 }
