@@ -7,14 +7,17 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
+	hostapp "postrider/internal/host/app"
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/ops"
 	"postrider/node"
@@ -168,9 +171,26 @@ const heapBallast = 10 << 20
 
 // holdHeapBallast keeps the ballast until release is called, unless the user has configured the garbage collector.
 func holdHeapBallast() (release func()) {
-	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
+	if isGCConfigured() {
 		return func() {}
 	}
 	ballast := make([]byte, heapBallast)
 	return func() { runtime.KeepAlive(ballast) }
+}
+
+func isGCConfigured() bool { return os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" }
+
+// checkGCPercent offsets the ballast while a built-in app replays its unfinished runs at the start. That makes much
+// garbage, which would otherwise double the memory of a node that only waits.
+const checkGCPercent = 15
+
+// collectDuringCheck applies checkGCPercent until the runs are checked, or stop is called.
+func collectDuringCheck(ctx context.Context, apps *hostapp.Set) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var waiting sync.WaitGroup
+	waiting.Go(func() {
+		defer debug.SetGCPercent(debug.SetGCPercent(checkGCPercent))
+		apps.AwaitCheck(ctx, time.Minute)
+	})
+	return func() { cancel(); waiting.Wait() }
 }

@@ -23,6 +23,10 @@ const (
 	// that many types and topics.
 	maxPending = 200
 
+	// cachedRuns is the number of runs after which a read empties the page cache of its connection. A check of all runs
+	// would otherwise fill the cache of every connection with pages that nothing reads again.
+	cachedRuns = 64
+
 	pendingSQL = "consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL"
 
 	// revisionSQL changes whenever the check of run r, with the live branch b, may have another result.
@@ -139,6 +143,10 @@ func (r *Runs) Revision(ctx context.Context, id int64) (revision string, err err
 func (r *Runs) Read(ctx context.Context, id int64) (*Unfinished, error) {
 	u := &Unfinished{ID: id, Step: agent.Step{Attempt: 1, Now: time.Now().UTC(), Replay: agent.ReplayCheck}}
 	err := r.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		if id%cachedRuns == 0 {
+			_ = tx.QueryRowContext(ctx, "PRAGMA shrink_memory").Scan() // it has no row, and the next query meets any fault
+		}
+
 		var checkpoint int64
 		s := &u.Step
 		err := tx.QueryRowContext(ctx, `SELECT

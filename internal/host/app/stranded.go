@@ -49,6 +49,12 @@ func (s *Set) Attach(ctx context.Context, runs *replay.Runs) {
 // WatchRuns is replay.Watcher.WatchRuns.
 func (s *Set) WatchRuns(ctx context.Context) error { return s.stranded.WatchRuns(ctx) }
 
+// AwaitCheck has all runs checked, and waits for WatchRuns to finish that, but no longer than limit.
+func (s *Set) AwaitCheck(ctx context.Context, limit time.Duration) {
+	s.stranded.Request()
+	s.stranded.Await(ctx, limit)
+}
+
 // Stranded is replay.Watcher.Stranded.
 func (s *Set) Stranded() (runs int, description string) { return s.stranded.Stranded() }
 
