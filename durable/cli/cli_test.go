@@ -117,6 +117,33 @@ func TestCommandsKnowTheBuiltInApp(t *testing.T) {
 	p.want(0, "reload", `order +skipped`, "the built-in app is not reloaded")
 }
 
+func TestBuiltInAgentGetsItsConnect(t *testing.T) {
+	p := newProgram(t)
+	p.version = "connect"
+	p.start("serve --node shop --broker off")
+	p.await("runs show hello", `state +1\n`)
+}
+
+func TestBuiltInAppSharesTheNodeWithAnother(t *testing.T) {
+	p := newProgram(t)
+	p.addApp(`{"agents": [{"name": "order"}]}`)
+	p.want(2, serve+" --listen off", "its agent order is also built into this program")
+	p.addApp(`{"tools": [{"name": "charge"}]}`)
+	p.want(2, serve+" --listen off", "its tool charge is also built into this program")
+
+	p.addApp(`{"agents": [{"name": "clerk"}]}`)
+	node := p.start("dev --mqtt 127.0.0.1:0")
+	p.order("o", 5)
+	p.addApp(`{"agents": [{"name": "clerk"}, {"name": "porter"}]}`)
+	testkit.Eventually(t, "dev restarts its node", func() bool { return node.Count("node runs") == 2 })
+
+	p.want(0, "send order o --type decision --data true")
+	p.await("runs show o", "status +done")
+	if node.Count("connecting") != 1 {
+		t.Error("the restart has run the set-up or the cleanup")
+	}
+}
+
 func TestModelCallsABuiltInTool(t *testing.T) {
 	p := newProgram(t)
 	model := llmtest.Start(t, llmtest.Script(llmtest.Calls("charge", `{"cents": 5}`), llmtest.Text("It is paid.")))

@@ -17,6 +17,7 @@ import (
 
 	"postrider/durable"
 	"postrider/durable/cli"
+	"postrider/internal/test/apptest"
 	"postrider/internal/test/testkit"
 )
 
@@ -24,6 +25,9 @@ import (
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "shop" {
 		shopMain(os.Getenv("SHOP_VERSION"))
+	}
+	if len(os.Args) == 3 && os.Args[1] == "fake-app" {
+		os.Exit(apptest.Main(os.Args[2]))
 	}
 	os.Exit(m.Run())
 }
@@ -78,6 +82,9 @@ func shop(version string, charge, refund durable.Tool[Order, string]) durable.Ap
 		stock = stockAgent(func(s *struct{ Items int }) { s.Items++ })
 	case "removed":
 		return durable.App{charge, refund, stock}
+	case "connect":
+		greeter := durable.NewAgent("greeter", durable.OnConnect("hello", func(n *int, _ *durable.Step) error { *n++; return nil }))
+		return durable.App{greeter}
 	case "twice":
 		return durable.App{charge, charge}
 	}
@@ -151,6 +158,17 @@ func (p *program) await(command, pattern string) (out string) {
 		return regexp.MustCompile(pattern).MatchString(out)
 	})
 	return out
+}
+
+// addApp gives all further commands an --app with that source.
+func (p *program) addApp(source string) {
+	self, err := os.Executable()
+	testkit.Must(p.t, err)
+	path := filepath.Join(p.dir, "app.json")
+
+	testkit.Must(p.t, os.WriteFile(path+".new", []byte(source), 0o600))
+	testkit.Must(p.t, os.Rename(path+".new", path))
+	p.env = []string{"POSTRIDER_APP=" + self + " fake-app " + path}
 }
 
 // service is a running node.
