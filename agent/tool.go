@@ -15,6 +15,9 @@ import (
 //	*FinalError      No attempt of the call has had its effect. The agent receives the error's text.
 //	other errors     This attempt failed. That is final too, unless an earlier attempt may have had its effect.
 //
+// So a plain error means "failed", and a lost connection needs an *UncertainError. The tools of package durable have the
+// opposite default: there, a plain error leaves the call uncertain.
+//
 // A tool may have more methods:
 //
 //	Ready(context.Context) error                     is called before each call is marked as started; an error is an outage
