@@ -90,20 +90,36 @@ func TestTimeIsExact(t *testing.T) {
 	})
 }
 
-// A loop that woke once a minute would need minutes of CPU for these years.
+// A loop that woke once a minute would need minutes for these years.
 func TestIdleTimeCostsNothing(t *testing.T) {
 	yearly := durable.NewWorkflow("yearly", func(w *flow, _ any) (int, error) { return w.Now().Year(), nil })
-	app := append(recorder(durable.Topic{Filter: "t", MaxAge: time.Second}), yearly.OnSchedule("CRON_TZ=UTC 0 6 1 7 *"))
+	stuck := durable.NewAgent("stuck", durable.OnSchedule("@monthly", "", func(*none, *durable.Step, any) error { panic("bug") }))
+	app := append(recorder(durable.Topic{Filter: "t", MaxAge: time.Second}), yearly.OnSchedule("CRON_TZ=UTC 0 6 1 7 *"), stuck)
 
 	begin := time.Now()
 	Test(t, app, func(t *testing.T, n *Node) {
 		n.Publish("t", "x")
 		n.Advance(3 * 365 * 24 * time.Hour)
 		mustEqual(t, n.EventData("workflow.done"), "2030", "2031", "2032")
+		mustEqual(t, []string{n.Show("stuck").Status}, "paused")
 	})
 	if took := time.Since(begin); took > time.Minute {
 		t.Errorf("three years took %s", took)
 	}
+}
+
+func TestLateTickIsSkippedAfterABriefWait(t *testing.T) {
+	hourly := durable.NewWorkflow("w", func(w *flow, _ any) (int, error) { return price.Call(w, "fig") }).OnSchedule("@every 1h")
+	app := durable.App{price.Approve(), hourly}
+	Test(t, app, func(t *testing.T, n *Node) {
+		n.Advance(time.Hour)
+		n.Stop()
+		n.Advance(70 * time.Minute)
+		n.Deploy(app)
+		n.Advance(time.Minute)
+		n.Approve("price")
+		mustEqual(t, n.list("SELECT status FROM run WHERE agent = 'w'"), "done")
+	})
 }
 
 func TestCallsAreDecided(t *testing.T) {

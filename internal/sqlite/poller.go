@@ -121,9 +121,9 @@ func (p *Poller) awaitCommit(ctx context.Context, wake <-chan struct{}, delay ti
 	return ctx.Err() == nil
 }
 
-// CleanupDelay returns how long a loop waits for a periodic cleanup that is due after d. In virtual time the cleanup waits
+// RoutineDelay returns how long a loop waits for a periodic check or cleanup that is due after d. In virtual time that waits
 // for the next commit, because it would otherwise be most of the cost of a day.
-func CleanupDelay(s *Store, d time.Duration) time.Duration {
+func RoutineDelay(s *Store, d time.Duration) time.Duration {
 	if s.clock.Boot == virtualBoot {
 		return Forever
 	}

@@ -117,7 +117,7 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 	return stored, err
 }
 
-// Delay returns the time until the next tick, or limit if that is shorter. A tick that has to wait does not shorten it.
+// Delay returns the time until the next tick or the end of a late start's wait, or limit if that is shorter.
 func (t *Ticker) Delay(limit time.Duration) time.Duration {
 	if len(t.positions) == 0 {
 		return limit
@@ -128,6 +128,9 @@ func (t *Ticker) Delay(limit time.Duration) time.Duration {
 	for _, p := range t.positions {
 		if p.loaded {
 			us = min(us, max(0, p.next-now.of(p)))
+		}
+		if left := p.triedUS + maxLateStartWait.Microseconds() - now.steady; p.due > 0 && p.triedUS != 0 && left >= 0 {
+			us = min(us, left+1)
 		}
 	}
 	return time.Duration(us) * time.Microsecond
