@@ -1,0 +1,125 @@
+package scenariotest
+
+import "cmp"
+
+// exceptions lists the scenarios that Go does not pass, by reason. An entry is "FILE: NAME", and then "#" and the numbers
+// of the combinations if others pass.
+var exceptions = map[string][]string{
+	"the error of a branch stops no other, and withdraws no approval": {
+		"calls: a failed branch withdraws an approval",
+		"gather: a started call finishes and is undone",
+		"gather: a stopped branch publishes in finally",
+		"gather: a workflow that recovers after an interruption fails all the same",
+		"gather: branches without undo finish their own cleanup",
+		"gather: no branch acts after an unhandled failure",
+		"gather: the branches stop if the workflow cannot recover",
+		"gather: the failing step makes its last call",
+		"gather: the undo waits for an interrupted child",
+		"journals/3: a failure in a gather",
+		"journals/3: the end of an interruption",
+		"journals/3: the interruption of a gather",
+		"strict: a branch cleans up after its call is withdrawn",
+		"strict: a branch's call is withdrawn even if it was started before the gather",
+		"strict: a child continues without approvals, and its undo can be approved",
+		"strict: a child is told of a failure once",
+		"strict: a failure withdraws no approval outside its gather",
+		"strict: a gather that is itself a branch fails with its first branch #1-2",
+		"strict: a withdrawal does not wait for another branch's function",
+		"strict: a withdrawal reaches a grandchild, and outlasts a restart",
+		"strict: nobody can approve a branch of a strict gather that has failed",
+	},
+	"there is no fail_fast: Cancel ends a branch, and the workflow may continue": {
+		"strict: fail_fast ends the workflow whatever surrounds it",
+		"strict: of the failing step's calls, fail_fast makes only those that nothing awaits",
+		"strict: the code around fail_fast can publish #3 6 9 12",
+	},
+	"Publish and Send work after a cancellation": {
+		"stop: nothing is sent after a call that outlasts the cancellation",
+		"stop: only a branch that has seen Cancelled publishes",
+		"strict: fail_fast waits for a started call, and undoes it",
+	},
+	"a panic pauses the run, and Run returns its function's plain error": {
+		"handlers: an exception is retried, and a Failure is a dead letter",
+		"journal: an exception in run retries a step that has no input",
+		"workflow: an exception in run retries the step, and a Failure is recorded and retried #2",
+	},
+	"a payload is exact text or JSON, and is not converted": {
+		"scenarios: a device's numbers are read",
+		"scenarios: a handler gets a payload as the device wrote it",
+		"scenarios: only in a form is text a number",
+	},
+	"a subscription gets the retained messages always or never, and has one run": {
+		"declarations: the options of a subscription are declared #1",
+		"downtime: a rule that is added to a stopped node has no queue",
+		"downtime: only a new rule gets the retained messages, and only once",
+		"handlers: one handler may have a schedule or overlapping filters for several runs",
+	},
+	"the API lacks the option: a tool's concurrency, an event's subject, a failure's data or a timer's date": {
+		"calls: a failure withdraws only what a node has not started",
+		"handlers: a timer replaces the one of its name",
+		"handlers: failures keep their code and data",
+		"scenarios: effects beyond their limits are refused",
+	},
+	"the mistake does not compile, or the value does not exist in Go": {
+		"abort: an unattended run undoes what it has registered before a bug #2",
+		"checksums: values #18",
+		"declarations: an invalid trigger is explained",
+		"declarations: invalid options of a workflow are explained",
+		"handlers: a mistake in the state is found in its own step",
+		"nesting: a deep result is never a dead letter for which the workflow waits #2",
+		"scenarios: a union keeps its member, and a validator converts once",
+		"workflow: a misuse of message or status pauses the run #4-6",
+	},
+	"an app is always strict, and is compiled into its node: no other version, reload or unknown agent": {
+		"calls: a tool that ran without a usable result is not retried",
+		"declarations: an older node is refused for the features of a handler",
+		"declarations: an older node is refused for the triggers of a workflow",
+		"downtime: only a state is repeated after a connection",
+		"handlers: a missing unattended agent is a broken deployment",
+		"journal: a foreign state or an unknown agent pauses the run #2-3",
+		"questions: a dead question to a handler is answered unless an operator may requeue it #1",
+		"strict: a node of 0.4.0 withdraws all approvals of the run",
+		"strict: a run continues when its app becomes strict",
+		"strict: an invalid question fails at once only in a strict asker #2 4",
+		"strict: reload refuses to make an interrupted run strict",
+	},
+	"it needs a Sim: a second node, QoS 0, or the Sim's own errors": {
+		"downtime: messages follow an earlier tick and precede the first timer",
+		"downtime: the current value follows the queue",
+		"handlers: Sim refuses invalid inputs and actions",
+		"questions: a parent waits only for a local child #2",
+		"stop: the cancellation of a remote child is reported as unconfirmed at once",
+	},
+}
+
+// wording has Go's form of the texts and patterns whose words belong to an SDK.
+var wording = map[string]string{
+	" at shop.":         " at shop_test.go:",
+	"journal: shop.":    "journal: shop_test.go:",
+	"data.cents":        "the field cents",
+	"data.ok":           "the field ok",
+	"payload.occupancy": "the field occupancy",
+	"payload":           "the value must be",
+	"chat.post":         "chat_post",
+
+	`^(?!.*resume)`:   `^[^;]*$`, // advice follows a semicolon
+	`(Key|Type)Error`: `panic: secret`,
+
+	`must not use ctx`:                                 `script_test.go:\d+ uses the workflow .*inside Run`,
+	`change answer=`:                                   `does not have its declared type`,
+	`not an MQTT filter`:                               `must each occupy a whole level`,
+	`nested more than 900 levels deep`:                 `levels deep`,
+	`requests a call, so ctx.done belongs in`:          `requests a call, so Done belongs in`,
+	`ctx.done belongs in @on\(result`:                  `Done belongs in the handler of OnResult`,
+	`\nr: .*script\.(py|js):\d+`:                       `\nr: .*script_test.go:\d+`,
+	`does not match.*script\.\w+:\d+ now does "sleep"`: `does not match.*script_test.go:\d+ now does "sleep"`,
+
+	`script\.\w+:\d+.*no listen filter of the workflow covers a/#`:   `_test.go:\d+: no filter of the workflow covers a/#`,
+	`script\.\w+:\d+: no listen filter of the workflow covers a/b/c`: `_test.go:\d+: no filter of the workflow covers a/b/c`,
+	`no listen filter of the workflow covers valves/v/state`:         `no filter of the workflow covers valves/v/state`,
+	`no listen filter`: `no filter of the workflow`,
+
+	"invalid input: data: expected integer, got string": "invalid input: the value must be of the type int, but is a JSON string",
+}
+
+func inGo(expected any) string { return cmp.Or(wording[text(expected)], text(expected)) }
