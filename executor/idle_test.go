@@ -85,7 +85,7 @@ func TestIdleExecutorRarelyQueriesOrCommits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newIdleNode(t, Options{Schedules: scheduleOf(t, "@every 24h"), KeepShipped: 7 * 24 * time.Hour, KeepSteps: 5,
-			Limits: Limits{MinFree: 1, MaxWAL: 1 << 30, MaxBacklog: 1000}})
+			Limits: Limits{MinFree: 1, MaxWAL: 1 << 30, MaxBacklog: 1000}, MaxAge: map[string]time.Duration{"#": time.Minute}})
 		for i, name := range []string{"a", "durable", "lossy"} {
 			n.sendFromOutside(Input{Agent: name, Run: fmt.Sprint("later", i), In: 24 * time.Hour})
 			n.sendFromOutside(Input{Agent: "a", Run: fmt.Sprint("idle", i)})

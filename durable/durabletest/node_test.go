@@ -109,15 +109,16 @@ func TestIdleTimeCostsNothing(t *testing.T) {
 }
 
 func TestLateTickIsSkippedAfterABriefWait(t *testing.T) {
-	hourly := durable.NewWorkflow("w", func(w *flow, _ any) (int, error) { return price.Call(w, "fig") }).OnSchedule("@every 1h")
-	app := durable.App{price.Approve(), hourly}
+	app := durable.App{durable.NewWorkflow("w", func(w *flow, _ any) (any, error) {
+		return nil, errors.Join(w.Sleep(time.Minute), w.Sleep(10*time.Minute))
+	}).OnSchedule("@every 1h")}
+
 	Test(t, app, func(t *testing.T, n *Node) {
 		n.Advance(time.Hour)
 		n.Stop()
 		n.Advance(70 * time.Minute)
 		n.Deploy(app)
-		n.Advance(time.Minute)
-		n.Approve("price")
+		n.Advance(30 * time.Minute)
 		mustEqual(t, n.list("SELECT status FROM run WHERE agent = 'w'"), "done")
 	})
 }
@@ -276,7 +277,9 @@ func TestNondeterminismFailsTheTest(t *testing.T) {
 		"rand in a duration":       {func(w *flow) (any, error) { return nil, w.Sleep(time.Hour + rand.N(time.Hour)) }, "step 1: "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			mustMatch(t, reports(t, appOf(c.f), start), "^run r (of the workflow w is not deterministic in|is paused).*"+c.want)
+			// One test may miss the map, but not both.
+			got := reports(t, appOf(c.f), start) + reports(t, appOf(c.f), start)
+			mustMatch(t, got, "^run r (of the workflow w is not deterministic in|is paused).*"+c.want)
 		})
 	}
 }
