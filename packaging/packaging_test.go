@@ -25,12 +25,13 @@ func TestPackagedManualHasEveryLinkedFile(t *testing.T) {
 	for name := range manual {
 		present[name], present[path.Dir(name)] = true, true
 	}
+	code := regexp.MustCompile("(?s:```.*?```)|`[^`\n]*`") // in which a generic call of Go looks like a link
 	links := 0
 	for name, text := range manual {
 		if path.Ext(name) != ".md" {
 			continue
 		}
-		for _, m := range regexp.MustCompile(`\]\(([^)#:]+)[)#]`).FindAllSubmatch(text, -1) {
+		for _, m := range regexp.MustCompile(`\]\(([^)#:]+)[)#]`).FindAllSubmatch(code.ReplaceAll(text, nil), -1) {
 			if links++; !present[path.Join(path.Dir(name), string(m[1]))] {
 				t.Errorf("%s links to %s, which manualPaths lacks", name, m[1])
 			}
