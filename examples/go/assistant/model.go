@@ -20,7 +20,7 @@ const prompt = "You look after a line of pumps. Stop a pump only if it is hotter
 var (
 	flags     = flag.NewFlagSet("assistant", flag.ContinueOnError)
 	modelURL  = flags.String("model-url", "http://127.0.0.1:11434/v1", "`URL` of an OpenAI-compatible API; MODEL_KEY has its key")
-	modelName = flags.String("model", "qwen3", "`NAME` of the model")
+	modelName = flags.String("model-name", "qwen3", "`NAME` of the model")
 
 	client = &http.Client{Timeout: 2 * time.Minute}
 )

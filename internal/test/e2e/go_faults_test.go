@@ -38,7 +38,7 @@ func TestGoAssistantSurvivesAKill(t *testing.T) {
 	sh := startShell(t, t.TempDir(), append(goSettings(t), "SOURCE="+filepath.Join(repositoryRoot(t), "examples/go/assistant"),
 		"MODEL_KEY=sk-secret", "POSTRIDER_MQTT=127.0.0.1:0", "POSTRIDER_LISTEN="+addr)...)
 	sh.expect(`go -C "$SOURCE" build -o "$PWD/assistant"`, "")
-	dev := "./assistant dev --model small --model-url " + server.URL + " &\n"
+	dev := "./assistant dev --model-name small --model-url " + server.URL + " &\n"
 
 	sh.expect(dev, "")
 	awaitReady(t, addr)
