@@ -272,9 +272,11 @@ func TestNondeterminismFailsTheTest(t *testing.T) {
 			}
 			return nil, err
 		}, "fig"},
-		"time.Now in an operation": {func(w *flow) (any, error) { return price.Call(w, time.Now().String()) }, line + ".*call price"},
-		"time.Now in the result":   {func(*flow) (any, error) { return time.Now().Weekday(), nil }, "step 1: .*workflow.done"},
-		"rand in a duration":       {func(w *flow) (any, error) { return nil, w.Sleep(time.Hour + rand.N(time.Hour)) }, "step 1: "},
+		"time.Now in an operation": {func(w *flow) (any, error) {
+			return price.Call(w, time.Now().String())
+		}, line + ".*call price"},
+		"time.Now in the result": {func(*flow) (any, error) { return time.Now().Weekday(), nil }, "step 1: .*workflow.done"},
+		"rand in a duration":     {func(w *flow) (any, error) { return nil, w.Sleep(time.Hour + rand.N(time.Hour)) }, "step 1: "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			// One test may miss the map, but not both.

@@ -165,7 +165,8 @@ func (p *player) agent(name string, statements object) durable.Declaration {
 			handlers = append(handlers, durable.OnAsk(trigger, answer))
 			continue
 		}
-		handlers = append(handlers, durable.OnTopic(durable.Topic{Filter: trigger}, func(_ *stateless, s *durable.Step, n *int) error {
+		topic := durable.Topic{Filter: trigger}
+		handlers = append(handlers, durable.OnTopic(topic, func(_ *stateless, s *durable.Step, n *int) error {
 			_, err := answer(nil, s, n)
 			return err
 		}))

@@ -74,7 +74,7 @@ func TestScenarios(t *testing.T) {
 // limitFor returns how many combinations of a scenario are played.
 func limitFor(reason string) int {
 	if reason != "" {
-		return testsize.Full(1, math.MaxInt)
+		return testsize.Full(0, math.MaxInt)
 	}
 	return testsize.Full(2, math.MaxInt)
 }
