@@ -44,8 +44,6 @@ type hostedTool[In, Out any] struct {
 // IsAppFunction makes the call uncertain if its result is too large. An error would say that the tool has not acted.
 func (hostedTool[In, Out]) IsAppFunction() {}
 
-func (h hostedTool[In, Out]) Info() agent.ToolInfo { return h.t.Info() }
-
 func (h hostedTool[In, Out]) ListTools(context.Context) ([]agent.ToolInfo, error) {
 	return []agent.ToolInfo{h.t.Info()}, nil
 }

@@ -50,7 +50,8 @@ type Unfinished struct {
 	Step      agent.Step // the request for a check; its State is nil if that is damaged
 	Revision  string     // see Runs.Revision
 	LastError string
-	Orphaned  bool // it has work left, but the node no longer hosts its agent, which was a process or Go code
+
+	formerKind string // of its agent, if the node neither hosts nor routes that
 
 	paused  bool
 	pending []agent.Input
@@ -151,14 +152,14 @@ func (r *Runs) Read(ctx context.Context, id int64) (*Unfinished, error) {
 		s := &u.Step
 		err := tx.QueryRowContext(ctx, `SELECT
 				r.tenant, r.name, r.agent, b.ulid, b.head_step + 1, b.head_id, COALESCE(r.last_error, ''), r.status = 'paused',
-				EXISTS (SELECT 1 FROM agent WHERE name = r.agent AND kind IN ('exec', 'go') AND hosted = 0)
-					AND NOT EXISTS (SELECT 1 FROM route WHERE agent = r.agent),
+				COALESCE((SELECT kind FROM agent WHERE name = r.agent AND hosted = 0
+					AND NOT EXISTS (SELECT 1 FROM route WHERE agent = r.agent)), ''),
 				COALESCE(r.original_name, ''), `+revisionSQL+`
 			FROM run r
 			JOIN branch b ON b.id = r.live
 			WHERE r.id = ?`,
 			id).Scan(&s.Tenant, &s.Run, &s.Agent, &s.Branch, &s.Number, &checkpoint, &u.LastError, &u.paused,
-			&u.Orphaned, &s.OriginalName, &u.Revision)
+			&u.formerKind, &s.OriginalName, &u.Revision)
 		if err != nil {
 			return err
 		}
@@ -177,8 +178,12 @@ func (r *Runs) Read(ctx context.Context, id int64) (*Unfinished, error) {
 		return nil, fmt.Errorf("read run %d: %w", id, err)
 	}
 
-	u.Orphaned = u.Orphaned && (len(u.pending)+len(u.calls) > 0 || journal.Is(u.Step.State))
 	return u, nil
+}
+
+// Orphaned reports whether the run has work left, but the node no longer hosts its agent, which was of the given kind.
+func (u *Unfinished) Orphaned(kind string) bool {
+	return u.formerKind == kind && (len(u.pending)+len(u.calls) > 0 || journal.Is(u.Step.State))
 }
 
 // readWork reads a run's unfinished calls, and its pending inputs unless it is a workflow, which accepts any type.

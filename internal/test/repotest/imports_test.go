@@ -70,6 +70,21 @@ var arrows = map[string][]string{
 	"agent":                 {},
 	"examples/embed":        {"agent", "executor/query", "node"},
 	"examples/embed/follow": {"fold"},
+	"examples/go/assistant": {"agent", "durable", "durable/cli"},
+	"examples/go/light":     {"durable", "durable/cli"},
+	"examples/go/order":     {"durable", "durable/cli"},
+	"durable": { // never internal/cli, which a program that embeds a node must not link
+		"agent", "durable/internal/device", "durable/internal/value", "executor/query", "internal/builtin", "internal/delta",
+		"internal/record", "internal/record/ingress", "internal/record/journal", "internal/setup", "internal/wiring", "node",
+	},
+	"durable/cli": {"durable", "internal/cli"},
+	"durable/durabletest": {
+		"agent", "durable", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
+		"internal/record/journal", "internal/setup", "internal/sqlite", "internal/wiring", "node",
+	},
+	"durable/internal/device":       {"agent", "durable/internal/value", "internal/record", "internal/record/ingress"},
+	"durable/internal/scenariotest": {},
+	"durable/internal/value":        {},
 	"executor": {
 		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
@@ -138,8 +153,9 @@ var arrows = map[string][]string{
 		"internal/sqlite", "internal/sqlite/idempotency",
 	},
 	"internal/backups": {"executor", "internal/record", "internal/sqlite"},
+	"internal/builtin": {"agent", "internal/record/ingress", "internal/replay", "internal/wiring", "node"},
 	"internal/cli": {
-		"internal/backups",
+		"internal/backups", "internal/builtin",
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/cli/bench", "internal/cli/chat",
 		"internal/cli/cmdkit", "internal/cli/config", "internal/cli/demo", "internal/cli/doctor",
 		"internal/cli/starter", "internal/host/app", "internal/host/kind", "internal/host/llm",
@@ -166,13 +182,15 @@ var arrows = map[string][]string{
 		"internal/host/endpoint", "internal/host/kind", "internal/host/llm", "internal/host/subprocess",
 		"internal/host/tool", "internal/mqtt", "internal/postgres", "internal/record", "internal/record/ingress",
 		"internal/schedule", "internal/secret", "internal/sqlite", "internal/systemd", "internal/web/httpapi",
-		"internal/wiring", "node",
+		"internal/wiring", "node", "internal/builtin",
 	},
+	"internal/cli/starter/templates/shop": {"durable", "durable/cli"},
 	"internal/cli/demo": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/kind", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/record", "internal/sqlite", "outbox", "relay",
 	},
 	"internal/cli/doctor": {
+		"internal/replay",
 		"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/cli/config", "internal/glob",
 		"internal/host/app", "internal/host/kind", "internal/host/llm", "internal/host/tool", "internal/mqtt",
 		"internal/mqtt/presence", "internal/ops", "internal/record", "internal/record/control", "internal/setup",
@@ -268,7 +286,10 @@ var arrows = map[string][]string{
 		"internal/sqlite/idempotency",
 	},
 	"internal/web/postbody": {"internal/record/ingress"},
-	"internal/wiring":       {"internal/mqtt/devbroker", "internal/record/ingress", "internal/reload", "internal/replay"},
+	"internal/wiring": {
+		"agent", "internal/mqtt/devbroker", "internal/record", "internal/record/ingress", "internal/reload", "internal/replay",
+		"internal/setup",
+	},
 	"node": {
 		"agent", "executor", "executor/query", "executor/runner", "fold", "internal/glob", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/mqtt/presence", "internal/postgres", "internal/record",

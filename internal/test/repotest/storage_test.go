@@ -73,6 +73,7 @@ func TestRowsAreReadInOnePlace(t *testing.T) {
 	allowed := []string{
 		"internal/sqlite/rows.go",
 		"fold/verify_compare.go", // has no loop: it advances two cursors as its caller supplies the node's rows
+		"durable/stack.go",       // iterates over the frames of a stack
 	}
 
 	inspectProduct(t, func(file string, line int, n ast.Node) {
