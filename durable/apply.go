@@ -225,7 +225,7 @@ func (x *execution) deliverTimer(op *operation) {
 	}
 
 	if op.Child != nil {
-		x.timedOut = append(x.timedOut[max(0, len(x.timedOut)+1-maxTimedOut):], op.opened)
+		x.timedOut = append(x.timedOut[max(0, len(x.timedOut)+1-maxTimedOut):], &operation{opened: op.opened, branch: op.branch})
 	}
 	x.finish(op, newError(ErrTimeout, "%s timed out", op))
 }

@@ -85,6 +85,10 @@ func decode[T any](c content, isNew bool) (v T, err error) {
 	switch {
 	case c.Encoding == "base64":
 		return v, errors.New("the payload is binary")
+	case c.Encoding != "":
+		if converted := value.FromText(string(c.payload()), reflect.TypeFor[T]()); converted != nil {
+			data = converted
+		}
 	case len(data) == 0:
 		data = []byte("null")
 	case c.Form:

@@ -92,7 +92,7 @@ func (d WorkflowDef[In, Out]) declare(p *program) error {
 		return fmt.Errorf("the workflow %s has Overlap, but neither OnTopic nor OnSchedule", o.name)
 	}
 
-	p.Inputs[o.name] = []builtin.Input{describeInput[In](journal.Start)}
+	p.hosted.Inputs[o.name] = []builtin.Input{describeInput[In](journal.Start)}
 	return cmp.Or(
 		checkTypes("the workflow "+o.name, reflect.TypeFor[In](), reflect.TypeFor[Out]()),
 		p.addAgent(o.name, &hostedWorkflow{workflowOptions: &o, program: p}),
@@ -106,7 +106,7 @@ func (o *workflowOptions) declareTriggers(p *program) error {
 		mode = ingress.ModeOverlap
 	}
 	for _, spec := range slices.Compact(slices.Sorted(slices.Values(o.schedules))) {
-		p.Schedules = append(p.Schedules, node.Schedule{Spec: spec, Agent: o.name, Run: mode})
+		p.hosted.Schedules = append(p.hosted.Schedules, node.Schedule{Spec: spec, Agent: o.name, Run: mode})
 	}
 
 	for _, t := range o.topics {

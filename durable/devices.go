@@ -215,22 +215,22 @@ func (d Devices[V]) declare(p *program) error {
 	}
 
 	if g.Field != "" || g.Reads == nil {
-		p.ReportFields[g.Name] = g.Field
+		p.hosted.ReportFields[g.Name] = g.Field
 	}
 
 	err := a.declare(p)
-	p.Inputs[g.Name] = []builtin.Input{} // they come from Devices
+	p.hosted.Inputs[g.Name] = []builtin.Input{} // they come from Devices
 	return err
 }
 
 // linkDevices finds the tool and the agent that the options name.
 func linkDevices(p *program, g *device.Group) error {
-	if g.Tool != "" && (!slices.Contains(p.Idempotent, g.Tool) || slices.Contains(p.Approve, g.Tool)) {
+	if g.Tool != "" && (!slices.Contains(p.hosted.Idempotent, g.Tool) || slices.Contains(p.hosted.Approve, g.Tool)) {
 		return fmt.Errorf("the devices %s repeat their tool %s, so the App must list it as idempotent, and without approval",
 			g.Name, g.Tool)
 	}
 
-	for _, in := range p.Inputs[g.Notify] {
+	for _, in := range p.hosted.Inputs[g.Notify] {
 		if slices.Contains(device.Notices, in.Type) {
 			g.Notified = append(g.Notified, in.Type)
 		}

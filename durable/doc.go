@@ -19,8 +19,8 @@
 // field would be lost. A new input or argument must have every field that is not a pointer, omitempty or omitzero.
 // Unknown fields are ignored, and stored values may lack any field.
 //
-// An MQTT payload is given to a string or a []byte as it is, and is read as JSON for any other type. The type struct{}
-// accepts any data.
+// An MQTT payload is given to a string or a []byte as it is, and is read as JSON for any other type. A number may also
+// be written as +021.5, and a bool as ON or OFF. The type struct{} accepts any data.
 //
 // # Errors
 //

@@ -161,6 +161,23 @@ func ExampleFuture() {
 	// Output: done: flight to Oslo booked, hotel in Oslo booked
 }
 
+// The failed check withdraws the call of ship, which awaits approval.
+func ExampleAll() {
+	ship := durable.NewTool("ship", func(context.Context, string) (any, error) { return nil, nil }).Approve()
+	check := durable.NewTool("check", func(_ context.Context, item string) (any, error) {
+		return nil, durable.Fail("no %s in stock", item)
+	})
+
+	order := durable.NewWorkflow("order", func(w *durable.Workflow, item string) (any, error) {
+		return nil, durable.All(w,
+			func() error { _, err := ship.Call(w, item); return err },
+			func() error { _, err := check.Call(w, item); return err })
+	})
+
+	printOutcome(durable.App{ship, check, order}, order, "lamp")
+	// Output: failed: run run-1 of order: no lamp in stock
+}
+
 // The workflow takes the first offer that is high enough, unless the sale is withdrawn.
 func ExampleSelect() {
 	sale := durable.NewWorkflow("sale", func(w *durable.Workflow, minimum int) (int, error) {

@@ -1,6 +1,9 @@
 package durable
 
-import "slices"
+import (
+	"errors"
+	"slices"
+)
 
 // Future is the outcome of a branch that [Go] has started.
 type Future[T any] struct {
@@ -10,7 +13,7 @@ type Future[T any] struct {
 }
 
 // Go runs f as a branch of the workflow, and returns when f first waits. Branches take turns at their waits, so they
-// share variables without locks. The error of one branch stops no other.
+// share variables without locks. The error of one branch stops no other; [All] is for branches that fail together.
 //
 // When the workflow's function returns, the waits of its branches return [ErrCancelled]. So wait for each branch whose
 // work must be done.
@@ -37,7 +40,7 @@ func (f *Future[T]) Done() bool { return f.b.done }
 // Cancel makes the waits of the branch, and of those that it has started, return [ErrCancelled]. A call that has not
 // started is withdrawn, and a child is cancelled. A started call still returns its outcome, so use Wait to learn whether
 // the branch has acted.
-func (f *Future[T]) Cancel() { f.w.enter().cancelBranch(f.b) }
+func (f *Future[T]) Cancel() { f.w.enter().cancelBranches(f.b) }
 
 // First waits until one of the futures is done, and returns its index. The others continue.
 func First(w *Workflow, futures ...interface{ Done() bool }) (index int) {
@@ -47,4 +50,30 @@ func First(w *Workflow, futures ...interface{ Done() bool }) (index int) {
 		return index >= 0
 	})
 	return index
+}
+
+// All runs each function as a branch, as [Go] does, and waits until all have returned. The first error cancels the other
+// branches, as [Future.Cancel] does, so none of their calls can be approved any more. All returns that error, unless a
+// later one is [ErrUncertain].
+func All(w *Workflow, branches ...func() error) (failure error) {
+	x := w.enter()
+	var started []*branch
+	for _, f := range branches {
+		if failure != nil {
+			break
+		}
+
+		started = append(started, x.spawn(func(*branch) {
+			if err := f(); failure == nil || errors.Is(err, ErrUncertain) {
+				failure = err
+			}
+		}))
+	}
+
+	ended := func() bool { return !slices.ContainsFunc(started, func(b *branch) bool { return !b.done }) }
+	if x.await(func() bool { return failure != nil || ended() }); failure != nil {
+		w.enter().cancelBranches(started...)
+	}
+	x.await(ended)
+	return failure
 }

@@ -52,7 +52,7 @@ func (a Agent[S]) checkHandler(h Handler[S], earlier []Handler[S]) error {
 		case h.trigger != other.trigger:
 		case h.trigger == byConnect && sameRun:
 			return fmt.Errorf("the agent %s has two connect handlers for the run %s", a.name, h.topic.Run)
-		case h.trigger != byConnect && h.key == other.key:
+		case h.trigger != byConnect && h.key == other.key && (sameRun || h.trigger != bySchedule):
 			return fmt.Errorf("the agent %s has two handlers for %s", a.name, h.key)
 		case h.trigger == byTopic && !sameRun && record.FiltersOverlap(h.key, other.key):
 			return fmt.Errorf("the filters %s and %s of %s overlap, so they need the same run", other.key, h.key, a.name)
@@ -64,13 +64,13 @@ func (a Agent[S]) checkHandler(h Handler[S], earlier []Handler[S]) error {
 func (a Agent[S]) declareHandler(p *program, h Handler[S]) error {
 	switch h.trigger {
 	case byType:
-		p.Inputs[a.name] = append(p.Inputs[a.name], h.input)
+		p.hosted.Inputs[a.name] = append(p.hosted.Inputs[a.name], h.input)
 	case byTopic:
 		return p.subscribe(a.name, h.topic)
 	case bySchedule:
-		p.Schedules = append(p.Schedules, node.Schedule{Spec: h.key, Agent: a.name, Run: h.topic.Run})
+		p.hosted.Schedules = append(p.hosted.Schedules, node.Schedule{Spec: h.key, Agent: a.name, Run: h.topic.Run})
 	case byConnect:
-		p.Connects = append(p.Connects, wiring.Connect{Agent: a.name, Run: h.topic.Run})
+		p.hosted.Connects = append(p.hosted.Connects, wiring.Connect{Agent: a.name, Run: h.topic.Run})
 	}
 	return nil
 }
@@ -222,7 +222,9 @@ func (h hostedAgent[S]) find(s *Step, in *agent.Input, m *message) (found *Handl
 	case in.Type == typeConnected:
 		found = cmp.Or(h.connector(s.request.Run), h.connector(s.Name), h.connector(everyRun))
 	case in.Type == typeTick && json.Unmarshal(in.Data, &data) == nil:
-		found = h.handlerOf(bySchedule, data.Schedule)
+		found = cmp.Or(h.first(func(handler *Handler[S]) bool {
+			return handler.trigger == bySchedule && handler.key == data.Schedule && handler.topic.Run == s.Name
+		}), h.handlerOf(bySchedule, data.Schedule))
 	case in.Type == agent.TypeCallResult && json.Unmarshal(in.Data, &data) == nil:
 		found = h.handlerOf(byResult, data.Tool)
 	}

@@ -49,10 +49,7 @@ func (x *execution) cancel(e *entry) {
 func (x *execution) stop(err error, cancelChildren bool) {
 	x.stopped = cmp.Or(x.stopped, err)
 	if cancelChildren {
-		for _, ask := range x.timedOut {
-			x.ops = append(x.ops, &operation{opened: ask, branch: &branch{}})
-		}
-		x.timedOut = nil
+		x.ops, x.timedOut = append(x.ops, x.timedOut...), nil
 	}
 
 	for _, op := range slices.Clone(x.ops) {
@@ -69,21 +66,34 @@ func (x *execution) stop(err error, cancelChildren bool) {
 	}
 }
 
-// cancelBranch is stop for a branch and those that it has started.
-func (x *execution) cancelBranch(root *branch) {
+// cancelBranches is stop for some branches and those that they have started.
+func (x *execution) cancelBranches(roots ...*branch) {
 	err := newError(ErrCancelled, "the branch was cancelled")
 	var cancelled []*branch
 	for _, b := range x.branches {
-		if b.cancelled == nil && b.isWithin(root) {
+		if b.cancelled == nil && slices.ContainsFunc(roots, b.isWithin) {
 			b.cancelled, cancelled = err, append(cancelled, b)
 		}
 	}
 
+	if x.stopped != nil {
+		return
+	}
+
 	for _, op := range slices.Clone(x.ops) {
-		if x.stopped == nil && slices.Contains(cancelled, op.branch) {
+		if slices.Contains(cancelled, op.branch) {
 			x.withdraw(op, err)
 		}
 	}
+
+	x.timedOut = slices.DeleteFunc(x.timedOut, func(ask *operation) bool {
+		isCancelled := slices.ContainsFunc(roots, ask.branch.isWithin)
+		if isCancelled {
+			x.ops = append(x.ops, ask)
+			x.cancelChild(ask)
+		}
+		return isCancelled
+	})
 }
 
 // withdraw ends an operation. A call or a child of an earlier step may be acting, so its result decides.

@@ -16,21 +16,21 @@ func (t Tool[In, Out]) declare(p *program) error {
 	switch {
 	case t.f == nil:
 		return fmt.Errorf("the tool %s has no function; leave a NodeTool out of the App", t.name)
-	case p.Tools[t.name] != nil && !t.isFake:
+	case p.hosted.Tools[t.name] != nil && !t.isFake:
 		return fmt.Errorf("the tool %s is declared twice", t.name)
 	}
 
-	p.Tools[t.name] = hostedTool[In, Out]{t, p}
+	p.hosted.Tools[t.name] = hostedTool[In, Out]{t, p}
 	p.arguments[t.name] = func(args json.RawMessage) error {
 		_, err := decode[In](content{Data: args}, true)
 		return err
 	}
 
-	if t.approve && !slices.Contains(p.Approve, t.name) {
-		p.Approve = append(p.Approve, t.name)
+	if t.approve && !slices.Contains(p.hosted.Approve, t.name) {
+		p.hosted.Approve = append(p.hosted.Approve, t.name)
 	}
-	if t.idempotent && !slices.Contains(p.Idempotent, t.name) {
-		p.Idempotent = append(p.Idempotent, t.name)
+	if t.idempotent && !slices.Contains(p.hosted.Idempotent, t.name) {
+		p.hosted.Idempotent = append(p.hosted.Idempotent, t.name)
 	}
 	return checkTypes("the tool "+t.name, reflect.TypeFor[In](), reflect.TypeFor[Out]())
 }
@@ -51,7 +51,7 @@ func (h hostedTool[In, Out]) ListTools(context.Context) ([]agent.ToolInfo, error
 // Call implements agent.Tool.
 func (h hostedTool[In, Out]) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
 	// The app's own calls were checked when they were made. Their type may have gained a field since.
-	in, err := decode[In](content{Data: r.Args}, h.p.Agents[r.Agent] == nil)
+	in, err := decode[In](content{Data: r.Args}, h.p.hosted.Agents[r.Agent] == nil)
 	if err != nil {
 		return nil, &Failure{Text: "invalid arguments: " + err.Error()}
 	}

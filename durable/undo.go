@@ -126,7 +126,9 @@ func (x *execution) leftover() leftover {
 			left.Open = append(left.Open, op.opened)
 		}
 	}
-	left.Open = append(left.Open, x.timedOut...)
+	for _, ask := range x.timedOut {
+		left.Open = append(left.Open, ask.opened)
+	}
 	return left
 }
 

@@ -51,6 +51,9 @@ type unsentCount struct {
 
 // delay returns the time until runBatch has work, if nothing more is committed.
 func (r *unsentReporter) delay() time.Duration {
+	if sqlite.IsVirtual(r.store) { // an app's test reads the outbox in place of a relay
+		return sqlite.Forever
+	}
 	if len(r.counts) == 0 && r.scannedCommit == sqlite.KnownCommit(r.store) {
 		return r.store.Until(max(r.scanUS, r.idleUS))
 	}

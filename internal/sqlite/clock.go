@@ -30,6 +30,9 @@ func VirtualClocks() Clocks {
 	return Clocks{Boot: virtualBoot, Uptime: func() time.Duration { return time.Since(time.Unix(0, 0)) }}
 }
 
+// IsVirtual reports whether a store has VirtualClocks.
+func IsVirtual(s *Store) bool { return s.clock.Boot == virtualBoot }
+
 // ClockStatus tells whether a time service has synchronized the wall clock.
 type ClockStatus int
 

@@ -67,7 +67,7 @@ func (p *Poller) startScan() {
 //   - polls have found nothing for fallbackPolls intervals.
 func (p *Poller) Wait(ctx context.Context, wake <-chan struct{}, delay time.Duration) bool {
 	defer p.startScan()
-	if p.store.clock.Boot == virtualBoot {
+	if IsVirtual(p.store) {
 		return p.awaitCommit(ctx, wake, delay)
 	}
 
@@ -124,7 +124,7 @@ func (p *Poller) awaitCommit(ctx context.Context, wake <-chan struct{}, delay ti
 // RoutineDelay returns how long a loop waits for a periodic check or cleanup that is due after d. In virtual time that waits
 // for the next commit, because it would otherwise be most of the cost of a day.
 func RoutineDelay(s *Store, d time.Duration) time.Duration {
-	if s.clock.Boot == virtualBoot {
+	if IsVirtual(s) {
 		return Forever
 	}
 	return d

@@ -2,38 +2,55 @@ package scenariotest
 
 import "cmp"
 
+// withAll lists the scenarios whose gather is durable.All. In the others, it is durable.Go and Wait.
+var withAll = []string{
+	"calls: a failed branch withdraws an approval",
+	"gather: a started call finishes and is undone",
+	"gather: a stopped branch publishes in finally",
+	"gather: a workflow that recovers after an interruption fails all the same",
+	"gather: branches without undo finish their own cleanup",
+	"gather: no branch acts after an unhandled failure",
+	"gather: the branches stop if the workflow cannot recover",
+	"gather: the failing step makes its last call",
+	"gather: the undo waits for an interrupted child",
+	"strict: a branch cleans up after its call is withdrawn",
+	"strict: a branch's call is withdrawn even if it was started before the gather",
+	"strict: a child continues without approvals, and its undo can be approved",
+	"strict: a child is told of a failure once",
+	"strict: a failure withdraws no approval outside its gather",
+	"strict: a gather that is itself a branch fails with its first branch",
+	"strict: a withdrawal does not wait for another branch's function",
+	"strict: a withdrawal reaches a grandchild, and outlasts a restart",
+	"strict: nobody can approve a branch of a strict gather that has failed",
+}
+
 // exceptions lists the scenarios that Go does not pass, by reason. An entry is "FILE: NAME", and then "#" and the numbers
 // of the combinations if others pass.
 var exceptions = map[string][]string{
-	"the error of a branch stops no other, and withdraws no approval": {
-		"calls: a failed branch withdraws an approval",
-		"gather: a started call finishes and is undone",
-		"gather: a stopped branch publishes in finally",
-		"gather: a workflow that recovers after an interruption fails all the same",
+	"a cancelled branch makes no call, not even to clean up": {
 		"gather: branches without undo finish their own cleanup",
-		"gather: no branch acts after an unhandled failure",
-		"gather: the branches stop if the workflow cannot recover",
 		"gather: the failing step makes its last call",
-		"gather: the undo waits for an interrupted child",
+		"strict: a branch cleans up after its call is withdrawn",
+		"strict: a child continues without approvals, and its undo can be approved",
+	},
+	"All takes functions, and cancels no operation that has started before it": {
+		"strict: a branch's call is withdrawn even if it was started before the gather",
+		"strict: a failure withdraws no approval outside its gather #5",
+	},
+	"it has the operations with which the SDKs stop a gather": {
 		"journals/3: a failure in a gather",
 		"journals/3: the end of an interruption",
 		"journals/3: the interruption of a gather",
-		"strict: a branch cleans up after its call is withdrawn",
-		"strict: a branch's call is withdrawn even if it was started before the gather",
-		"strict: a child continues without approvals, and its undo can be approved",
-		"strict: a child is told of a failure once",
-		"strict: a failure withdraws no approval outside its gather",
-		"strict: a gather that is itself a branch fails with its first branch #1-2",
 		"strict: a withdrawal does not wait for another branch's function",
-		"strict: a withdrawal reaches a grandchild, and outlasts a restart",
-		"strict: nobody can approve a branch of a strict gather that has failed",
 	},
-	"there is no fail_fast: Cancel ends a branch, and the workflow may continue": {
+	"the workflow may continue after the error of All": {
+		"gather: a workflow that recovers after an interruption fails all the same",
 		"strict: fail_fast ends the workflow whatever surrounds it",
 		"strict: of the failing step's calls, fail_fast makes only those that nothing awaits",
 		"strict: the code around fail_fast can publish #3 6 9 12",
 	},
 	"Publish and Send work after a cancellation": {
+		"gather: a started call finishes and is undone",
 		"stop: nothing is sent after a call that outlasts the cancellation",
 		"stop: only a branch that has seen Cancelled publishes",
 		"strict: fail_fast waits for a started call, and undoes it",
@@ -43,8 +60,7 @@ var exceptions = map[string][]string{
 		"journal: an exception in run retries a step that has no input",
 		"workflow: an exception in run retries the step, and a Failure is recorded and retried #2",
 	},
-	"a payload is exact text or JSON, and is not converted": {
-		"scenarios: a device's numbers are read",
+	"a payload is exact text or JSON, and never a form": {
 		"scenarios: a handler gets a payload as the device wrote it",
 		"scenarios: only in a form is text a number",
 	},

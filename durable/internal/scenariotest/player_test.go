@@ -38,6 +38,8 @@ type player struct {
 	mayPause  bool
 	deep      string // the JSON for which "DEEP" stands
 
+	failsTogether bool // gather is durable.All
+
 	build   func(int, logFunc) durable.App
 	app     durable.App
 	n       *durabletest.Node

@@ -160,7 +160,7 @@ func readScenarios(path string) (all []scenario) {
 			}
 			all = append(all, scenario{file + ": " + m.key, i + 1, func(t *testing.T) string {
 				p := &player{pending: instructions, variables: object{}, parts: object{}, mayPause: !isScripted}
-				p.deep = deepList(m.key)
+				p.deep, p.failsTogether = deepList(m.key), slices.Contains(withAll, file+": "+m.key)
 				for name, value := range shared {
 					p.variables[name] = decode(value)
 				}

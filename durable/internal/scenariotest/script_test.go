@@ -191,9 +191,12 @@ func (s *scope) wait(name string, args list, options object) (any, error) {
 			return durable.Run(s.w, "fake", toolArgs{}, s.p.fake(text(args[0])))
 		})
 	case "gather":
+		if s.p.failsTogether {
+			return all(s.w, s.branches(args))
+		}
 		return gather(s.w, s.branches(args)...)
 	case "fail fast":
-		return failFast(s.w, s.branches(args))
+		return all(s.w, s.branches(args))
 	}
 	return nil, errUnknown
 }
@@ -205,36 +208,17 @@ func (s *scope) branches(statements list) (functions []func() (any, error)) {
 	return functions
 }
 
-// failFast cancels the other branches after the first failure.
-func failFast(w *workflow, branches []func() (any, error)) (any, error) {
-	var futures []*durable.Future[any]
-	for _, f := range branches {
-		futures = append(futures, durable.Go(w, f))
+// all cancels the other branches after the first failure.
+func all(w *workflow, branches []func() (any, error)) (any, error) {
+	results := make(list, len(branches))
+	var functions []func() error
+	for i, f := range branches {
+		functions = append(functions, func() (err error) {
+			results[i], err = f()
+			return err
+		})
 	}
-
-	results := make(list, len(futures))
-	for open := slices.Clone(futures); len(open) > 0; {
-		var waits []interface{ Done() bool }
-		for _, f := range open {
-			waits = append(waits, f)
-		}
-
-		i := durable.First(w, waits...)
-		result, err := open[i].Wait()
-		results[slices.Index(futures, open[i])], open = result, slices.Delete(open, i, i+1)
-		if err != nil {
-			for _, f := range open {
-				f.Cancel()
-			}
-			for _, f := range open {
-				if _, other := f.Wait(); errors.Is(other, durable.ErrUncertain) {
-					err = other
-				}
-			}
-			return nil, err
-		}
-	}
-	return results, nil
+	return results, durable.All(w, functions...)
 }
 
 // control evaluates the statements that stand for the language itself.

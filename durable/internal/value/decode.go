@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
-
-	"postrider/internal/rawjson"
 )
 
 // Decode reads JSON that the app has stored, in which any field may be missing.
@@ -165,12 +165,41 @@ func fromFormField(v any, t reflect.Type) any {
 		return items
 	case isText && text == "":
 		return nil
-	case kind == reflect.Bool && text == "on": // a check box
-		return true
-	case isText && rawjson.Valid([]byte(text)):
-		return json.RawMessage(text)
+	case isText:
+		if converted := FromText(text, t); converted != nil {
+			return converted
+		}
 	}
 	return v
+}
+
+var (
+	// deviceNumber matches a number with any plus sign and leading zeros, which JSON does not allow.
+	deviceNumber = regexp.MustCompile(`^(?:\+|(-))?0*(\d+(?:\.\d+)?(?:[eE][-+]?\d+)?)$`)
+
+	booleans = map[string]bool{
+		"true": true, "on": true, "yes": true, "1": true, "false": false, "off": false, "no": false, "0": false,
+	}
+)
+
+// FromText returns the JSON for a number or a boolean as devices and forms write it, such as +021.5 or ON. For a pointer,
+// an empty text is null. The result is nil for other texts and types.
+func FromText(text string, t reflect.Type) json.RawMessage {
+	text = strings.Trim(text, " \t\r\n\x00\ufeff")
+	switch kind := indirect(t).Kind(); {
+	case text == "" && t.Kind() == reflect.Pointer:
+		return []byte("null")
+	case decodesItself(indirect(t)):
+	case kind == reflect.Bool:
+		if b, known := booleans[strings.ToLower(text)]; known {
+			return strconv.AppendBool(nil, b)
+		}
+	case kind >= reflect.Int && kind <= reflect.Float64:
+		if m := deviceNumber.FindStringSubmatch(text); m != nil {
+			return []byte(m[1] + m[2])
+		}
+	}
+	return nil
 }
 
 // SetPayload gives a string or a byte slice an MQTT payload as it is. It returns false for any other type.

@@ -335,7 +335,7 @@ var onlyImporters = map[string][]string{
 	"net/http": { // mqtt: for websockets
 		"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint",
 		"internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt",
-		"internal/test/testkit", "internal/host/tool",
+		"internal/test/testkit", "internal/host/tool", "examples/go/assistant",
 	},
 	"github.com/cloudevents/sdk-go": nil, // an independent reader, for tests
 }
