@@ -42,6 +42,30 @@ func Release(t testing.TB) string {
 	return binary(t, releaseBuild)
 }
 
+// Program returns the binary of another main package of the module, such as ./examples/go/light, with the settings of
+// make build. It is built at most once per test process.
+func Program(t testing.TB, pkg string) string {
+	t.Helper()
+	if buildDir == "" {
+		t.Fatal("TestMain must call bintest.Main")
+	}
+
+	build, _ := programs.LoadOrStore(pkg, sync.OnceValues(func() (string, error) {
+		path := filepath.Join(buildDir, pkg, filepath.Base(pkg))
+		return path, runInModule("env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-trimpath",
+			"-tags=nethttpomithttp2", "-ldflags=-s -w", "-o", path, pkg)
+	}))
+
+	path, err := build.(func() (string, error))()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// programs has a function for each package, which builds it once.
+var programs sync.Map
+
 // Install provides the tools of the directory .ci/NAME, unless they are installed already.
 func Install(t testing.TB, name string) {
 	t.Helper()

@@ -20,11 +20,21 @@ func TestClientLosesAndRepeatsNothing(t *testing.T) {
 	inBothLanguages(t, testClient)
 }
 
+func TestClientAwaitsAGoWorkflow(t *testing.T) {
+	inBothLanguages(t, func(t *testing.T, p *project) {
+		check := p.either(`"failure", `, `"failure", code: `)
+		p.edit("client", check+"402", check+`"402"`) // in Go, a code is text
+		testClientOf(t, p, newProject(t, golang))
+	})
+}
+
+func testClient(t *testing.T, p *project) { testClientOf(t, p, p) }
+
 // A proxy drops the first response to every request. For some runs, it also has the node killed at that moment.
-func testClient(t *testing.T, p *project) {
+func testClientOf(t *testing.T, p, app *project) {
 	const inputToken = "the-input-token-of-the-tests"
-	p.write("input-token", inputToken)
-	n := p.serve("--app", p.program("client"), "--token-file", "input-token", "--share-results", "job")
+	app.write("input-token", inputToken)
+	n := app.serve(app.hosting("client", "--token-file", "input-token", "--share-results", "job")...)
 
 	var seen sync.Map
 	kill := make(chan struct{})

@@ -11,7 +11,7 @@ import (
 )
 
 // Each attempt of a function has its own result: "result:STATEMENT:PID:RANDOM". It logs "request" and "return" with
-// that result as the key. The result is recorded if the node sends it to a later step.
+// that result as the key. The result is recorded if the node sends it to a later step, or a Go workflow has seen it.
 var functionResult = regexp.MustCompile(`result:[\w-]+:\d+:[\w-]+"`)
 
 // functions returns a function, alone or with a timeout, or several in a gather or a race.
@@ -51,6 +51,12 @@ func (tr *trial) killResidentTwice() {
 			return // the judge reports the run
 		}
 
+		if tr.isGo() { // whose functions run in the node
+			tr.kill()
+			tr.start()
+			continue
+		}
+
 		var pid int
 		_, err := fmt.Sscan(strings.Split(witness.history().with("request")[0].key, ":")[2], &pid)
 		must(tr.t, err)
@@ -62,8 +68,8 @@ func (tr *trial) killResidentTwice() {
 // recordedResults returns the results that the node has committed so far, including those that a restore has lost.
 func (tr *trial) recordedResults() map[string]bool {
 	results := map[string]bool{}
-	for request := range strings.Lines(tr.read("requests-1") + tr.read("requests-2")) {
-		if strings.Contains(request, residentMember) {
+	for request := range strings.Lines(tr.read("requests-1") + tr.read("requests-2") + tr.read("seen")) {
+		if strings.Contains(request, residentMember) || tr.isGo() {
 			for _, result := range functionResult.FindAllString(request, -1) {
 				results[strings.TrimSuffix(result, `"`)] = true
 			}

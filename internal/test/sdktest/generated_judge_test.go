@@ -209,8 +209,8 @@ func (v *verdict) checkCancellation(s *statement) {
 		}
 	}
 
-	// Without an undo, a message may be the workflow's way to clean up.
-	if stopped && (s.Kind == "call" || hasUndo) && late.of(s.ID).has("begin", "act") {
+	// Without an undo, a message may be the workflow's way to clean up. In Go, it always may.
+	if stopped && (s.Kind == "call" || hasUndo && !v.project.isGo()) && late.of(s.ID).has("begin", "act") {
 		v.errorf("%s has acted after its run was cancelled", s.ID)
 	}
 }
@@ -249,6 +249,9 @@ func (v *verdict) excuse(undo *statement) string {
 
 	unaware := !slices.ContainsFunc(v.outcomes[s.ID], func(outcome string) bool { return outcome != "error" || s.UndoFirst })
 	mayGiveUp := s.Tool != "idempotent" || s.Time != "" || w.owner != nil || v.log.has("cancel", "restore")
+	if v.project.isGo() && (v.has(w, "gather") || v.has(w, "all")) {
+		mayGiveUp = true // a failure cancels the other branches, which ends the retries of their calls
+	}
 
 	switch {
 	case v.log.of(w.ID).has("force"):

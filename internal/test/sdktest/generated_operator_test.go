@@ -198,7 +198,7 @@ func (tr *trial) decideUncertain(e *execution, s *statement, path string) {
 func (tr *trial) attend(r run) {
 	e := tr.execution(r.Run)
 	undoFailed := strings.Contains(r.LastError, "the compensation")
-	bug := fmt.Sprintf("Error at generated%s:%d", tr.extension, tr.line("generated", "planned bug"))
+	bug := fmt.Sprintf("generated%s:%d", tr.extension, tr.line("generated", "planned bug"))
 	broken := strings.Contains(r.LastError, bug) || tr.mismatching && strings.Contains(r.LastError, "journal")
 
 	switch {

@@ -18,13 +18,20 @@ const programsPerRound = 20
 // Random workflows share a node, while an operator decides their calls and cancels some of them. Each round adds one fault
 // of the node. POSTRIDER_TEST_SEED selects the first seed, and POSTRIDER_TEST_SEEDS their number. A seed fixes the
 // programs and the faults, but not the interleaving. At the end, each step must have the same effects without the cache.
+//
+// A Go program is restarted where an SDK's app is reloaded, and replay --all takes the place of the reload's check.
 func TestGeneratedWorkflows(t *testing.T) {
 	t.Parallel()
 	first := setting(t, "POSTRIDER_TEST_SEED", "1")
 	for i := range setting(t, "POSTRIDER_TEST_SEEDS", "1") {
 		for _, strict := range []bool{false, true} {
 			t.Run(fmt.Sprintf("seed=%d,strict=%t", first+i, strict), func(t *testing.T) {
-				inBothLanguages(t, func(t *testing.T, p *project) {
+				inLanguages := inBothLanguages
+				if strict { // as every Go app is
+					inLanguages = inAllLanguages
+				}
+
+				inLanguages(t, func(t *testing.T, p *project) {
 					testGeneratedWorkflows(t, p, first+i, strict)
 				})
 			})
@@ -47,7 +54,7 @@ var generatedFaults = []struct {
 // The workflows of the strict app are also concurrent, and only they have functions.
 func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
 	p.write("strict", fmt.Sprint(strict))
-	n := p.newNode("serve", "--no-relay", "--app", p.program("generated"), "--agent-procs", "2", "--tool-timeout", "10m")
+	n := p.newNode(p.hosting("generated", "serve", "--no-relay", "--agent-procs", "2", "--tool-timeout", "10m")...)
 	n.env = []string{"PROBE=record"}
 	n.start()
 	counts := map[string]int{}
@@ -77,7 +84,9 @@ func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
 	}
 
 	n.stop(syscall.SIGTERM)
-	compareCacheModes(p, seed, strict)
+	if !p.isGo() {
+		compareCacheModes(p, seed, strict)
+	}
 }
 
 // trial is one round: some programs, their operator and a fault.
@@ -176,7 +185,17 @@ func (tr *trial) killTwice() {
 }
 
 func (tr *trial) reload(code int, flags ...string) string {
-	return tr.cli(code, append([]string{"reload", "--db", tr.db()}, flags...)...)
+	if !tr.isGo() {
+		return tr.node.reload(code, flags...)
+	}
+	if code != 0 {
+		return tr.cli(code, "replay", "--all", "--db", tr.db())
+	}
+
+	tr.stop(syscall.SIGTERM)
+	tr.noteInAll("kill") // the calls that wait for the operator are interrupted
+	tr.start()
+	return ""
 }
 
 func (tr *trial) reloadCompatibleCode() {
@@ -196,7 +215,11 @@ func (tr *trial) attemptEdit() (cancel func()) {
 	tr.proceed()
 	tr.write("version", "2")
 	tr.noteInAll("edit")
-	wantText(tr.t, "the refusal", tr.reload(1), "cannot continue run "+tr.name, "generated"+tr.extension+":")
+	refusal := "cannot continue run " + tr.name
+	if tr.isGo() {
+		refusal = witness.ID
+	}
+	wantText(tr.t, "the refusal", tr.reload(1), refusal, "generated"+tr.extension+":")
 	return func() { tr.cancel(witness.statement, false) }
 }
 

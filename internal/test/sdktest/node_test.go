@@ -48,7 +48,7 @@ type node struct {
 func (p *project) dev(app string, flags ...string) *node {
 	p.t.Helper()
 	broker := mqtttest.Port(p.t)
-	n := p.newNode(append([]string{"dev", "--app", p.program(app), "--mqtt", broker}, flags...)...)
+	n := p.newNode(append(p.hosting(app, "dev", "--mqtt", broker), flags...)...)
 	n.broker, n.env = broker, []string{cacheSetting + "=16"}
 	n.start()
 	return n
@@ -126,6 +126,12 @@ func (n *node) stop(signal os.Signal) {
 		_ = n.cmd.Process.Signal(signal) // fails if it has ended
 		testkit.Receive(n.t, "the node's exit", n.exited)
 	}
+}
+
+func (n *node) restart() {
+	n.t.Helper()
+	n.stop(syscall.SIGTERM)
+	n.start()
 }
 
 // request sends a GET, or a POST if there is a body.

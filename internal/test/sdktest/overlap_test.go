@@ -17,7 +17,7 @@ import (
 
 func (p *project) serveOverlap(flags ...string) *node {
 	p.t.Helper()
-	return p.serve(append(flags, "--app", p.program("overlap"))...)
+	return p.serve(p.hosting("overlap", flags...)...)
 }
 
 // openGate lets a function of the app overlap return. The name "all" stands for every function.
@@ -128,7 +128,7 @@ func (n *node) wantOutput(name, text string) {
 }
 
 func TestFunctionsAreInterrupted(t *testing.T) {
-	inBothLanguages(t, func(_ *testing.T, p *project) {
+	inAllLanguages(t, func(_ *testing.T, p *project) {
 		n := p.serveOverlap()
 		n.send("timed", "timed", "start", nil)
 		n.awaitLogged("interrupt timed")
@@ -186,6 +186,7 @@ var functionFaults = []struct {
 	inject func(*node)
 }{
 	{"killed node", 1, 2, func(n *node) { n.stop(syscall.SIGKILL); n.start() }},
+	{"stopped node", 1, 2, (*node).restart},
 	{"killed process", 1, 2, func(n *node) { n.killProcess(n.residentProcess()) }},
 	{"reload", 1, 2, func(n *node) { n.write("version", "2"); n.reload(0) }},
 	{"restore", 1, 2, func(n *node) { n.direct("backup restore") }},
@@ -210,7 +211,12 @@ func TestFunctionsStartAgainOnlyWithoutARecordedResult(t *testing.T) {
 	t.Parallel()
 	for _, fault := range functionFaults {
 		t.Run(fault.name, func(t *testing.T) {
-			inBothLanguages(t, func(t *testing.T, p *project) {
+			inLanguages := inAllLanguages
+			if fault.name == "killed process" || strings.HasSuffix(fault.name, "reload") { // Go has neither
+				inLanguages = inBothLanguages
+			}
+
+			inLanguages(t, func(t *testing.T, p *project) {
 				n := p.serveOverlap()
 				n.startChain("r")
 				fault.inject(n)
@@ -227,7 +233,7 @@ func TestFunctionsStartAgainOnlyWithoutARecordedResult(t *testing.T) {
 }
 
 func TestFunctionsInFlightAtABackupMakeTheNextCallUncertain(t *testing.T) {
-	inBothLanguages(t, func(t *testing.T, p *project) {
+	inAllLanguages(t, func(t *testing.T, p *project) {
 		n, names := p.serveOverlap(), []string{"quiet", "ignores", "listens"}
 		for _, name := range names {
 			n.send("order", name, "start", name == "listens")

@@ -51,6 +51,9 @@ var (
 	python     = language{"python", ".py", findInterpreter("python3", "-c", "import sys; print(sys.executable)")}
 	javascript = language{"javascript", ".mjs", findInterpreter("node", "-p", "process.execPath")}
 	languages  = []language{python, javascript}
+
+	// golang has no interpreter, because its apps are compiled into the node's binary.
+	golang = language{name: "go", extension: ".go"}
 )
 
 // findInterpreter asks an interpreter for its path, because the shim of a version manager can take longer than a start.
@@ -67,6 +70,23 @@ func findInterpreter(name string, args ...string) func() (string, error) {
 // inBothLanguages runs a test in parallel, with a new project for each language.
 func inBothLanguages(t *testing.T, test func(*testing.T, *project)) {
 	currentStack().inBothLanguages(t, test)
+}
+
+// inAllLanguages also runs the test with a Go program.
+func inAllLanguages(t *testing.T, test func(*testing.T, *project)) {
+	inBothLanguages(t, test)
+	t.Run(golang.name, func(t *testing.T) {
+		t.Parallel()
+		test(t, newProject(t, golang))
+	})
+}
+
+// goProgram returns the binary of testdata/sdk/go. TEST_GO_PROGRAM can name another build, such as one with -race.
+func goProgram(t testing.TB) string {
+	if prebuilt := os.Getenv("TEST_GO_PROGRAM"); prebuilt != "" {
+		return prebuilt
+	}
+	return bintest.Program(t, "./testdata/sdk/go")
 }
 
 // stack selects the versions of a project's parts.
@@ -108,7 +128,23 @@ func (s stack) newProject(t testing.TB, l language) *project {
 	must(t, os.Symlink(s.sdk, filepath.Join(root, "sdk"))) // for relative imports
 	must(t, os.Symlink(filepath.Join(repository, ".ci"), filepath.Join(root, ".ci")))
 	p.write("version", "1")
+
+	if p.isGo() {
+		p.binary = goProgram
+	}
 	return p
+}
+
+func (p *project) isGo() bool { return p.name == golang.name }
+
+// hosting returns arguments for a node with one of the project's apps. A Go program finds the name in a file.
+func (p *project) hosting(app string, args ...string) []string {
+	p.t.Helper()
+	if p.isGo() {
+		p.write("app", app)
+		return args
+	}
+	return append(slices.Clip(args), "--app", p.program(app))
 }
 
 // program returns the shell command that starts one of the project's programs.

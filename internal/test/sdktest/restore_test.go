@@ -12,13 +12,14 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// These rules are the node's, and both SDKs write the same journal, so one language is enough.
+// These rules are the node's, and both SDKs write the same journal, so one of them is enough.
+var restoredLanguages = []language{python, golang}
 
 // startRestored starts run r of a workflow of the app restored.
-func startRestored(t *testing.T, agent string, flags ...string) *node {
+func startRestored(t *testing.T, l language, agent string, flags ...string) *node {
 	t.Parallel()
-	p := newProject(t, python)
-	n := p.serve(append(flags, "--app", p.program("restored"))...)
+	p := newProject(t, l)
+	n := p.serve(p.hosting("restored", flags...)...)
 	n.send(agent, "r", "start", nil)
 	n.settle()
 	return n
@@ -94,18 +95,20 @@ func TestRestoredWorkflowRepeatsNoAction(t *testing.T) {
 		{"order", "backup restore restart pay cancel", "pay unpay", 0},
 		{"order", "backup restore new:start new:pay new:cancel", "pay unpay", 0},
 	} {
-		t.Run(c.agent+" "+c.actions, func(t *testing.T) {
-			n := startRestored(t, c.agent)
-			n.direct(c.actions)
-			if c.agent == "valve" { // settle does not wait for the node to give up an uncertain call
-				testkit.Eventually(t, "the run fails", func() bool { return n.run("r").Status == "failed" })
-			}
+		for _, l := range restoredLanguages {
+			t.Run(l.name+" "+c.agent+" "+c.actions, func(t *testing.T) {
+				n := startRestored(t, l, c.agent)
+				n.direct(c.actions)
+				if c.agent == "valve" { // settle does not wait for the node to give up an uncertain call
+					testkit.Eventually(t, "the run fails", func() bool { return n.run("r").Status == "failed" })
+				}
 
-			n.wantLog(0, strings.Fields(c.log)...)
-			if calls := n.calls("uncertain"); len(calls) != c.uncertain {
-				t.Fatalf("uncertain calls: %+v, want %d", calls, c.uncertain)
-			}
-		})
+				n.wantLog(0, strings.Fields(c.log)...)
+				if calls := n.calls("uncertain"); len(calls) != c.uncertain {
+					t.Fatalf("uncertain calls: %+v, want %d", calls, c.uncertain)
+				}
+			})
+		}
 	}
 }
 
@@ -116,16 +119,22 @@ func TestUnattendedWorkflowCleansUpAndIsReported(t *testing.T) {
 		"open spin":             "a workflow was aborted",
 		"open pay break cancel": "an undo did not succeed",
 	} {
-		t.Run(actions, func(t *testing.T) {
-			n := startRestored(t, "valve", "--max-continue", "3", "--max-attempts", "1")
-			n.direct(actions)
-			n.wantStatus("r", "failed")
-			n.wantLog(len(n.log())-1, "unopen")
+		for _, l := range restoredLanguages {
+			if l.name == golang.name && actions == "open crash" {
+				continue // this ends the node; see TestGoWorkflowThatCrashesTheNodeIsGivenUp
+			}
 
-			testkit.Eventually(t, "the log and the health check have the cause", func() bool {
-				_, body, _ := testkit.Fetch(t.Context(), "http://"+n.addr+"/readyz")
-				return strings.Contains(string(body), cause) && len(n.logLines(cause)) > 0
+			t.Run(l.name+" "+actions, func(t *testing.T) {
+				n := startRestored(t, l, "valve", "--max-continue", "3", "--max-attempts", "1")
+				n.direct(actions)
+				n.wantStatus("r", "failed")
+				n.wantLog(len(n.log())-1, "unopen")
+
+				testkit.Eventually(t, "the log and the health check have the cause", func() bool {
+					_, body, _ := testkit.Fetch(t.Context(), "http://"+n.addr+"/readyz")
+					return strings.Contains(string(body), cause) && len(n.logLines(cause)) > 0
+				})
 			})
-		})
+		}
 	}
 }

@@ -51,7 +51,7 @@ func wantListed(t *testing.T, report rewind, want ...string) {
 
 // Only the rewind's list of performed calls tells the operator what to correct.
 func TestRewindNeitherRunsNorReversesUndo(t *testing.T) {
-	inBothLanguages(t, func(t *testing.T, p *project) {
+	inAllLanguages(t, func(t *testing.T, p *project) {
 		n := p.dev("shop")
 		n.startOrder("order", "o1")
 		p.wantLog(gathered, "reserve o1", "charge o1")
