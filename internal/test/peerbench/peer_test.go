@@ -52,7 +52,7 @@ func BenchmarkReportPeer(b *testing.B) {
 	}
 }
 
-// peer is a DBOS application with one workflow.
+// peer is a DBOS application with the workflows of both benchmarks.
 type peer struct {
 	b     *testing.B
 	db    *sql.DB
@@ -70,6 +70,7 @@ func startPeer(b *testing.B) *peer {
 	ctx, err := dbos.NewContext(context.WithoutCancel(b.Context()), cfg)
 	benchtest.Must(b, err)
 	dbos.RegisterWorkflow(ctx, count)
+	dbos.RegisterWorkflow(ctx, addTenInDBOS)
 	benchtest.Must(b, dbos.Launch(ctx))
 	b.Cleanup(func() { benchtest.Must(b, dbos.Shutdown(ctx, testkit.Timeout)) })
 	return &peer{b: b, db: db, ctx: ctx}
@@ -123,12 +124,17 @@ func (p *peer) rate(workflows, steps int) float64 {
 	took := time.Since(begin)
 
 	p.steps += steps
+	p.checkStored(p.steps, stateSize)
+	return float64(steps) / took.Seconds()
+}
+
+// checkStored checks the number of stored results that have at least a size, and that the only connection syncs each commit.
+func (p *peer) checkStored(steps, size int) {
 	var stored, synchronous int
 	var journal string
 	benchtest.Must(p.b, p.db.QueryRowContext(p.b.Context(), `SELECT (SELECT count(*) FROM operation_outputs WHERE length(output) >= ?), synchronous, journal_mode
-		FROM pragma_synchronous, pragma_journal_mode`, stateSize).Scan(&stored, &synchronous, &journal))
-	if stored != p.steps || synchronous != 2 || journal != "wal" {
-		p.b.Fatalf("DBOS stored %d of %d steps with synchronous=%d and journal_mode=%s, want 2 (FULL) and wal", stored, p.steps, synchronous, journal)
+		FROM pragma_synchronous, pragma_journal_mode`, size).Scan(&stored, &synchronous, &journal))
+	if stored != steps || synchronous != 2 || journal != "wal" {
+		p.b.Fatalf("DBOS stored %d of %d steps with synchronous=%d and journal_mode=%s, want 2 (FULL) and wal", stored, steps, synchronous, journal)
 	}
-	return float64(steps) / took.Seconds()
 }

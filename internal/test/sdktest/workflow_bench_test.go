@@ -178,7 +178,7 @@ func startWaiting(b *testing.B, workflows int, kind string, nodes ...*node) {
 		db := released.Open(b, n.db())
 		defer db.Close()
 		testkit.EventuallyEvery(b, 200*time.Millisecond, "all workflows wait", func() bool {
-			return len(db.Column(`SELECT id FROM run WHERE status != 'idle' LIMIT 1`)) == 0
+			return len(db.Column(`SELECT id FROM run WHERE status NOT IN ('idle', 'waiting', 'done') LIMIT 1`)) == 0
 		})
 	}
 }
