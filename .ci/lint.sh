@@ -46,6 +46,7 @@ lint_go() {
 		run go -C $module vet -tags "$ALL_TAGS" ./...
 		run go -C $module run $GOLANGCI run ./...
 	done
+	run go vet ./testdata/sdk/go # ./... leaves out testdata
 }
 
 lint_python() {

@@ -16,13 +16,14 @@ CORE='executor|outbox|relay|fold|node|internal/(sqlite|mqtt|postgres|record|back
 RULES="\
 site          ^(docs|packaging/site|\.ci/site)/|^[A-Z]+\.md$
 recipes       ^(examples|sdk|internal/cli/starter)/
-guides        ^(docs|examples|sdk|internal/(cli|test/e2e))/|^README\.md$
+guides        ^(docs|examples|sdk|durable|internal/(cli|test/e2e))/|^README\.md$
 mcp           ^(internal/host/tool|testdata/mcp|\.ci/mcp)/
 browser       ^(internal/(web|ops)|packaging/site)/
 schemathesis  ^(internal/(web|ops)|testdata/openapi|\.ci/api)/|^internal/test/e2e/openapi_
 faults        ^($CORE|internal/(cli|host))/|^schema\.sql$|^go\.(mod|sum)$
 faults        ^internal/test/(e2e|compat|released|bintest|mqtttest|pgtest)/|^testdata/(gateway|compat|consumer)/
 faults        ^examples/|^docs/(.*/)?(postgres|upgrading|brokers)
+sdk-binary    ^(durable|internal/builtin)/
 sdk-binary    ^(sdk|testdata/sdk|internal/(host/(app|kind|tool)|replay|test/sdktest))/|^docs/unattended\.md$
 frameworks    ^sdk/.*(adapters/|/(ai|pydantic_ai|openai_agents)\.)|^(testdata|\.ci)/frameworks/
 frameworks    ^internal/test/sdktest/framework_|^docs/(frameworks|streaming)\.md$

@@ -7,12 +7,12 @@ STAGES="\
 demo          quick    first  the README's demo
 test          quick    first  the README's test command
 lint          quick    first  the linters and type checkers, on all code
-race          quick    first  the race detector on the executor, the relay, the node and SQLite
+race          quick    first  the race detector on the executor, the relay, the node, SQLite and the Go API
 sdk           quick    left   the SDKs' own tests, their scenarios on the binary, and their pinned APIs and journals
 contract      quick    right  the contract suite and one kill test, on Mosquitto
 full-size     full     first  make test with the full number of cases, on the disk
 race-rest     full     first  the race detector on the other packages
-sdk-binary    full     left   the other tests of the SDKs on the binary
+sdk-binary    full     left   the other tests of the SDKs on the binary, and those of Go programs
 faults        full     left   kill loops, failing disks, power cuts, PostgreSQL and the released binaries; needs root
 frameworks    full     right  the adapters with the real agent frameworks
 sdk-released  full     right  the apps, clients and projects of every release, also with frameworks
@@ -80,11 +80,11 @@ stage_full_size() {
 }
 
 stage_race() {
-	run make race 'PACKAGES=./executor/... ./relay ./internal/sqlite ./node'
+	run make race 'PACKAGES=./executor/... ./relay ./internal/sqlite ./node ./durable ./durable/durabletest'
 }
 
 stage_race_rest() {
-	local quick='executor(/.*)?|relay|internal/sqlite|node' packages
+	local quick='executor(/.*)?|relay|internal/sqlite|node|durable(/durabletest)?' packages
 
 	# The race detector has nothing to find in pure parsers, in checks of the repository, or in tests that only run a binary.
 	local sequential='agent|packaging|internal/(glob|rawjson|record.*|schedule|secret|units|test/(compat|e2e|repotest))'

@@ -172,6 +172,8 @@ func TestCISelectsStagesByChangedPaths(t *testing.T) {
 		"add sdk/python/a.py": "sdk-binary sdk-released interpreters recipes guides",
 		"add sdk/python/postrider/_adapters/a.txt": "sdk-binary frameworks sdk-released recipes guides",
 		"add executor/a.go":                        "full-size race-rest faults",
+		"add durable/a.go":                         "full-size race-rest sdk-binary guides",
+		"add testdata/sdk/go/a.go":                 "full-size race-rest sdk-binary",
 		"add internal/web/a.js":                    "schemathesis browser",
 		"add 'docs/a é.md'; add README.md":         "site guides",
 		"add examples/mosquitto/acl":               "faults recipes guides",
