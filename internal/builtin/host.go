@@ -93,7 +93,7 @@ func (a App) newChecker(o node.Options) checker {
 	}
 	target := func(u *replay.Unfinished) replay.Target {
 		if a.Agents[u.Step.Agent] == nil {
-			return replay.Target{Missing: u.Orphaned("go")}
+			return replay.Target{Missing: replay.OrphanedInGo(u)}
 		}
 		return a.Target(u.Step.Agent, hasTool)
 	}

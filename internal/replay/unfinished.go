@@ -50,8 +50,9 @@ type Unfinished struct {
 	Step      agent.Step // the request for a check; its State is nil if that is damaged
 	Revision  string     // see Runs.Revision
 	LastError string
+	Orphaned  bool // it has work left, but the node no longer hosts its agent, which was a process
 
-	formerKind string // of its agent, if the node neither hosts nor routes that
+	formerKind string // of its agent, if it has work left and the node neither hosts nor routes that agent
 
 	paused  bool
 	pending []agent.Input
@@ -178,13 +179,15 @@ func (r *Runs) Read(ctx context.Context, id int64) (*Unfinished, error) {
 		return nil, fmt.Errorf("read run %d: %w", id, err)
 	}
 
+	if len(u.pending)+len(u.calls) == 0 && !journal.Is(u.Step.State) {
+		u.formerKind = ""
+	}
+	u.Orphaned = u.formerKind == "exec"
 	return u, nil
 }
 
-// Orphaned reports whether the run has work left, but the node no longer hosts its agent, which was of the given kind.
-func (u *Unfinished) Orphaned(kind string) bool {
-	return u.formerKind == kind && (len(u.pending)+len(u.calls) > 0 || journal.Is(u.Step.State))
-}
+// OrphanedInGo is Unfinished.Orphaned for an agent that was Go code.
+func OrphanedInGo(u *Unfinished) bool { return u.formerKind == "go" }
 
 // readWork reads a run's unfinished calls, and its pending inputs unless it is a workflow, which accepts any type.
 func (r *Runs) readWork(ctx context.Context, tx *sqlite.Snapshot, u *Unfinished) error {

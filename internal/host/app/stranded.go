@@ -75,5 +75,5 @@ func (s *Set) runningCode(u *replay.Unfinished) replay.Target {
 	if b := &s.o.Builtin; b.HasAgent(u.Step.Agent) {
 		return b.Target(u.Step.Agent, func(tool string) bool { return s.hasTool(tool, nil) })
 	}
-	return replay.Target{Missing: u.Orphaned("exec") || s.o.Builtin.Agents != nil && u.Orphaned("go")}
+	return replay.Target{Missing: u.Orphaned || s.o.Builtin.Agents != nil && replay.OrphanedInGo(u)}
 }

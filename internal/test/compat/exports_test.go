@@ -35,9 +35,26 @@ func TestNewExportsHaveAUsersNeed(t *testing.T) {
 	last := releases[len(releases)-1]
 	pinnedAPI := strings.Split(strings.TrimSpace(last.Read(t, "api.txt")), "\n")
 
-	if problems := checkExports(t, sourceDir(t), last, pinnedAPI, newExports); len(problems) > 0 {
+	if problems := checkExports(t, sourceDir(t), last, pinnedAPI, expand(newExports, durableExports)); len(problems) > 0 {
 		t.Errorf("\n%s\n\n%s", strings.Join(problems, "\n"), exportAdvice)
 	}
+}
+
+// expand gives each name its own entry. A key may list the members of a type or a package, as in "box.Box: Open Close".
+func expand(lists ...map[string]string) map[string]string {
+	needs := map[string]string{}
+	for _, list := range lists {
+		for key, need := range list {
+			owner, members, isList := strings.Cut(key, ": ")
+			if !isList {
+				needs[key] = need
+			}
+			for member := range strings.FieldsSeq(members) {
+				needs[owner+"."+member] = need
+			}
+		}
+	}
+	return needs
 }
 
 // checkExports describes each difference between needs and the names that the module in dir has added to a release.
@@ -79,7 +96,7 @@ func publicPackages(t *testing.T, dir string) (names []string) {
 }
 
 // nameDecoration matches a type's parameters, and the punctuation of a method's receiver.
-var nameDecoration = regexp.MustCompile(`\[.*?\]|[(*)]`)
+var nameDecoration = regexp.MustCompile(`\[([^][]|\[[^][]*\])*\]|[(*)]`)
 
 // exportedNames returns the packages and the names in the lines of exportedAPI, such as "package fold" and
 // "fold.Fold.Apply". TestPinGoAPI compares the types, including the methods of each interface.

@@ -82,9 +82,8 @@ var arrows = map[string][]string{
 		"agent", "durable", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
 		"internal/record/journal", "internal/setup", "internal/sqlite", "internal/wiring", "node",
 	},
-	"durable/internal/device":       {"agent", "durable/internal/value", "internal/record", "internal/record/ingress"},
-	"durable/internal/scenariotest": {},
-	"durable/internal/value":        {},
+	"durable/internal/device": {"agent", "durable/internal/value", "internal/record", "internal/record/ingress"},
+	"durable/internal/value":  {},
 	"executor": {
 		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
