@@ -153,7 +153,7 @@ func TestModelCallsABuiltInTool(t *testing.T) {
 
 	p.want(0, `send helper h --data {"text":"Pay."}`)
 	p.await("runs show h", "It is paid")
-	match(t, string(model.Requests()[1].Body), "Charges the card", "paid at none")
+	match(t, model.Requests()[1].Body, "Charges the card", "paid at none")
 }
 
 func TestNewBinaryReportsTheRunsThatItStrands(t *testing.T) {
