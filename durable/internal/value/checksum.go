@@ -34,10 +34,7 @@ func appendCanonical(b []byte, v reflect.Value) []byte {
 	case kind == reflect.Interface:
 		return appendCanonical(b, v.Elem())
 	case isOpaque(v.Type()):
-		if v.CanAddr() {
-			v = v.Addr()
-		}
-		encoded, _ := marshal(v.Interface()) // Encode has accepted it
+		encoded, _ := marshal(pointerTo(v)) // Encode has accepted it
 		return appendCanonical(b, reflect.ValueOf(parse(encoded)))
 	case kind == reflect.Pointer:
 		return appendCanonical(b, v.Elem())

@@ -38,6 +38,10 @@ func DecodeNew(data []byte, to any) error {
 	v := parse(data)
 	if v == nil && t.Kind() == reflect.Struct && !decodesItself(t) {
 		v = map[string]any{}
+	} else if v == nil && encodesItself(t) {
+		if encoded, _ := marshal(to); string(encoded) == "null" { // an optional value
+			return nil
+		}
 	}
 	return checkPresent(v, t, "")
 }

@@ -30,7 +30,15 @@ func Encode(v any) (json.RawMessage, error) {
 	if err := Check(reflect.TypeOf(v)); err != nil {
 		return nil, err
 	}
-	return marshal(v)
+	return marshal(pointerTo(reflect.ValueOf(v)))
+}
+
+// pointerTo returns a pointer to a copy of v. Without an address, encoding/json ignores a MarshalJSON with a pointer
+// receiver, and writes a big.Int as {}.
+func pointerTo(v reflect.Value) any {
+	p := reflect.New(v.Type())
+	p.Elem().Set(v)
+	return p.Interface()
 }
 
 // MustEncode returns the JSON of a value that the runtime has built.

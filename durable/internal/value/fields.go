@@ -56,7 +56,7 @@ func collectFields(t reflect.Type, outer []reflect.Type) (fields []field) {
 				inner.index, inner.optional = slices.Concat(f.Index, inner.index), inner.optional || isPointer
 				fields = append(fields, inner)
 			}
-		case f.IsExported():
+		case f.IsExported() || isEmbeddedStruct(f):
 			optional := isPointer || slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero")
 			fields = append(fields, field{cmp.Or(name, f.Name), f.Index, f.Type, optional, slices.Contains(options, "string")})
 		}
@@ -106,6 +106,9 @@ func check(t reflect.Type, seen map[reflect.Type]bool) error {
 
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		if t.Kind() == reflect.Map && needsAddress(t.Elem()) {
+			return fmt.Errorf("the values of %s must be pointers, or JSON would not use the method that encodes them", t)
+		}
 		return check(t.Elem(), seen)
 	case reflect.Struct:
 		return checkFields(t, seen)
@@ -120,11 +123,28 @@ func check(t reflect.Type, seen map[reflect.Type]bool) error {
 	return fmt.Errorf("a value of the type %s cannot be stored as JSON", t)
 }
 
+// needsAddress reports whether a part of the type's values is encoded by a method with a pointer receiver.
+func needsAddress(t reflect.Type) bool {
+	switch {
+	case encodesItself(t):
+		return !t.Implements(reflect.TypeFor[json.Marshaler]()) && !t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	case t.Kind() == reflect.Array:
+		return needsAddress(t.Elem())
+	case t.Kind() == reflect.Struct:
+		for f := range t.Fields() {
+			if f.Tag.Get("json") != "-" && needsAddress(f.Type) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func checkFields(t reflect.Type, seen map[reflect.Type]bool) error {
 	for f := range t.Fields() {
 		switch {
 		case f.Tag.Get("json") == "-" || f.Name == "_":
-		case !f.IsExported() && !isEmbeddedStruct(f):
+		case !f.IsExported() && !(f.Anonymous && f.Type.Kind() == reflect.Struct): // JSON cannot set such a pointer
 			return fmt.Errorf("the field %s of %s would not be stored; export it, or give it the tag `json:\"-\"`", f.Name, t)
 		default:
 			if err := check(f.Type, seen); err != nil {

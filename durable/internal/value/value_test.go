@@ -3,6 +3,7 @@ package value_test
 import (
 	"bytes"
 	"encoding/json"
+	"math/big"
 	"net/netip"
 	"os"
 	"reflect"
@@ -198,4 +199,49 @@ func FuzzDecodeNew(f *testing.F) {
 			t.Errorf("%s is stored as %s, which reads differently", data, stored)
 		}
 	})
+}
+
+func TestMarshalerWithAPointerReceiverIsCalled(t *testing.T) {
+	type payment struct{ Wei big.Int }
+	one, two := payment{*big.NewInt(1)}, payment{*big.NewInt(2)}
+	if got, err := value.Encode(one); string(got) != `{"Wei":1}` {
+		t.Errorf("got %s, %v", got, err)
+	}
+	if value.Checksum(one) == value.Checksum(two) {
+		t.Error("two amounts have one checksum")
+	}
+
+	if got, err := value.Encode(map[string]payment{"a": one}); err == nil {
+		t.Errorf("a map's values have no address, but are accepted as %s", got)
+	}
+	if _, err := value.Encode(map[string][]payment{"a": {one}}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestEmbeddedUnexportedStruct(t *testing.T) {
+	type tagged struct {
+		audit `json:"audit"`
+	}
+	if got, err := value.EncodeState(&tagged{audit{"new"}}, []byte(`{"audit":{"by":"old"}}`)); string(got) != `{"audit":{"by":"new"}}` {
+		t.Errorf("got %s, %v", got, err)
+	}
+	if value.Checksum(tagged{audit{"a"}}) == value.Checksum(tagged{audit{"b"}}) {
+		t.Error("two values have one checksum")
+	}
+
+	if got, err := value.Encode(struct{ *audit }{&audit{"a"}}); err == nil {
+		t.Errorf("encoding/json cannot set the pointer, but it is stored as %s", got)
+	}
+}
+
+type optional struct{ n *int }
+
+func (o optional) MarshalJSON() ([]byte, error)  { return json.Marshal(o.n) }
+func (o *optional) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &o.n) }
+
+func TestTypeThatWritesNullAcceptsIt(t *testing.T) {
+	if err := value.DecodeNew([]byte("null"), new(optional)); err != nil {
+		t.Error(err)
+	}
 }
