@@ -49,6 +49,7 @@ func (h *hostedWorkflow) startJob(x *execution, op *operation) *job {
 	repeats := x.state.Starts[op.ID] - 3
 
 	x.lent.Add(1)
+	x.hasLent = true
 	h.tasks.start(func() {
 		defer x.lent.Done()
 		if repeats >= 0 && !retry.Sleep(ctx, restartBackoff.Delay(repeats)) {

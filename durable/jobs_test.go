@@ -181,3 +181,46 @@ func TestAbandonedBranchIsReported(t *testing.T) {
 		want(n, "done; calls [charge refund];", "[workflow.not_called workflow.unawaited_failure workflow.done]")
 	})
 }
+
+func TestManyFunctionsDoNotCostAReplayEach(t *testing.T) {
+	var starts atomic.Int32
+	start(t, appOf(func(w *W, _ none) (string, error) {
+		starts.Add(1)
+		var branches []func() error
+		var texts []string
+		for i := range 100 {
+			branches = append(branches, func() error {
+				_, err := durable.Run(w, "f", i, failing(durable.Fail("not UTF-8: \xff")))
+				texts = append(texts, err.Error())
+				return nil
+			})
+		}
+
+		_ = durable.All(w, branches...)
+		w.Publish(durable.Message{Topic: "errors", Payload: fmt.Sprintf("%q", texts)})
+		return "", w.Sleep(time.Minute)
+	}), func(t *testing.T, n *Node) {
+		n.Advance(time.Hour)
+		if want(n, "done"); starts.Load() > 70 {
+			t.Errorf("the function has started %d times", starts.Load())
+		}
+	})
+}
+
+func TestLongRunForgetsWhatAFunctionAssigns(t *testing.T) {
+	start(t, appOf(func(w *W, _ none) (string, error) {
+		for range 64 {
+			_ = w.Sleep(time.Millisecond)
+		}
+
+		text := "unchanged"
+		_, err := durable.Run(w, "f", 0, func(context.Context, int) (int, error) {
+			text = "assigned"
+			return 0, nil
+		})
+		return text, err
+	}), func(t *testing.T, n *Node) {
+		n.Advance(time.Second)
+		want(n, `result "unchanged"`)
+	})
+}

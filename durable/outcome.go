@@ -30,7 +30,7 @@ func (x *execution) begin(e *entry) {
 }
 
 func (x *execution) end(result any, err error) {
-	if x.closed.Load() {
+	if x.closed.Load() || x.failed() != nil { // an abort would publish the events of this end
 		return
 	}
 

@@ -41,8 +41,8 @@ func (x *execution) compensate(err error, cause string, started *operation) {
 		x.out.Withdraw = agent.WithdrawUnstarted
 	}
 
+	x.stop(newError(ErrCancelled, "the workflow has failed"), true)
 	if started == nil {
-		x.stop(newError(ErrCancelled, "the workflow has failed"), true)
 		x.drain()
 	}
 

@@ -210,3 +210,29 @@ func TestDeclarationErrorsNameTheirCause(t *testing.T) {
 		}
 	}
 }
+
+func TestInvalidCallDoesNotTakeThePlaceOfACancelledOne(t *testing.T) {
+	call := func(w *W, args string) (any, error) {
+		return durable.NodeTool[json.RawMessage, any]("charge").Call(w, []byte(args))
+	}
+
+	start(t, appOf(func(w *W, _ none) (string, error) {
+		cancelled := durable.Go(w, func() (any, error) {
+			_ = w.Sleep(time.Hour)
+			return call(w, "1")
+		})
+		cancelled.Cancel()
+		_, first := cancelled.Wait()
+		_, second := call(w, "true")
+		return fmt.Sprint(first, "|", second), w.Sleep(time.Second)
+	}), func(t *testing.T, n *Node) {
+		n.Advance(time.Second)
+		want(n, "done; calls []", "the branch was cancelled|invalid arguments")
+	})
+}
+
+func TestNameThatIsCutWithinACharacterMatchesInAReplay(t *testing.T) {
+	start(t, appOf(func(w *W, _ none) (string, error) {
+		return durable.Run(w, "find "+"Köln"[:2], 0, func(context.Context, int) (string, error) { return "found", nil })
+	}), func(t *testing.T, n *Node) { want(n, `done; calls []; result "found"`) })
+}
