@@ -11,6 +11,7 @@ import (
 
 	"postrider/durable"
 	"postrider/durable/durabletest"
+	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/node"
 )
@@ -235,4 +236,35 @@ func TestNameThatIsCutWithinACharacterMatchesInAReplay(t *testing.T) {
 	start(t, appOf(func(w *W, _ none) (string, error) {
 		return durable.Run(w, "find "+"Köln"[:2], 0, func(context.Context, int) (string, error) { return "found", nil })
 	}), func(t *testing.T, n *Node) { want(n, `done; calls []; result "found"`) })
+}
+
+// relayApp posts the parcel of a message.
+func relayApp[P any]() durable.App {
+	post := durable.NewTool("post", func(_ context.Context, p P) (P, error) {
+		time.Sleep(time.Second)
+		return p, nil
+	})
+	return durable.App{post, durable.NewWorkflow("w", func(w *W, _ none) (P, error) {
+		_, parcel, err := durable.ReceiveMessage[P](w, "in", durable.Forever, nil)
+		if err != nil {
+			return parcel, err
+		}
+		return post.Call(w, parcel)
+	}).Listen("in")}
+}
+
+func TestRecordedMessageAndPendingResultMayLackAField(t *testing.T) {
+	start(t, relayApp[Parcel](), func(t *testing.T, n *Node) {
+		n.Publish("in", `{"id":"a"}`)
+		n.Operate(func(ctx context.Context, s *node.Store) error {
+			_, err := admin.Pause(ctx, s, "default", "r", "")
+			return err
+		})
+		n.Advance(time.Minute)
+		want(n, "paused; calls [post]")
+
+		n.Deploy(relayApp[WeighedParcel]())
+		n.Resume("r")
+		want(n, `done; calls [post]; result {"id":"a","grams":0}`)
+	})
 }
