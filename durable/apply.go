@@ -201,7 +201,10 @@ func (x *execution) apply(e *entry, live bool) {
 		x.deliverResult(op, e)
 	}
 
-	if x.advance(); !live && x.expected() != "" {
+	if x.advance(); x.duringPanic != "" { // the panic has been recovered, or it would have been reported
+		x.report(bug("%s waits during a panic; return an error, and wait after the deferred function", x.duringPanic))
+	}
+	if !live && x.expected() != "" {
 		x.report(x.mismatch(x.waitingAt(), "waits"))
 	}
 }

@@ -106,7 +106,10 @@ func (o *workflowOptions) declareTriggers(p *program) error {
 		mode = ingress.ModeOverlap
 	}
 	for _, spec := range slices.Compact(slices.Sorted(slices.Values(o.schedules))) {
-		p.hosted.Schedules = append(p.hosted.Schedules, node.Schedule{Spec: spec, Agent: o.name, Run: mode})
+		_, misfit := o.bind(sampleTick, true)
+		if err := p.schedule(node.Schedule{Spec: spec, Agent: o.name, Run: mode}, misfit); err != nil {
+			return err
+		}
 	}
 
 	for _, t := range o.topics {

@@ -2,6 +2,8 @@ package durable
 
 import (
 	"context"
+	"errors"
+	"runtime"
 	"time"
 
 	"postrider/agent"
@@ -31,6 +33,7 @@ func (x *execution) guard(ctx context.Context, f func()) error {
 			}
 		}()
 		f()
+		runtime.Gosched() // so that a go statement's misuse is usually found within its step
 	})
 
 	x.idle = x.awaitCode(ctx, done)
@@ -63,15 +66,38 @@ func (x *execution) awaitCode(ctx context.Context, done <-chan struct{}) bool {
 		}
 	}
 
-	var stack, line string
+	var label string
 	if b := x.running.Load(); b != nil {
-		stack, line = stackOf(b.goroutine)
-		line = " at " + line
+		label = b.goroutine
+	}
+	x.report(blocked("workflow", label, limit, "wait only through its operations, and put slow work into a tool or Run"))
+	return false
+}
+
+// guardHandler runs a handler's step on another goroutine, and gives that up when ctx ends. Otherwise a handler that
+// blocks would keep its run, a worker and the node's shutdown waiting for good.
+func guardHandler(ctx context.Context, step func() (agent.Effects, error)) (agent.Effects, error) {
+	type outcome struct {
+		out agent.Effects
+		err error
+	}
+	label, done, begin := make(chan string, 1), make(chan outcome, 1), time.Now()
+
+	go func() {
+		o := outcome{err: bug("the handler has called runtime.Goexit")}
+		defer func() { done <- o }()
+		label <- goroutineLabel()
+		o.out, o.err = step()
+	}()
+
+	select {
+	case o := <-done:
+		return o.out, o.err
+	case <-ctx.Done():
 	}
 
-	err := bug("the workflow has blocked%s for %s; wait only through its operations, and put slow work into a tool or Run",
-		line, limit.Round(time.Millisecond))
-	err.Detail = stack
-	x.report(err)
-	return false
+	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return agent.Effects{}, context.Cause(ctx)
+	}
+	return agent.Effects{}, blocked("handler", <-label, time.Since(begin), "put slow work into a tool")
 }

@@ -68,7 +68,8 @@ func (a Agent[S]) declareHandler(p *program, h Handler[S]) error {
 	case byTopic:
 		return p.subscribe(a.name, h.topic)
 	case bySchedule:
-		p.hosted.Schedules = append(p.hosted.Schedules, node.Schedule{Spec: h.key, Agent: a.name, Run: h.topic.Run})
+		_, err := h.bind(&agent.Input{}, sampleTick)
+		return p.schedule(node.Schedule{Spec: h.key, Agent: a.name, Run: h.topic.Run}, err)
 	case byConnect:
 		p.hosted.Connects = append(p.hosted.Connects, wiring.Connect{Agent: a.name, Run: h.topic.Run})
 	}
@@ -103,7 +104,11 @@ func (h hostedAgent[S]) DescribeResults() []string {
 }
 
 // Step implements agent.Agent.
-func (h hostedAgent[S]) Step(_ context.Context, r agent.Step) (out agent.Effects, err error) {
+func (h hostedAgent[S]) Step(ctx context.Context, r agent.Step) (agent.Effects, error) {
+	return guardHandler(ctx, func() (agent.Effects, error) { return h.step(r) })
+}
+
+func (h hostedAgent[S]) step(r agent.Step) (out agent.Effects, err error) {
 	s := &Step{Name: cmp.Or(r.OriginalName, r.Run), Now: r.Now, Late: r.Late, program: h.p, request: r}
 	s.sink = stepSink{s}
 	defer func() {

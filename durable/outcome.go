@@ -81,7 +81,7 @@ func (x *execution) succeed(result any) {
 
 // fail ends the run after its undo list. cause is empty except after an abort.
 func (x *execution) fail(err error, cause string) {
-	answer, _ := publicForm(err)
+	answer, isDeclared := publicForm(err)
 	kind := kindOf(err)
 	if cause == "" && kind != nil {
 		cause = kind.Error()
@@ -92,8 +92,9 @@ func (x *execution) fail(err error, cause string) {
 		event["code"] = answer.Failure.Code
 	}
 
+	// A Failure would tell the parent that it may start another child.
 	switch {
-	case x.incomplete || errors.Is(kind, ErrUncertain): // a Failure would tell the parent that it may start another child
+	case x.incomplete || errors.Is(kind, ErrUncertain) || x.sawUncertain && !isDeclared:
 		answer.Failure = failure{Class: []string{classUncertain}}
 	case errors.Is(kind, ErrTimeout):
 		answer.Failure.Code = []byte(`"timeout"`)

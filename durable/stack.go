@@ -2,12 +2,17 @@ package durable
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"path"
 	"reflect"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"time"
+
+	"postrider/agent"
 )
 
 // This file reads stacks, to find misuse and to name the user's lines.
@@ -31,7 +36,7 @@ func isOwnFile(file string) bool {
 type site [12]uintptr
 
 // onBranch reports whether the calling goroutine is a branch. It is not for a go statement, or a function of Run.
-func onBranch() (top site, ok bool) {
+func onBranch() (top site, ok, panicking bool) {
 	var pcs [32]uintptr
 	for skip := 2; ; skip += len(pcs) {
 		n := runtime.Callers(skip, pcs[:])
@@ -39,13 +44,16 @@ func onBranch() (top site, ok bool) {
 			copy(top[:], pcs[:n])
 		}
 
-		for _, pc := range slices.Backward(pcs[:n]) {
-			if f := runtime.FuncForPC(pc - 1); f != nil && f.Name() == branchName {
-				return top, true
+		for _, pc := range pcs[:n] {
+			switch runtime.FuncForPC(pc - 1).Name() {
+			case branchName:
+				return top, true, panicking
+			case "runtime.gopanic":
+				panicking = true
 			}
 		}
 		if n < len(pcs) {
-			return top, false
+			return top, false, panicking
 		}
 	}
 }
@@ -74,33 +82,56 @@ func goroutineLabel() string {
 	return string(label)
 }
 
-// stackOf returns the stack of another goroutine, and the line of the user's function that this package has called last.
-func stackOf(label string) (stack, line string) {
+// stackOf returns the stack of another goroutine.
+func stackOf(label string) string {
 	all := make([]byte, 1<<20)
-	for n := runtime.Stack(all, true); ; n = runtime.Stack(all, true) {
-		if n < len(all) || len(all) >= 64<<20 {
-			all = all[:n]
-			break
-		}
-		all = make([]byte, 4*len(all))
+	n := runtime.Stack(all, true)
+	for ; n == len(all) && n < 64<<20; n = runtime.Stack(all, true) {
+		all = make([]byte, 4*n)
 	}
 
-	for part := range bytes.SplitSeq(all, []byte("\n\n")) {
+	for part := range bytes.SplitSeq(all[:n], []byte("\n\n")) {
 		if bytes.HasPrefix(part, []byte(label)) {
-			stack = string(part)
+			return string(part)
 		}
+	}
+	return ""
+}
+
+// userLine returns the innermost line of a stack that is in the program's own module, or else in no part of the standard
+// library. That may be the line of the goroutine's go statement.
+func userLine(stack string) string {
+	prefixes := []string{"main."}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		prefixes = append(prefixes, info.Main.Path+".", info.Main.Path+"/", info.Main.Path+"_test.")
 	}
 
-	line = "an unknown line"
-	for text := range strings.Lines(stack) {
-		place, isPlace := strings.CutPrefix(text, "\t")
-		place, _, _ = strings.Cut(strings.TrimSpace(place), " +0x")
-		if colon := strings.LastIndexByte(place, ':'); isPlace && colon > 0 {
-			if isOwnFile(place[:colon]) {
-				break
-			}
-			line = path.Base(place)
+	lines, inLibrary := strings.Split(stack, "\n"), ""
+	for i := 1; i+1 < len(lines); i++ {
+		function := strings.TrimPrefix(lines[i], "created by ")
+		place, isFrame := strings.CutPrefix(lines[i+1], "\t")
+		place, _, _ = strings.Cut(place, " +0x")
+		root, _, hasPath := strings.Cut(function, "/")
+
+		switch {
+		case !isFrame || isOwnFile(strings.TrimRight(place, ":0123456789")):
+		case slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(function, prefix) }):
+			return path.Base(place)
+		case hasPath && strings.Contains(root, "."):
+			inLibrary = cmp.Or(inLibrary, path.Base(place))
 		}
 	}
-	return stack, line
+	return cmp.Or(inLibrary, "an unknown line")
+}
+
+// blocked returns the error for a goroutine that has not returned in time. label is "" if that is unknown.
+func blocked(what, label string, limit time.Duration, advice string) *agent.Error {
+	var stack string
+	if label != "" {
+		stack = stackOf(label)
+	}
+
+	err := bug("the %s has blocked at %s for %s; %s", what, userLine(stack), limit.Round(time.Second), advice)
+	err.Detail = stack
+	return err
 }

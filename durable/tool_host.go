@@ -48,6 +48,12 @@ func (h hostedTool[In, Out]) ListTools(context.Context) ([]agent.ToolInfo, error
 	return []agent.ToolInfo{h.t.Info()}, nil
 }
 
+// CheckResult refuses an operator's result that the workflow could not read, because nothing can replace it later.
+func (hostedTool[In, Out]) CheckResult(result []byte) error {
+	_, err := decode[Out](content{Data: result}, true)
+	return err
+}
+
 // Call implements agent.Tool.
 func (h hostedTool[In, Out]) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
 	// The app's own calls were checked when they were made. Their type may have gained a field since.
@@ -62,17 +68,19 @@ func (h hostedTool[In, Out]) Call(ctx context.Context, r agent.ToolRequest) (jso
 		result, err = value.Encode(out)
 	}
 
-	failure, failed := errors.AsType[*Failure](err)
+	failure := soleFailure(err)
 	outage, isOutage := errors.AsType[*agent.OutageError](err)
 	switch {
 	case err == nil:
 		return result, nil
-	case failed && failure.Final:
+	case failure != nil && failure.Final:
 		return nil, &agent.FinalError{Err: failure}
-	case failed:
+	case failure != nil:
 		return nil, failure
+	case isOutage && outage.Err != nil:
+		return nil, &agent.OutageError{Err: errors.New(privateText(outage.Err)), RetryAfter: outage.RetryAfter}
 	case isOutage:
-		return nil, &agent.OutageError{Err: errors.New(privateText(err)), RetryAfter: outage.RetryAfter}
+		return nil, outage
 	}
 	return nil, &agent.UncertainError{Err: errors.New(privateText(err))}
 }

@@ -10,7 +10,9 @@ import (
 
 // addAdminAPI serves the node's admin routes, and with Dev also those of its fold.
 func (n *Node) addAdminAPI() {
-	o := adminapi.Options{Store: n.Store(), Wake: n.wakeAfterAction, Logger: n.o.Logger, Unattended: n.executor.Unattended}
+	o := adminapi.Options{
+		Store: n.Store(), Wake: n.wakeAfterAction, Logger: n.o.Logger, Unattended: n.executor.Unattended, Tools: n.o.Tools,
+	}
 	if n.dev != nil {
 		o.Fold = n.dev.fold.Fold
 	}

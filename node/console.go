@@ -31,6 +31,7 @@ func (n *Node) consoleOptions() console.Options {
 		Submit: n.executor.Submit,
 		Steps:  n.executor.Committed,
 		Wake:   n.wakeAfterAction,
+		Tools:  n.o.Tools,
 	}}
 
 	if n.relay != nil {

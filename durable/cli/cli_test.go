@@ -1,6 +1,8 @@
 package cli_test
 
 import (
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -200,4 +202,29 @@ func TestReplayComparesTheStepsOfHandlers(t *testing.T) {
 	p.version = "values"
 	p.want(1, "replay shelf", "Items", "--allow-changes")
 	p.want(0, "replay --all --allow-changes")
+}
+
+func TestOperatorCannotResolveACallWithAnotherType(t *testing.T) {
+	p := newProgram(t)
+	p.version = "lost"
+	const token = "0123456789abcdef0123456789abcdef"
+	testkit.Must(t, os.WriteFile(filepath.Join(p.dir, "token"), []byte(token), 0o600))
+	address := strings.TrimPrefix(p.start(serve+" --admin-token-file token").health, "health --listen ")
+	p.want(0, `send order o --type start --data {"cents":5}`)
+	id := regexp.MustCompile(`(\S+) .*uncertain`).FindStringSubmatch(p.await("calls ls", "uncertain"))[1]
+
+	const reason = "the value must be of the type string"
+	p.want(2, "calls resolve "+id+` --result {"paid":true}`, "result for the tool charge: "+reason)
+
+	request, err := http.NewRequest(http.MethodPost, "http://"+address+"/v1/calls/"+id+"/resolve", strings.NewReader(`{"result":1}`))
+	testkit.Must(t, err)
+	request.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}}
+	response, err := http.DefaultClient.Do(request)
+	testkit.Must(t, err)
+	defer response.Body.Close()
+	problem, _ := io.ReadAll(response.Body)
+	match(t, string(problem), reason)
+
+	p.want(0, "calls resolve "+id+` --result "paid"`)
+	p.await("runs show o", "decision")
 }

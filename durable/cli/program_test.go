@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -53,6 +54,10 @@ func shopMain(version string) {
 	}
 	charge := durable.NewTool("charge", func(context.Context, Order) (string, error) { return "paid at " + bank, nil })
 	refund := durable.NewTool("refund", func(context.Context, Order) (string, error) { return "", nil })
+	if version == "lost" {
+		charge = durable.NewTool("charge", func(context.Context, Order) (string, error) { return "", io.EOF })
+		cli.Main(shop(version, charge, refund), cli.Options{})
+	}
 
 	cli.Main(shop(version, charge.Idempotent().Describe("Charges the card."), refund.Approve()),
 		cli.Options{Flags: flags, Setup: setup})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -8,6 +9,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -114,9 +116,12 @@ func (a *app) decision(c *cobra.Command, reasonUsage string, decision ops.Decisi
 	c.Args = a.args(1, "ID")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r := ops.DecideCall{Decision: decision, ID: given[0], Reason: *reason}
-		if err := a.parseDecision(c, &r); err != nil {
+		var program config.Settings
+		if err := cmp.Or(a.parseDecision(c, &r), a.loadBuiltin(c.Context(), &program)); err != nil {
 			return err
 		}
+		r.Tools = program.Builtin.Tools
+
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			call, err := a.findCall(ctx, c, store, given[0])
 			if err != nil {

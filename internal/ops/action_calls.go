@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"strings"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
 
@@ -30,6 +32,8 @@ type DecideCall struct {
 	// Resolve needs exactly one of these.
 	Result []byte // JSON
 	Error  *string
+
+	Tools agent.Tools // may be nil; a tool with the method CheckResult can refuse a Result
 }
 
 // Validate returns a *RuleError or nil.
@@ -68,7 +72,24 @@ func (r DecideCall) write(ctx context.Context, store *sqlite.Store) (admin.Decid
 		if r.Error != nil {
 			return admin.FailCall(ctx, store, r.ID, *r.Error, r.Reason)
 		}
+		if err := r.checkResult(ctx, store); err != nil {
+			return admin.Decided{}, err
+		}
 		return admin.ResolveCall(ctx, store, r.ID, r.Result, r.Reason)
 	}
 	return admin.Decided{}, fmt.Errorf("%w decision %q", executor.ErrInvalid, r.Decision)
+}
+
+// checkResult refuses a result that the tool could not have returned, because a result cannot be corrected.
+func (r DecideCall) checkResult(ctx context.Context, store *sqlite.Store) error {
+	call, err := query.ReadCall(ctx, store, r.ID)
+	tool, canCheck := r.Tools[call.Tool].(interface{ CheckResult([]byte) error })
+	if err != nil || !canCheck { // ResolveCall reports a missing call
+		return nil
+	}
+
+	if err := tool.CheckResult(r.Result); err != nil {
+		return fmt.Errorf("%w result for the tool %s: %w", executor.ErrInvalid, call.Tool, err)
+	}
+	return nil
 }

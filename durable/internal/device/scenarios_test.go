@@ -141,7 +141,8 @@ func (s *scenario) act(line string) {
 
 // untyped has the refusals of the SDKs that are compile errors in Go.
 var untyped = []string{
-	"list of names", "must be a string", "rest must be", "retry:", "travel:", "tolerance must be", "must be (?i:true or false)",
+	"list of names", "must be a string", "rest must be", "retry:", "travel:", "tolerance must be",
+	"must be .rue or .alse", //nolint:misspell // a pattern for both languages
 }
 
 func (s *scenario) refused(pattern string) {

@@ -56,6 +56,7 @@ var exceptions = map[string][]string{
 		"strict: fail_fast waits for a started call, and undoes it",
 	},
 	"a panic pauses the run, and Run returns its function's plain error": {
+		"workflow: a bug runs finally, but performs no undo #2",
 		"handlers: an exception is retried, and a Failure is a dead letter",
 		"journal: an exception in run retries a step that has no input",
 		"workflow: an exception in run retries the step, and a Failure is recorded and retried #2",

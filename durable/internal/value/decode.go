@@ -17,7 +17,10 @@ import (
 func Decode(data []byte, to any) error {
 	err := json.Unmarshal(data, to)
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		kind, _, _ := strings.Cut(e.Value, " ") // the rest is the user's value
+		kind, _, hasValue := strings.Cut(e.Value, " ") // the rest is the user's value
+		if hasValue {
+			return fmt.Errorf("%s must be %s, but has a fraction or is out of range", describe(e.Field), describeType(e.Type))
+		}
 		return fmt.Errorf("%s must be %s, but is a JSON %s", describe(e.Field), describeType(e.Type), kind)
 	}
 	return err

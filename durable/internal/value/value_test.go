@@ -47,7 +47,7 @@ func TestNewInputNeedsItsFields(t *testing.T) {
 		`{` + rest + `,"items":[null]}`:                          "the field items[] must be an object, but is null",
 		`{` + rest + `,"items":[],"gifts":{"secret":{}}}`:        "the field gifts[].sku is missing",
 		`{` + rest + `,"items":[],"extra":{}}`:                   "the field extra.sku is missing",
-		`{` + rest + `,"items":[{"sku":"x","count":1234567.5}]}`: "the field items.count must be of the type int, but is a JSON number",
+		`{` + rest + `,"items":[{"sku":"x","count":1234567.5}]}`: "the field items.count must be of the type int, but has a fraction or is out of range",
 		`null`: "the field Paid is missing",
 		`[]`:   "the value must be an object, but is a JSON array",
 	} {
@@ -55,7 +55,7 @@ func TestNewInputNeedsItsFields(t *testing.T) {
 		if got := errorText(value.DecodeNew([]byte(input), &o)); got != want {
 			t.Errorf("%s: got %q, want %q", input, got, want)
 		}
-		if err := value.Decode([]byte(input), &o); err != nil && !strings.Contains(want, "a JSON") {
+		if err := value.Decode([]byte(input), &o); err != nil && !strings.Contains(want, "a JSON") && !strings.Contains(want, "fraction") {
 			t.Errorf("the stored value %s is refused: %v", input, err)
 		}
 	}

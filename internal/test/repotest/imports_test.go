@@ -268,7 +268,7 @@ var arrows = map[string][]string{
 	"internal/test/testkit":   {"internal/sqlite"},
 	"internal/units":          {},
 	"internal/web/adminapi": {
-		"executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/ops", "internal/record",
+		"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/ops", "internal/record",
 		"internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "outbox",
 		"internal/sqlite/idempotency",
 	},

@@ -214,7 +214,7 @@ func (a *API) handleRows(queue ops.Queue, do ops.RowAction) func(*request) actio
 
 func (a *API) decide(decision ops.Decision) func(*request) action {
 	return func(q *request) action {
-		r := ops.DecideCall{Decision: decision, ID: q.wildcards["id"]}
+		r := ops.DecideCall{Decision: decision, ID: q.wildcards["id"], Tools: a.tools}
 		if decision == ops.Resolve {
 			r.Result, r.Error = q.body.raw("result"), ifGiven(q.body, "error", q.body.text)
 		}

@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"time"
 
+	"postrider/agent"
 	"postrider/fold"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
@@ -28,6 +29,7 @@ type Options struct {
 	Logger *slog.Logger  // nil disables logging
 
 	Unattended func() []string // returns the agents that are unattended now; may be nil
+	Tools      agent.Tools     // see ops.DecideCall
 }
 
 // API implements httpapi.API. It is safe for concurrent use.
@@ -41,13 +43,14 @@ type API struct {
 	routes   []route
 
 	unattended func() []string
+	tools      agent.Tools
 	watcher    *watcher
 }
 
 // New returns an API whose routes are guarded by access.
 func New(access *httpapi.Access, o Options) *API {
 	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "http")
-	a := &API{access: access, store: o.Store, fold: o.Fold, wake: o.Wake, log: log}
+	a := &API{access: access, store: o.Store, fold: o.Fold, wake: o.Wake, log: log, tools: o.Tools}
 	a.routes, a.unattended, a.watcher = a.newRoutes(), o.Unattended, newWatcher()
 	return a
 }

@@ -115,7 +115,7 @@ func (c *Console) decide(ctx context.Context, r *http.Request, key idempotency.K
 	case ops.Reject:
 		request.Reason = field(r, "reason") // the agent receives it as typed
 	case ops.Resolve:
-		request.Result = jsonField(r, "result")
+		request.Result, request.Tools = jsonField(r, "result"), c.Node.Tools
 	case "fail":
 		request.Decision, request.Error = ops.Resolve, new(field(r, "error"))
 	default:

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/ops"
@@ -29,6 +30,8 @@ type Node struct {
 
 	Submit func(context.Context, executor.Input) (executor.Submitted, error)
 	Wake   func() // called after an operator action
+
+	Tools agent.Tools // see ops.DecideCall
 
 	// Steps and Shipped count since the process started, without reading the database. Shipped is nil without a relay.
 	Steps, Shipped func() int64
