@@ -11,8 +11,7 @@
 //     from [Run]. Sort the keys of a map before you range over it.
 //   - Wait only through this package. Use [Go] in place of the go statement, and [Workflow.Sleep] in place of time.Sleep.
 //
-// A deferred operation, such as defer w.Publish(m), takes effect only when the function really returns. One that waits,
-// such as a call, is also performed during a panic, and the fixed code may then not match the journal.
+// A deferred operation, such as defer w.Publish(m), takes effect only when the function really returns.
 //
 // # Values
 //
