@@ -2,6 +2,7 @@ package value
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -30,8 +31,39 @@ func Encode(v any) (json.RawMessage, error) {
 	if err := Check(reflect.TypeOf(v)); err != nil {
 		return nil, err
 	}
-	return marshal(pointerTo(reflect.ValueOf(v)))
+
+	b, err := marshal(pointerTo(reflect.ValueOf(v)))
+	if err != nil {
+		return nil, err
+	}
+	return b, checkInterfaces(reflect.ValueOf(v))
 }
+
+// checkInterfaces is Check for the values in the interfaces of v, which has no cycle.
+func checkInterfaces(v reflect.Value) (err error) {
+	switch kind := v.Kind(); {
+	case kind == reflect.Interface && !v.IsNil():
+		if err := Check(v.Elem().Type()); err != nil {
+			return err
+		}
+		return checkInterfaces(v.Elem())
+	case isScalar(kind) || kind == reflect.Interface || encodesItself(v.Type()):
+	case kind == reflect.Pointer:
+		return checkInterfaces(v.Elem())
+	case kind == reflect.Struct:
+		for _, m := range membersOf(v) {
+			err = cmp.Or(err, checkInterfaces(m.value))
+		}
+	case !isScalar(v.Type().Elem().Kind()):
+		for _, item := range v.Seq2() {
+			err = cmp.Or(err, checkInterfaces(item))
+		}
+	}
+	return err
+}
+
+// isScalar also holds for reflect.Invalid, which a nil pointer gives.
+func isScalar(kind reflect.Kind) bool { return kind <= reflect.Complex128 || kind == reflect.String }
 
 // pointerTo returns a pointer to a copy of v. Without an address, encoding/json ignores a MarshalJSON with a pointer
 // receiver, and writes a big.Int as {}.

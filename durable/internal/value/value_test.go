@@ -89,7 +89,10 @@ func TestCheckRefusesWhatJSONWouldLose(t *testing.T) {
 		mu sync.Mutex `json:"-"` //nolint:unused // only its type matters
 	}
 
-	for _, v := range []any{hidden{cents: 1}, []map[string]*hidden{}, struct{ Err error }{}, struct{ F func() }{}, 1i} {
+	for _, v := range []any{
+		hidden{cents: 1}, []map[string]*hidden{}, struct{ Err error }{}, struct{ F func() }{}, 1i,
+		map[string]any{"a": []any{&struct{ V any }{hidden{}}}},
+	} {
 		if _, err := value.Encode(v); err == nil {
 			t.Errorf("%T is accepted", v)
 		}
