@@ -58,7 +58,7 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 		err = bug("a step has failed %d times", s.Attempt-1)
 		x.close()
 	} else {
-		err = x.replay(ctx)
+		err = x.guard(ctx, x.replay)
 	}
 	if err != nil && aborted {
 		return nil, nil, err
