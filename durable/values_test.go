@@ -241,7 +241,7 @@ func TestNameThatIsCutWithinACharacterMatchesInAReplay(t *testing.T) {
 // relayApp posts the parcel of a message.
 func relayApp[P any]() durable.App {
 	post := durable.NewTool("post", func(_ context.Context, p P) (P, error) {
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		return p, nil
 	})
 	return durable.App{post, durable.NewWorkflow("w", func(w *W, _ none) (P, error) {

@@ -103,7 +103,7 @@ func (s *scenario) act(line string) {
 		d, _ := units.ParseDuration(text)
 		s.advance(s.now.Add(d))
 	case "clock":
-		s.setClock(valueOf[time.Duration](text) * time.Second)
+		s.setClock(time.Duration(valueOf[int64](text)) * time.Second)
 	case "report":
 		s.publish("d/Bed 2", text, 1, false)
 	case "retained":

@@ -125,5 +125,5 @@ func (ch *checker) referToHealth() []Finding {
 		return nil
 	}
 	return []Finding{{"health", StateSkip,
-		"only the running node knows of the runs that an --app strands, failed reloads and recent failures", "run postrider health"}}
+		"only the running node knows of stranded runs, failed reloads and recent failures", "run postrider health"}}
 }
