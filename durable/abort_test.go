@@ -1,7 +1,10 @@
 package durable_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -70,5 +73,25 @@ func TestRefusedUndoDoesNotBlockTheOthers(t *testing.T) {
 	}).Unattended()}, func(t *testing.T, n *Node) {
 		n.Advance(time.Hour)
 		want(n, "failed; calls [ship refund]", "[workflow.aborted workflow.undo_failed workflow.failed]")
+	})
+}
+
+func TestUnknownOutcomeOutlastsAnAbort(t *testing.T) {
+	pay := durable.NewTool("pay", func(context.Context, int) (*string, error) { return nil, io.ErrUnexpectedEOF })
+	child := durable.NewWorkflow("child", func(w *W, _ none) (string, error) {
+		receipt, _ := pay.Call(w, 0)
+		_ = w.Sleep(time.Second)
+		return *receipt, nil
+	})
+
+	start(t, appOf(func(w *W, _ none) (string, error) {
+		_, err := durable.Ask[string](w, durable.Command{Agent: "child", Run: "c", Type: "start"}, time.Hour)
+		return fmt.Sprint("uncertain: ", errors.Is(err, durable.ErrUncertain)), nil
+	}, pay, child.Unattended()), func(t *testing.T, n *Node) {
+		n.Advance(time.Minute)
+		want(n, "done;", "uncertain: true")
+		if got := n.Show("c").Error; !strings.Contains(got, "panic at abort_test.go") {
+			t.Errorf("the child's error is %q", got)
+		}
 	})
 }

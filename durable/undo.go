@@ -120,7 +120,7 @@ func (x *execution) checksumOf(u undo) string {
 
 // leftover returns what must be finished if the code is given up.
 func (x *execution) leftover() leftover {
-	left := leftover{Undo: slices.Clone(x.undo)}
+	left := leftover{Undo: slices.Clone(x.undo), NotUndone: x.incomplete || x.sawUncertain}
 	for _, op := range x.ops {
 		if op.Timer || op.Kind == "call" || op.Kind == "ask" {
 			left.Open = append(left.Open, op.opened)

@@ -328,7 +328,8 @@ export class Execution {
     for (const [id, waiting] of this.open) {
       if (waiting.timer || waiting.kind === "call" || waiting.kind === "ask") open.push(describe(id, waiting));
     }
-    return { undo: [...this.undo], open: open.concat(this.children.timedOut.map((ask) => describe(...ask))) };
+    open.push(...this.children.timedOut.map((ask) => describe(...ask)));
+    return { undo: [...this.undo], open, not_undone: this.incomplete };
   }
 
   /**

@@ -21,7 +21,7 @@ export const VERSION = 4;
  * @property {number} [backoff] In seconds.
  */
 
-/** @typedef {{ undo: Undo[], open: Fields[] }} Leftover What an abort must finish. */
+/** @typedef {{ undo: Undo[], open: Fields[], not_undone?: boolean }} Leftover What an abort must finish. */
 /** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
 
 /** The entries of a run, and the position within the entry that is being replayed or written. */
@@ -124,7 +124,8 @@ export class Journal {
     this.asker = start?.asker;
 
     const known = state.postrider_journal > 1 && !this.ended && !this.aborted;
-    this.leftover = known ? { undo: state.undo ?? [], open: state.open ?? [] } : undefined;
+    const { undo, open, not_undone } = state;
+    this.leftover = known ? { undo: undo ?? [], open: open ?? [], not_undone } : undefined;
   }
 
   /**

@@ -154,11 +154,12 @@ export class Lifecycle {
   }
 
   /** @param {json.Fields} abort */
-  async #finishLeftover({ asker, cause, error, undo = [], open = [], singly }) {
+  async #finishLeftover({ asker, cause, error, undo = [], open = [], singly, not_undone }) {
     const { execution } = this;
     this.started = this.returned = true;
     this.asker = asker;
     execution.undo = [...undo];
+    if (not_undone) execution.incomplete = true;
 
     let started;
     for (const stored of open) {

@@ -397,7 +397,11 @@ class Execution:
 
     def leftover(self) -> dict[str, bytes]:
         """Returns what must be finished if the code is given up, as members of the state."""
-        return {"undo": self.listing.undo(self.undo), "open": self.listing.open(self.timed_out)}
+        return {
+            "undo": self.listing.undo(self.undo),
+            "open": self.listing.open(self.timed_out),
+            "not_undone": b"true" if self.incomplete else b"",
+        }
 
     def expects_input_soon(self) -> bool:
         return any(map(attrgetter("brief"), self.open.values()))

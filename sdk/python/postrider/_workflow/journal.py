@@ -6,6 +6,7 @@
 #   starts          by open operation, how often a concurrent workflow has started its function
 #   changed         the names for which ctx.changed is true
 #   inherited       the number of entries from before version 4, whose values are read by the rules of 0.3.0
+#   not_undone      true if an action may remain, because an undo has failed
 #   original_name   the value of ctx.original_name, if that is not the run's name
 #
 # In an unattended workflow, an item of undo has after: the action that it follows. No SDK reads waiting or unread.
@@ -19,7 +20,7 @@
 #   tag             a hash of the step's ID. TAG.INDEX is the ID of an operation in ops, so a rewind never reuses one.
 #   op, status      the ID of the operation that a result ends, and its outcome
 #   failure         the class, code, data, retry and other fields of a result's Failure
-#   not_undone      marks a result that the code has not seen, because of an abort
+#   not_undone      marks a result that the code has not seen, because of an abort. An abort copies it from the state.
 #   notified        the asks whose children the step has told of a failed gather
 #   no_approvals    marks the entry from which such a child withdraws its calls that need approval
 #   topic           the topic, if data is a payload
@@ -109,7 +110,7 @@ class Journal:
         self.ended = "outcome" in state
         self.leftover: Object | None = None  # what an abort must finish, if that is known
         if state[VERSION_KEY] > 1 and not self.ended and not self.aborted:
-            self.leftover = {"undo": state.get("undo", []), "open": state.get("open", [])}
+            self.leftover = {name: state.get(name, []) for name in ("undo", "open", "not_undone")}
 
         self.entry: Object = {}
         self.live = False

@@ -395,6 +395,7 @@ class Step:
     async def _finish_leftover(self, abort: Object) -> None:
         execution, started = self.execution, None
         execution.undo = list(abort.get("undo", ()))
+        execution.incomplete |= "not_undone" in abort
         for stored in abort.get("open", ()):
             operation = execution.reopen(stored)
             if stored["kind"] == "call" and stored.get("compensation"):
