@@ -154,6 +154,7 @@ export class Execution {
     leftover(): {
         undo: import("./journal.js").Undo[];
         open: Fields[];
+        not_undone: boolean;
     };
     /**
      * Opens an operation that leftover has described.

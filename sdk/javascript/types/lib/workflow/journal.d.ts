@@ -11,7 +11,7 @@ export const VERSION: 4;
  * @property {number} [retry]
  * @property {number} [backoff] In seconds.
  */
-/** @typedef {{ undo: Undo[], open: Fields[] }} Leftover What an abort must finish. */
+/** @typedef {{ undo: Undo[], open: Fields[], not_undone?: boolean }} Leftover What an abort must finish. */
 /** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {
@@ -143,6 +143,7 @@ export type Undo = {
 export type Leftover = {
     undo: Undo[];
     open: Fields[];
+    not_undone?: boolean;
 };
 export type Topic = "classes" | "defaults" | "functions" | "parameters";
 import type { Fields } from "../base/json.js";
