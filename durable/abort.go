@@ -89,9 +89,10 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 	return x, until, err
 }
 
-// keep takes the undos of a failed step, and the effects that leave nothing to wait for.
+// keep takes the undos and unknown outcomes of a failed step, and the effects that leave nothing to wait for.
 func (a *abortion) keep(x *execution, refused bool) {
 	a.Undo, a.handled = append(a.Undo, x.registered...), len(x.registered) > 0
+	a.NotUndone = a.NotUndone || x.sawUncertain
 	if refused || x.compensating {
 		return
 	}

@@ -78,20 +78,29 @@ func TestRefusedUndoDoesNotBlockTheOthers(t *testing.T) {
 
 func TestUnknownOutcomeOutlastsAnAbort(t *testing.T) {
 	pay := durable.NewTool("pay", func(context.Context, int) (*string, error) { return nil, io.ErrUnexpectedEOF })
-	child := durable.NewWorkflow("child", func(w *W, _ none) (string, error) {
-		receipt, _ := pay.Call(w, 0)
-		_ = w.Sleep(time.Second)
-		return *receipt, nil
-	})
-
-	start(t, appOf(func(w *W, _ none) (string, error) {
+	parent := func(w *W, _ none) (string, error) {
 		_, err := durable.Ask[string](w, durable.Command{Agent: "child", Run: "c", Type: "start"}, time.Hour)
 		return fmt.Sprint("uncertain: ", errors.Is(err, durable.ErrUncertain)), nil
-	}, pay, child.Unattended()), func(t *testing.T, n *Node) {
-		n.Advance(time.Minute)
-		want(n, "done;", "uncertain: true")
-		if got := n.Show("c").Error; !strings.Contains(got, "panic at abort_test.go") {
-			t.Errorf("the child's error is %q", got)
-		}
-	})
+	}
+
+	for name, beforePanic := range map[string]func(*W){
+		"in the same step": func(w *W) { refund.Undo(w, 0) },
+		"in a later step":  func(w *W) { _ = w.Sleep(time.Second) },
+	} {
+		child := durable.NewWorkflow("child", func(w *W, _ none) (string, error) {
+			receipt, _ := pay.Call(w, 0)
+			beforePanic(w)
+			return *receipt, nil
+		})
+
+		t.Run(name, func(t *testing.T) {
+			start(t, appOf(parent, pay, child.Unattended()), func(t *testing.T, n *Node) {
+				n.Advance(time.Minute)
+				want(n, "done;", "uncertain: true")
+				if got := n.Show("c").Error; !strings.Contains(got, "panic at abort_test.go") {
+					t.Errorf("the child's error is %q", got)
+				}
+			})
+		})
+	}
 }
