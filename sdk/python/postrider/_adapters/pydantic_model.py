@@ -24,8 +24,8 @@ from pydantic_ai.models import CompletedStreamedResponse, Model, StreamedRespons
 from pydantic_ai.models.wrapper import WrapperModel
 
 from . import streams as _streams
-from .failures import BrokenStream, incomplete_reply
 from .framework import AgentRun
+from .pydantic_replies import complete_reply
 from .tools import refusal
 
 _RESPONSE = TypeAdapter(ModelResponse)
@@ -63,7 +63,7 @@ class RecordedModel(WrapperModel):
                         feed(event)
                         await attempt.deliver(_text(event), event)
 
-            reply = _RESPONSE.dump_python(_complete_reply(stream), mode="json")
+            reply = _RESPONSE.dump_python(complete_reply(stream), mode="json")
             return {"reply": reply, "output_mode": stream.model_request_parameters.output_mode}
 
         # Only the model that has answered knows the output mode, and a model with fallbacks has several.
@@ -111,21 +111,6 @@ def _text(event: Any) -> str:
     if isinstance(event, PartDeltaEvent) and isinstance(event.delta, TextPartDelta):
         return event.delta.content_delta
     return ""
-
-
-def _complete_reply(stream: StreamedResponse) -> ModelResponse:
-    reply = stream.get()
-    if reply.finish_reason in ("length", "content_filter"):
-        if reply.tool_calls:
-            raise incomplete_reply()
-        return reply
-
-    # For Chat Completions, the library makes up a missing reason. Its models for tests have no reason and no ID.
-    has_reason = reply.finish_reason or "finish_reason" in (reply.provider_details or {})
-    finished = getattr(stream, "_has_finish_reason", has_reason or not reply.provider_response_id)
-    if not finished or reply.state == "incomplete" or reply.finish_reason == "error":
-        raise BrokenStream
-    return reply
 
 
 def refuse_native(tools: Collection[Any]) -> None:
