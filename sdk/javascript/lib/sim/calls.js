@@ -8,7 +8,7 @@ import * as time from "../base/time.js";
 import { KEY, describe } from "../values/failure.js";
 import { MAX_ATTEMPTS } from "./run.js";
 
-/** @import { Outcome } from "../agents/tool.js" */
+/** @import { Outcome, Tool } from "../agents/tool.js" */
 /** @import { Run, SimCall } from "./run.js" */
 
 // For the idempotent calls of an unattended workflow.
@@ -116,7 +116,8 @@ export class Calls {
   #add(run, fields) {
     const key = `key-${String(++this.#node.ids).padStart(8, "0")}`;
     const call = { run, fields, key, status: "pending", attempts: 0 };
-    if (this.#toolOf(call)?.options.approve) call.status = "awaiting_approval";
+    const tool = this.#toolOf(call);
+    if (tool?.options.approve && !isConfirmed(call, tool)) call.status = "awaiting_approval";
     run.calls.push(call);
 
     if (fields.expires_in === time.expiry("0s")) this.#stop(call, "expired");
@@ -218,6 +219,15 @@ export class Calls {
     if (this.#node.isUnattended(call.run)) this.finish(call, "uncertain", { error: call.unknown?.split("\n", 1)[0] });
     else call.status = "uncertain";
   }
+}
+
+/**
+ * Reports whether a user's approval replaces the operator's. A tool trusts only the agents of its own app.
+ * @param {SimCall} call
+ * @param {Tool} tool
+ */
+function isConfirmed({ fields, run }, { options, owner }) {
+  return Boolean(fields.confirmed && options.userApproval && owner?.agents.has(run.agent));
 }
 
 /**

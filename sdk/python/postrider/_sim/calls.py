@@ -102,7 +102,7 @@ class Calls:
 
     def _add(self, run: Run, fields: Object) -> None:
         call = Call(run, fields, f"key-{next(self._node.ids):08}", "pending")
-        if (tool := self._tool_of(call)) and tool.approve:
+        if (tool := self._tool_of(call)) and tool.approve and not _is_confirmed(call, tool):
             call.status = "awaiting_approval"
         run.calls.append(call)
 
@@ -196,6 +196,11 @@ class Calls:
             self.finish(call, "uncertain", error=call.unknown.partition("\n")[0])
         else:
             call.status = "uncertain"
+
+
+def _is_confirmed(call: Call, tool: _tool.Tool) -> bool:
+    """Reports whether a user's approval replaces the operator's. A tool trusts only the agents of its own app."""
+    return bool(call.fields.get("confirmed")) and tool.user_approval and call.run.agent in tool.agents
 
 
 def _is_ready(call: Call) -> bool:

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 _MAX_STEPS_AT_ONCE = 100_000
 _DEDUP_WINDOW = "7d"
+_OPTIONAL_FEATURES = ("cancel_unapproved", "confirmed", "topics", "types", "unattended", "usage", "withdraw")
 _IN_FLIGHT = "a function of ctx.run is still in flight; to wait longer for its result, set function_wait"
 
 # A node retries an unattended workflow's step without limit. The SDK gives the code up in fewer attempts than these.
@@ -407,7 +408,7 @@ class Node:
             "state": run.state,
             "input": input and {"id": str(id), "at": _time.timestamp(arrived), **input},
             "late_ms": (self.now - arrived) // timedelta(milliseconds=1),
-            "features": sorted({*FEATURES, "cancel_unapproved", "topics", "types", "unattended", "withdraw"}),
+            "features": sorted({*FEATURES, *_OPTIONAL_FEATURES}),
         }
 
     def _answer(self, run: Run, request: Object) -> Any:
