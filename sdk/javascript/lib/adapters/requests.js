@@ -11,6 +11,17 @@ const JOURNAL_SHARE = 0.9; // beyond this, nothing is retried, because a full jo
 const REQUEST_MS = 14 * 60_000; // a function of ctx.run has 15 minutes
 const ORIGIN = "postrider/origin"; // in a Failure's data, the library's error that it replaces
 const KEY = /(?=[\w-]*\d)[\w-]{20,}|\bsk-[\w-]+/g;
+const MAX_DELAY = 300; // in seconds
+
+/** In a Failure's data, the least delay in seconds (after), and the most retries (limit). */
+export const RETRY = "postrider/retry";
+
+// Finish reasons and error codes that can recur on every attempt, each of which is paid.
+const LASTING = new RegExp(
+  "^(MALFORMED_\\w+|UNEXPECTED_TOOL_CALL|TOO_MANY_TOOL_CALLS|MISSING_THOUGHT_SIGNATURE|LANGUAGE|NO_IMAGE" +
+    "|schema_enforcement_failed|data_residency_mismatch|\\w+_policy(_violation)?|(\\w+_)?image(_\\w+)?)$",
+);
+const LASTING_RETRIES = 3;
 
 /** A stream has begun, but has not ended properly. The cause may be an error, or any JSON from the provider. */
 export class BrokenStream extends Error {
@@ -85,7 +96,12 @@ function requestFailure(error) {
   const name = original instanceof Error ? original.name : undefined;
   const origin = { markers, fields: { name, statusCode: status, isRetryable: inStream ? retry : isRetryable } };
 
-  const data = { status, code: retry ? undefined : providerCode(original), [ORIGIN]: origin };
+  const code = providerCode(original);
+  const limit = LASTING.test(code ?? "") ? LASTING_RETRIES : undefined;
+  const after = Math.min(requestedDelay(original), MAX_DELAY) || undefined;
+  const advice = retry && (after || limit) ? { after, limit } : undefined;
+
+  const data = { status, code: retry && !limit ? undefined : code, [ORIGIN]: origin, [RETRY]: advice };
   const hasRoom = (currentScope()?.journalShare ?? 0) <= JOURNAL_SHARE;
   return new Failure(text, { code: retry ? "model_unavailable" : "model_refused", data, retry: retry && hasRoom });
 }
@@ -103,6 +119,22 @@ function detailsOf(error) {
     // An error in a stream is its own description.
   }
   return [body?.response?.error, body?.error, body].find(json.isObject) ?? {};
+}
+
+/**
+ * Returns the seconds that the server has asked to wait, or 0.
+ * @param {any} error
+ */
+function requestedDelay(error) {
+  const headers = error.responseHeaders ?? error.cause?.responseHeaders ?? {};
+  const retryInfo = [detailsOf(error).details].flat().find((detail) => detail?.retryDelay); // Gemini's
+  const delays = [
+    Number(headers["retry-after-ms"]) / 1000,
+    Number(headers["retry-after"]),
+    (Date.parse(headers["retry-after"]) - Date.now()) / 1000,
+    parseFloat(retryInfo?.retryDelay),
+  ];
+  return Math.max(delays.find(Number.isFinite) ?? 0, 0);
 }
 
 /** @param {unknown} error */

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import email.utils
 import functools
 import re
 import sys
+import time
 from typing import Any
 
 from .._base import errors as _errors
@@ -15,12 +17,21 @@ from .deps import class_name, find_class
 
 ORIGIN = "postrider/origin"  # in a Failure's data, the library's error that it replaces
 RAISED = "postrider/raised"  # likewise, the exception of a read-only tool
+RETRY = "postrider/retry"  # likewise, the least delay in seconds ("after"), and the most retries ("limit")
 
 _NO_REPLY = re.compile("(API|Model)(Connection|Timeout|EmptyResponse|InvalidResponse)Error|ModelRequestTimeout")
 _KEPT_FIELDS = ("status_code", "model_name", "provider_error_code", "provider_error_type", "retry_after", "request_id")
 _LIKE_A_KEY = re.compile(r"(?=[\w-]*\d)[\w-]{20,}")
 _REFUSALS = {"invalid_request_error", "invalid_prompt", "context_length_exceeded"}  # an error in a stream has no status
 _MAX_TEXT = 2000
+_MAX_DELAY = 300
+
+# Finish reasons and error codes that can recur on every attempt, each of which is paid.
+_LASTING = re.compile(
+    r"MALFORMED_\w+|UNEXPECTED_TOOL_CALL|TOO_MANY_TOOL_CALLS|MISSING_THOUGHT_SIGNATURE|LANGUAGE|NO_IMAGE"
+    r"|schema_enforcement_failed|data_residency_mismatch|\w+_policy(_violation)?|(\w+_)?image(_\w+)?"
+)
+_LASTING_RETRIES = 3
 
 
 class BrokenStream(ConnectionError):
@@ -56,12 +67,31 @@ def request_failure(name: str, error: Exception) -> Failure | None:
     problem = "no valid response" if retry else "the provider refused it"
     text = f"the {name.replace('_', ' ')} failed: {f'HTTP {status}' if status else problem}"
     print(f"{text}:", "check the API key" if status in (401, 403) else without_keys(str(error)), file=sys.stderr)
-    data = {"status": status, **({"code": codes[0]} if codes and not retry else {})}
+
+    data: Object = {"status": status}
+    if codes and not retry:
+        data["code"] = codes[0]
+    elif lasting := [*filter(_LASTING.fullmatch, codes)]:
+        data.update({"code": lasting[0], RETRY: {"limit": _LASTING_RETRIES}})
+    if retry and (seconds := _requested_delay(error)) > 0:
+        data.setdefault(RETRY, {})["after"] = min(seconds, _MAX_DELAY)
     return Failure(text, code="model_unavailable" if retry else "model_refused", data=data, retry=retry)
 
 
 def without_keys(words: str) -> str:
     return _LIKE_A_KEY.sub("...", words[:500])
+
+
+def _requested_delay(error: Exception) -> float:
+    """Returns the seconds that the server has asked to wait, or 0."""
+    headers = getattr(error, "headers", None) or getattr(getattr(error, "response", None), "headers", None) or {}
+    with contextlib.suppress(KeyError, ValueError):
+        return float(headers["retry-after-ms"]) / 1000
+    with contextlib.suppress(KeyError, ValueError):
+        return float(headers["retry-after"])
+    with contextlib.suppress(KeyError, TypeError, ValueError):
+        return email.utils.parsedate_to_datetime(headers["retry-after"]).timestamp() - time.time()
+    return getattr(error, "retry_after", None) or 0  # Pydantic AI reads Gemini's RetryInfo
 
 
 def _provider_codes(error: Exception) -> list[str]:
