@@ -161,6 +161,16 @@ type Effects struct {
 
 	// Cancellable declares that the agent handles [Step.Cancelled]. It applies to this run from now on.
 	Cancellable bool
+
+	// Usage is what this step has consumed. The node adds its tokens to postrider_llm_tokens_total after the commit.
+	Usage Usage
+}
+
+// Usage counts the replies of language models, and their tokens. No count may be negative.
+type Usage struct {
+	Turns        int64 `json:"turns"`
+	InputTokens  int64 `json:"input_tokens"`
+	OutputTokens int64 `json:"output_tokens"`
 }
 
 // Withdraw selects the calls that a step withdraws. The zero value selects none.

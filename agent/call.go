@@ -14,6 +14,10 @@ type Call struct {
 
 	ExpiresIn time.Duration // no attempt starts later than this after the end of the step; 0 means never
 	Parallel  bool          // the call neither waits for the run's other calls nor makes them wait
+
+	// Confirmed says that a user of the agent's app has approved the call. It replaces the operator's approval only
+	// for a tool of that app that declares user approvals; see docs/reference/calls.md.
+	Confirmed bool
 }
 
 // TypeCallResult is the type of the input that carries a [CallResult]. Only the node itself can create such an input.
@@ -58,6 +62,7 @@ func decodeCall(path string, raw json.RawMessage) (c Call, err error) {
 		"args":       rawJSON(&c.Args),
 		"expires_in": duration(&c.ExpiresIn, 1),
 		"parallel":   boolean(&c.Parallel),
+		"confirmed":  boolean(&c.Confirmed),
 	})
 	return c, err
 }

@@ -36,6 +36,7 @@ func (e *Effects) fields() fields {
 		"cancel":       list(&e.Cancel, decodeString),
 		"cancel_calls": list(&e.CancelCalls, decodeString),
 		"cancellable":  boolean(&e.Cancellable),
+		"usage":        e.Usage.decode,
 
 		"cancel_unapproved": list(&e.CancelUnapproved, decodeString),
 		"withdraw": func(path string, raw json.RawMessage) error {
@@ -61,6 +62,15 @@ func (e *Effects) fields() fields {
 			return fmt.Errorf("%s: want wait, continue, done or fail, not %s", path, quote(s))
 		},
 	}
+}
+
+func (u *Usage) decode(path string, raw json.RawMessage) error {
+	_, err := object(path, raw, fields{
+		"turns":         count(&u.Turns),
+		"input_tokens":  count(&u.InputTokens),
+		"output_tokens": count(&u.OutputTokens),
+	})
+	return err
 }
 
 func decodeEvent(path string, raw json.RawMessage) (e Event, err error) {

@@ -55,6 +55,15 @@ func boolean(to *bool) field {
 	}
 }
 
+func count(to *int64) field {
+	return func(path string, raw json.RawMessage) (err error) {
+		if *to, err = strconv.ParseInt(string(raw), 10, 64); err != nil || *to < 0 {
+			return fmt.Errorf("%s: want an integer of at least 0, not %s", path, quote(string(raw)))
+		}
+		return nil
+	}
+}
+
 func list[T any](to *[]T, one func(path string, raw json.RawMessage) (T, error)) field {
 	return func(path string, raw json.RawMessage) error {
 		if raw[0] != '[' {

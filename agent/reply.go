@@ -100,7 +100,7 @@ func (r *Reply) check(seen map[string]bool) error {
 	}
 	items := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
 		len(e.CancelUnapproved)
-	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || e.Withdraw != "" || items > 0
+	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || e.Withdraw != "" || e.Usage != Usage{} || items > 0
 	switch {
 	case seen["log"] && len(seen) > 1:
 		return errors.New("log: must be the only field")

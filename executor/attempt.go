@@ -93,6 +93,7 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 			return e.isUnattended(name)
 		},
 	}
+	pl.confirmer, _ = e.agents[c.agent].(confirmer)
 
 	if c.stop().IsLast() {
 		effects = withoutExpiry(effects)

@@ -25,6 +25,12 @@ type CallRunner interface {
 	Wake()
 }
 
+// confirmer is an agent of an app, whose users may approve the calls of some of that app's tools.
+type confirmer interface {
+	// MayConfirm reports whether a confirmed call of a tool needs no operator. The runner checks that again at the start.
+	MayConfirm(tool string) bool
+}
+
 // unfinishedCallsError rejects a step that ends its run before it has consumed the results of all its calls.
 type unfinishedCallsError struct {
 	next       agent.Next
@@ -85,6 +91,9 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call, steady int
 		if pl.runner != nil {
 			exists, needsApproval = pl.runner.Lookup(call.Tool)
 		}
+		call.Confirmed = call.Confirmed && pl.confirmer != nil && pl.confirmer.MayConfirm(call.Tool)
+		needsApproval = needsApproval && !call.Confirmed
+
 		p.calls = append(p.calls, calls.Request{
 			Call:          call,
 			Unknown:       !exists,

@@ -3,6 +3,7 @@ package executor
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -44,6 +45,7 @@ type stepPlan struct {
 	withdraw    calls.Withdrawal
 	olderCopy   bool // see calls.Cancel
 	cancellable bool
+	usage       agent.Usage
 
 	setbacks []setback // see planSetbacks
 	untyped  string    // the type of a command that is sent without its types
@@ -121,6 +123,9 @@ type planner struct {
 	strict     bool       // of the step's agent
 	runner     CallRunner // may be nil
 	olderCopy  bool       // the epoch file says that the database is an older copy
+
+	// confirmer is the step's agent if it can confirm calls, and otherwise nil.
+	confirmer confirmer
 }
 
 // plan validates a step's effects before its transaction. An error names the invalid field. occurred is the time at
@@ -136,6 +141,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		withdraw:    calls.NewWithdrawal(e.Withdraw, e.CancelUnapproved),
 		olderCopy:   pl.olderCopy,
 		cancellable: e.Cancellable,
+		usage:       e.Usage,
 	}
 	switch p.next {
 	case "":
@@ -146,6 +152,9 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	}
 	if p.pause != "" && p.endsRun() {
 		return nil, fmt.Errorf("pause: cannot be combined with next %s", p.next)
+	}
+	if min(e.Usage.Turns, e.Usage.InputTokens, e.Usage.OutputTokens) < 0 {
+		return nil, errors.New("usage: has a negative count")
 	}
 
 	if err := checkEffectLimits(&e, c.state); err != nil {

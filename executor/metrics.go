@@ -19,6 +19,7 @@ type metrics struct {
 	refused  prometheus.Gauge
 	expired  prometheus.Counter
 
+	tokens            *prometheus.CounterVec
 	discarded         prometheus.Counter
 	duplicateCommands prometheus.CounterFunc
 
@@ -48,6 +49,10 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 			Name: "postrider_runs_expired_total",
 			Help: "Finished and idle runs that retention has deleted.",
 		}),
+		tokens: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "postrider_llm_tokens_total",
+			Help: "Tokens that models have read and written. An LLM agent estimates them if its server reports none.",
+		}, []string{"agent", "kind"}),
 		discarded: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "postrider_steps_discarded_total",
 			Help: "Steps of pure agents and workflows that were computed ahead, and then not committed.",
@@ -58,19 +63,34 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 		}, func() float64 { return float64(inbox.DuplicateCommands(store)) }),
 	}
 
-	for name := range agents {
+	for name, a := range agents {
 		for _, outcome := range []string{"ok", "waiting", "paused", "dead", "fenced", "stopped", "error"} {
 			m.steps.WithLabelValues(name, outcome)
 		}
+		if declaresWorkflow(a) {
+			m.countTokens(name, agent.Usage{})
+		}
 	}
 	if reg != nil {
-		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.discarded, m.duplicateCommands,
+		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.discarded, m.duplicateCommands, unchecked{m.tokens},
 			skipCounter(store, "max_age", inbox.SkippedOld), skipCounter(store, "latest", inbox.SkippedSuperseded),
 			skipCounter(store, "overlap", inbox.SkippedStart))
 	}
 
 	return m
 }
+
+func (m *metrics) countTokens(name string, u agent.Usage) {
+	m.tokens.WithLabelValues(name, "input").Add(float64(u.InputTokens))
+	m.tokens.WithLabelValues(name, "output").Add(float64(u.OutputTokens))
+}
+
+// unchecked hides a collector's descriptions from the registry. Each LLM agent registers its own series of
+// postrider_llm_tokens_total, which the registry would refuse otherwise. Their help texts must be equal.
+type unchecked struct{ prometheus.Collector }
+
+// Describe implements prometheus.Collector.
+func (unchecked) Describe(chan<- *prometheus.Desc) {}
 
 // skipCounter counts the inputs that were skipped with a warning.
 func skipCounter(store *sqlite.Store, reason, warning string) prometheus.Collector {

@@ -1,6 +1,10 @@
 package executor
 
-import "slices"
+import (
+	"slices"
+
+	"postrider/agent"
+)
 
 // traits is what the options and an agent itself declare about the agent. A reload can change that at any time, and an app
 // also reloads within Step. So an attempt reads the traits when its agent has returned, and those decide its plan, its
@@ -38,7 +42,9 @@ func (e *Executor) isStrict(name string) bool {
 }
 
 // IsWorkflow reports whether an agent has the method Workflow() bool, and that returns true.
-func (e *Executor) IsWorkflow(name string) bool {
-	a, ok := e.agents[name].(interface{ Workflow() bool })
-	return ok && a.Workflow()
+func (e *Executor) IsWorkflow(name string) bool { return declaresWorkflow(e.agents[name]) }
+
+func declaresWorkflow(a agent.Agent) bool {
+	declarer, ok := a.(interface{ Workflow() bool })
+	return ok && declarer.Workflow()
 }

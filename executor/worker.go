@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
@@ -296,6 +297,9 @@ func (e *Executor) announceCommit(ctx context.Context, c *claim, plan *stepPlan,
 	e.warnOfLoop(c, plan)
 	e.warnOfEffects(c, plan)
 	e.announceSetbacks(c, plan)
+	if plan.usage != (agent.Usage{}) {
+		e.m.countTokens(c.agent, plan.usage)
+	}
 
 	callsChanged := len(plan.calls) > 0 && !callsStarted || len(plan.cancelCalls) > 0 || !plan.withdraw.IsEmpty() ||
 		c.cancelled

@@ -41,6 +41,7 @@ type apps interface {
 // started are those of the code that performs it.
 type boundTool interface {
 	Declared() (needsApproval, idempotent bool)
+	ConfirmableBy(agent string) bool // a call that the agent has confirmed needs no declared approval
 	Release()
 }
 

@@ -123,11 +123,7 @@ func (r *Runner) begin(
 		return nil, nil, err
 	}
 
-	var needsApproval, idempotent bool
-	if s.function != nil {
-		needsApproval, idempotent = s.function.Declared()
-	}
-	if request, err = r.start(ctx, s, needsApproval || r.needsApproval(ctx, tool, s.q.tool), idempotent); err != nil {
+	if request, err = r.start(ctx, s, r.needsApproval(ctx, tool, s.q.tool)); err != nil {
 		return nil, nil, fmt.Errorf("store the start of the call: %w", err)
 	}
 	return tool, request, nil
@@ -165,10 +161,13 @@ func (r *Runner) ready(ctx context.Context, tool agent.Tool) (err error) {
 }
 
 // start commits a call as started. It returns nil if the call is no longer due to start, needs an approval that it
-// lacks, or is a retry that is no longer safe. declared says whether an app declares the tool idempotent.
-func (r *Runner) start(
-	ctx context.Context, s *slot, needsApproval, declared bool,
-) (request *agent.ToolRequest, err error) {
+// lacks, or is a retry that is no longer safe. matched says whether an approval pattern applies to the tool.
+func (r *Runner) start(ctx context.Context, s *slot, matched bool) (request *agent.ToolRequest, err error) {
+	var declaredApproval, declaredIdempotent bool
+	if s.function != nil {
+		declaredApproval, declaredIdempotent = s.function.Declared()
+	}
+
 	var diverted *calls.Call
 	err = r.store.WriteAfter(ctx, s.early, func(ctx context.Context, tx *sqlite.Tx) error {
 		request, diverted = nil, nil
@@ -177,15 +176,16 @@ func (r *Runner) start(
 		if err != nil || due == nil {
 			return err
 		}
-		due.Request.Idempotent = declared || glob.Match(r.o.Idempotent, due.Request.Tool)
+		due.Request.Idempotent = declaredIdempotent || glob.Match(r.o.Idempotent, due.Request.Tool)
 		unsafe := due.NeedsIdempotence() != "" && !due.Request.Idempotent
 
-		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether
-		// approved or not.
-		unapproved := !due.Approved && (due.NeedsApproval || needsApproval)
+		// A pattern or a declaration may be newer than the call's step, and a retry after a restore makes a call pending
+		// whether approved or not.
+		confirmable := !matched && declaredApproval && s.function.ConfirmableBy(due.Request.Agent)
+		unapproved := due.AwaitsOperator(matched || declaredApproval, confirmable)
 		if !unsafe && !unapproved {
 			request = &due.Request
-			return due.Start(ctx, tx, declared)
+			return due.Start(ctx, tx, declaredIdempotent)
 		}
 
 		if diverted, err = calls.Load(ctx, tx, s.row); err != nil {

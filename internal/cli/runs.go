@@ -112,7 +112,8 @@ In place of its state, a workflow shows what it is waiting for, the inputs that 
 its last 30 operations, and earlier ones that still wait. -o json has its whole journal.
 
 A run with unfinished tool calls also shows the oldest 50 of them; while it waits for them, its status is idle. The run
-of an LLM agent also shows its usage: model turns and tokens on the live lineage.
+of an LLM agent, or of a workflow that has used a model, also shows its usage: model turns and tokens on the live
+lineage.
 
 CORRELATION is shared by everything that descends from the same original input, on every node. CAUSATION is the ID of
 the input that directly caused the row's record or input. An external input has one only if its sender set it.`,

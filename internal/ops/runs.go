@@ -6,9 +6,11 @@ import (
 	"errors"
 	"regexp"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/host/llm"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 )
 
@@ -53,7 +55,7 @@ type RunDetail struct {
 	query.RunDetail
 	Chain []query.Link
 	Calls []query.CallInfo // the oldest unfinished calls; one more than ShownCalls if there are more
-	Usage *llm.Usage       // nil unless the run belongs to an LLM agent
+	Usage *agent.Usage     // nil unless the run belongs to an LLM agent, or to a workflow that has used a model
 }
 
 // ReadRun reads a run with its newest steps and unfinished calls. It returns executor.ErrNotFound if there is no such run.
@@ -64,8 +66,10 @@ func ReadRun(ctx context.Context, store *sqlite.Store, tenant, run string) (d Ru
 	if d.Chain, err = query.Chain(ctx, store, tenant, run, chainSteps); err != nil {
 		return d, err
 	}
-	if usage, ok := llm.UsageOf(d.State); ok {
-		d.Usage = &usage
+	if s, ok := journal.Summarize(d.State); ok {
+		d.Usage = (*agent.Usage)(s.Usage)
+	} else if usage, ok := llm.UsageOf(d.State); ok {
+		d.Usage = (*agent.Usage)(&usage)
 	}
 	d.Calls, err = UnfinishedCalls(ctx, store, tenant, run)
 	return d, err

@@ -795,6 +795,7 @@ CREATE TABLE schedule (
 --   cancelled           never performed, because it was cancelled, it expired, or a rewind undid its step
 --
 -- The transaction that finishes a call also stores the input with its result, unless the call is undone.
+-- A call with approved but without needs_approval was approved by a user of its app, and not by an operator.
 CREATE TABLE call (
   id            INTEGER PRIMARY KEY AUTOINCREMENT,
   ulid          TEXT    NOT NULL UNIQUE,              -- the ID for operators, and the idempotency key

@@ -108,12 +108,12 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 		_, c.Row, err = tx.Exec(ctx, `INSERT INTO call (
 				ulid, run, branch, step, call_id, tool, status, finished, outcome, error, repeat_risk, next_us,
 				replay_us, reported_step, needs_approval, correlation, trace, created_us, updated_us, args, parallel,
-				expires_us, first
+				expires_us, first, approved
 			)
-			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.finished(), string(c.Outcome), c.Error,
 			c.RepeatRisk, tx.SteadyUS, c.RestoreMark, c.reportedStep, r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS,
-			tx.NowUS, []byte(r.Args), parallel, sqlite.NullIfZero(r.ExpiresUS), c.Unblocked)
+			tx.NowUS, []byte(r.Args), parallel, sqlite.NullIfZero(r.ExpiresUS), c.Unblocked, r.Confirmed)
 		if err != nil {
 			return nil, fmt.Errorf("store call %s: %w", r.ID, err)
 		}

@@ -16,7 +16,7 @@ import (
 // transaction that read it.
 type Due struct {
 	Request                 agent.ToolRequest // without Idempotent
-	NeedsApproval, Approved bool
+	NeedsApproval, Approved bool              // Approved without NeedsApproval: by a user, and not by an operator
 
 	row, run                int64
 	repeatRisk, restoreMark int64
@@ -48,6 +48,15 @@ func ReadDue(ctx context.Context, tx *sqlite.Tx, row int64) (*Due, error) {
 		return nil, fmt.Errorf("read call %d: %w", row, err)
 	}
 	return &d, nil
+}
+
+// AwaitsOperator reports whether the call lacks an operator's approval. required says whether its tool needs that now,
+// and confirmable whether a user's approval is enough.
+func (d *Due) AwaitsOperator(required, confirmable bool) bool {
+	if d.NeedsApproval {
+		return !d.Approved
+	}
+	return required && !(d.Approved && confirmable)
 }
 
 // NeedsIdempotence says why the call is uncertain unless its tool is idempotent, or returns "".

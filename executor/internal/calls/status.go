@@ -12,9 +12,9 @@ import (
 
 // The methods in this file are the transitions of the package's diagram. The caller has checked the call's status.
 
-// RequireApproval makes a pending call wait for an operator.
+// RequireApproval makes a pending call wait for an operator, also if a user has confirmed it.
 func (c *Call) RequireApproval(ctx context.Context, tx *sqlite.Tx) error {
-	c.NeedsApproval = true
+	c.NeedsApproval, c.Approved = true, false
 	return c.change(ctx, tx, AwaitingApproval)
 }
 

@@ -7,6 +7,7 @@ import (
 	"regexp"
 
 	"postrider/agent"
+	"postrider/internal/glob"
 	"postrider/internal/setup"
 )
 
@@ -96,6 +97,12 @@ func (h hostedAgent) Unattended() bool { return h.app.Declaration().agent(h.name
 
 // Workflow reports whether the app declares the agent as a workflow.
 func (h hostedAgent) Workflow() bool { return h.app.Declaration().agent(h.name).IsWorkflow() }
+
+// MayConfirm reports whether the agent's own app declares user approvals for a tool that --approve does not name.
+func (h hostedAgent) MayConfirm(tool string) bool {
+	t := h.app.Declaration().tool(tool)
+	return t != nil && t.UserApproval && !glob.Match(h.app.set.o.Approve, tool)
+}
 
 // Kind returns "exec", because an app's agents speak the same protocol.
 func (h hostedAgent) Kind() string { return h.app.pool.Kind() }

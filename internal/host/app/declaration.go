@@ -94,7 +94,8 @@ type Connect struct{ Agent, Run string }
 type Tool struct {
 	agent.ToolInfo
 	Approve, Idempotent bool
-	Concurrency         int // see turns.go; 0: no limit
+	UserApproval        bool // a confirmed call by an agent of the same app needs no operator
+	Concurrency         int  // see turns.go; 0: no limit
 }
 
 // tool returns the declaration of a tool, or nil. SERVER.* stands for each SERVER.TOOL that has no declaration of its own.
@@ -288,9 +289,10 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 			Name, Description string
 			InputSchema       json.RawMessage
 			Meta              struct {
-				Approve     bool `json:"postrider/approve"`
-				Idempotent  bool `json:"postrider/idempotent"`
-				Concurrency int  `json:"postrider/concurrency"`
+				Approve      bool `json:"postrider/approve"`
+				UserApproval bool `json:"postrider/user_approval"`
+				Idempotent   bool `json:"postrider/idempotent"`
+				Concurrency  int  `json:"postrider/concurrency"`
 			} `json:"_meta"`
 		}
 		if err := json.Unmarshal(entry, &t); err != nil {
@@ -307,7 +309,7 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 			t.InputSchema = nil
 		}
 		info := agent.ToolInfo{Name: t.Name, Description: t.Description, Schema: t.InputSchema}
-		d.Tools = append(d.Tools, Tool{info, t.Meta.Approve, t.Meta.Idempotent, t.Meta.Concurrency})
+		d.Tools = append(d.Tools, Tool{info, t.Meta.Approve, t.Meta.Idempotent, t.Meta.UserApproval, t.Meta.Concurrency})
 	}
 
 	slices.SortFunc(d.Tools, func(a, b Tool) int { return cmp.Compare(a.Name, b.Name) })

@@ -33,6 +33,7 @@ type Options struct {
 	OtherAgents, OtherTools []string
 
 	Pure, Unattended []string // the agents that these flags name
+	Approve          []string // the patterns of --approve
 
 	Builtin Builtin
 

@@ -115,7 +115,9 @@ func (s *Set) bindProcess(ctx context.Context, name string, unattended func() bo
 			continue
 		}
 		if err = g.process.CheckAlive(ctx); err == nil {
-			return &boundTool{set: s, process: g.process, tool: t, server: g.serverOf(name), reached: g.reached}, nil
+			return &boundTool{
+				set: s, process: g.process, tool: t, layout: &g.Layout, server: g.serverOf(name), reached: g.reached,
+			}, nil
 		}
 
 		g.process.Release()
@@ -221,6 +223,7 @@ type boundTool struct {
 	set     *Set
 	process *tool.AppProcess
 	tool    *Tool
+	layout  *Layout // that the process has declared
 	endTurn func()
 
 	server  string    // see generation.serverOf
@@ -243,6 +246,11 @@ func (b *boundTool) StartTime() time.Duration {
 // Declared returns what the process has declared about the function.
 func (b *boundTool) Declared() (needsApproval, idempotent bool) {
 	return b.tool.Approve, b.tool.Idempotent
+}
+
+// ConfirmableBy reports whether the process accepts an agent's confirmation in place of the declared approval.
+func (b *boundTool) ConfirmableBy(agent string) bool {
+	return b.tool.UserApproval && b.layout.HasAgent(agent)
 }
 
 // Release must be called once, after the attempt.

@@ -2,6 +2,9 @@ package llm
 
 import "github.com/prometheus/client_golang/prometheus"
 
+// tokensHelp must equal the text in package executor, which has the series of the other agents.
+const tokensHelp = "Tokens that models have read and written. An LLM agent estimates them if its server reports none."
+
 // metrics is a collector of one agent's counters. The agent's name is a constant label, so that several can be registered.
 type metrics struct {
 	tokens, requests *prometheus.CounterVec
@@ -11,7 +14,7 @@ func newMetrics(agent string) *metrics {
 	labels := prometheus.Labels{"agent": agent}
 	m := &metrics{
 		tokens: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "postrider_llm_tokens_total", ConstLabels: labels,
-			Help: "Tokens that the model has read and written, estimated if the server reports none."}, []string{"kind"}),
+			Help: tokensHelp}, []string{"kind"}),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "postrider_llm_requests_total", ConstLabels: labels,
 			Help: "Requests to the model server, by outcome."}, []string{"outcome"}),
 	}

@@ -128,6 +128,14 @@ type Summary struct {
 	Outcome Outcome
 
 	Progress json.RawMessage // from ctx.status
+	Usage    *Usage          // nil unless a model has replied
+}
+
+// Usage is what the whole run has consumed, also before a ctx.restart.
+type Usage struct {
+	Turns        int64 `json:"turns"`
+	InputTokens  int64 `json:"input_tokens"`
+	OutputTokens int64 `json:"output_tokens"`
 }
 
 // Outcome is how a workflow has ended. It has either Result or Error. Cause and Code are as in the event workflow.failed,
@@ -221,7 +229,7 @@ func Summarize(state []byte) (s Summary, ok bool) {
 // OutcomeOnly returns the state of an ended workflow without its entries, or nil for any other state. The result has
 // version 4, whose SDKs refuse every input after an outcome. An older SDK would take the run for one that has not started.
 func OutcomeOnly(state []byte) []byte {
-	var members struct{ Outcome, Progress json.RawMessage }
+	var members struct{ Outcome, Progress, Usage json.RawMessage }
 	if s, ok := Summarize(state); !ok || !s.Ended() || json.Unmarshal(state, &members) != nil {
 		return nil
 	}
@@ -229,6 +237,9 @@ func OutcomeOnly(state []byte) []byte {
 	reduced := fmt.Appendf(nil, `{"%s":4,"outcome":%s,`, key, members.Outcome)
 	if members.Progress != nil {
 		reduced = fmt.Appendf(reduced, `"progress":%s,`, members.Progress)
+	}
+	if members.Usage != nil {
+		reduced = fmt.Appendf(reduced, `"usage":%s,`, members.Usage)
 	}
 	return append(reduced, `"journal":[]}`...)
 }

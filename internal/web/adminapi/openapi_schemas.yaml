@@ -77,7 +77,7 @@ RunDetail:
           live: &boolean {type: boolean}
     chain: {type: array, description: "The last ten steps, oldest first.", items: {$ref: "#/components/schemas/Link"}}
     usage:
-      description: Present for the run of an LLM agent.
+      description: Present for the run of an LLM agent, and of a workflow that has used a model.
       properties: {turns: *integer, input_tokens: *integer, output_tokens: *integer}
     calls: {type: array, description: "The oldest 50 unfinished calls, if there are any.", items: {$ref: "#/components/schemas/Call"}}
     more_calls: *boolean

@@ -73,8 +73,7 @@ func conversation(messages []llm.Message, steps []step) g.Node {
 		}), failures)
 }
 
-func usageCard(state []byte) g.Node {
-	usage, _ := llm.UsageOf(state)
+func usageCard(usage agent.Usage) g.Node {
 	return card("usage", "Usage", padded(facts(
 		fact(true, "Model turns", g.Text(quantity(usage.Turns))),
 		fact(true, "Input tokens", g.Text(quantity(usage.InputTokens))),

@@ -8,7 +8,9 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"postrider/agent"
 	"postrider/executor/query"
+	"postrider/internal/host/llm"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 )
@@ -113,7 +115,8 @@ func (c *Console) stateCards(ctx context.Context, r *http.Request, d *query.RunD
 	}
 	if isLLM {
 		cards.lead = card("conversation", "Conversation", conversation(messages, steps), g.If(!hasEnded(d), messageForm(&d.RunInfo)))
-		cards.side = usageCard(d.State)
+		usage, _ := llm.UsageOf(d.State)
+		cards.side = usageCard(agent.Usage(usage))
 		return cards, nil
 	}
 
@@ -127,6 +130,9 @@ func (c *Console) stateCards(ctx context.Context, r *http.Request, d *query.RunD
 	}
 	if w != nil {
 		cards.lead, cards.operations = g.Group{w.progress(), w.summary()}, w.history(currentURL(r))
+		if w.Usage != nil {
+			cards.side = usageCard(agent.Usage(*w.Usage))
+		}
 		return cards, nil
 	}
 
