@@ -1,10 +1,10 @@
 // Reads a provider's stream inside a function of ctx.run, and passes its parts to onStream meanwhile.
 
 import { generateId } from "ai";
-import { Failure, detail, log } from "../base/errors.js";
+import { detail, log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { currentScope, within } from "../base/scope.js";
-import { BrokenStream } from "./requests.js";
+import { BrokenStream, checkReason } from "./requests.js";
 
 /** @import { Fields } from "../base/json.js" */
 /** @import { DurableOptions, StreamChunk } from "../../ai.js" */
@@ -60,13 +60,11 @@ function append(parts, deltas, part) {
 
 /** @param {Fields[]} parts */
 function checkComplete(parts) {
-  const { unified: reason = "other", raw } = parts.findLast(({ type }) => type === "finish")?.finishReason ?? {};
-  if (reason === "error" || (reason === "other" && !raw)) throw new BrokenStream("the stream has no finish reason");
-
-  if (["length", "content-filter"].includes(reason) && parts.some(({ type }) => type.startsWith("tool-"))) {
-    const cause = reason === "length" ? "the token limit" : "a content filter";
-    throw new Failure(`${cause} has cut off a reply with tool calls`, { code: "model_incomplete", retry: false });
+  const reason = parts.findLast(({ type }) => type === "finish")?.finishReason;
+  if (!reason || (["other", "interrupted"].includes(reason.unified) && !reason.raw)) {
+    throw new BrokenStream("the stream has no finish reason");
   }
+  checkReason(reason, parts);
 }
 
 /**

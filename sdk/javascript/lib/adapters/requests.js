@@ -17,13 +17,17 @@ const MAX_DELAY = 300; // in seconds
 export const RETRY = "postrider/retry";
 
 // Finish reasons and error codes that can recur on every attempt, each of which is paid.
-const LASTING = new RegExp(
-  "^(MALFORMED_\\w+|UNEXPECTED_TOOL_CALL|TOO_MANY_TOOL_CALLS|MISSING_THOUGHT_SIGNATURE|LANGUAGE|NO_IMAGE" +
-    "|schema_enforcement_failed|data_residency_mismatch|\\w+_policy(_violation)?|(\\w+_)?image(_\\w+)?)$",
-);
+const LASTING = [
+  /^(MALFORMED_\w+|UNEXPECTED_TOOL_CALL|TOO_MANY_TOOL_CALLS|MISSING_THOUGHT_SIGNATURE)$/, // Gemini's
+  /^(LANGUAGE|NO_IMAGE|(IMAGE_)?OTHER)$/,
+  /^(schema_enforcement_failed|server_timeout)$/, // Anthropic's
+  /^(data_residency_mismatch|\w+_policy(_violation)?|(\w+_)?image(_\w+)?)$/, // OpenAI's
+];
 const LASTING_RETRIES = 3;
+const REFUSALS = ["invalid_request_error", "invalid_prompt", "context_length_exceeded"]; // after the status 200
+const CUTS = ["max_messages", "reasoning_deadline_exceeded"]; // the library takes them for the end of a call
 
-/** A stream has begun, but has not ended properly. The cause may be an error, or any JSON from the provider. */
+/** A reply has begun, but has not ended properly. The cause may be an error, or any JSON from the provider. */
 export class BrokenStream extends Error {
   /** @param {unknown} cause */
   constructor(cause) {
@@ -32,7 +36,6 @@ export class BrokenStream extends Error {
 
     const statuses = [Object(cause).statusCode, details.status_code, details.status, details.code].map(Number);
     this.statusCode = statuses.find((status) => status >= 400 && status < 600);
-    this.isRetryable = details.type !== "invalid_request_error" && details.code !== "context_length_exceeded";
   }
 }
 
@@ -44,9 +47,36 @@ export class BrokenStream extends Error {
 export function request(send) {
   return attemptRequest(async (signal) => {
     const reply = await send(signal);
+    checkReason(reply.finishReason, reply.content);
+
     const { id = generateId(), timestamp = new Date(), modelId } = reply.response ?? {};
     return json.encode({ ...reply, request: undefined, response: { id, timestamp, modelId } });
   });
+}
+
+/**
+ * Refuses a reply whose finish reason says that it is not whole. Only text may be cut by a limit or a filter.
+ * @param {{ unified: string, raw?: string }} finishReason
+ * @param {Fields[]} parts
+ */
+export function checkReason(finishReason, parts) {
+  const [unified, raw] = [finishReason.unified, finishReason.raw ?? finishReason.unified];
+  if (["error", "interrupted"].includes(unified) || raw === "error" || isLasting(raw)) {
+    throw new BrokenStream({ code: raw, message: `the reply has ended with the finish reason ${raw}` });
+  }
+
+  // After any other reason, the library would skip the calls and end as if the model had answered.
+  const complete = ["stop", "tool-calls"].includes(unified) && !CUTS.includes(raw);
+  if (complete || !parts.some(({ type }) => type.startsWith("tool-"))) return;
+
+  const cause = { length: "the token limit", "content-filter": "a content filter" }[unified];
+  const text = `${cause ?? `the finish reason ${raw}`} has cut off a reply with tool calls`;
+  throw new Failure(text, { code: "model_incomplete", retry: false });
+}
+
+/** @param {string} [reason] */
+function isLasting(reason = "") {
+  return LASTING.some((pattern) => pattern.test(reason));
 }
 
 /**
@@ -83,25 +113,27 @@ export async function attemptRequest(send) {
 function requestFailure(error) {
   const { statusCode: status, isRetryable, message } = error;
   const inStream = error instanceof BrokenStream;
-  const retry = status >= 400 ? status >= 500 || [408, 409, 429].includes(status) : !inStream || isRetryable;
+  const original = inStream ? Object(error.cause) : error;
+  const [details, code] = [detailsOf(original), providerCode(original)];
+  const refused = REFUSALS.includes(details.code) || REFUSALS.includes(details.type);
+  const retry = status >= 400 ? status >= 500 || [408, 409, 429].includes(status) : !refused;
+  const lasting = retry && isLasting(code);
 
   // The server's own words may quote the API key, so they are never stored.
   const problem = retry ? "no valid response" : "the provider refused it";
-  const text = `the model request failed: ${status >= 400 ? `HTTP ${status}` : problem}`;
+  const text = `the model request failed: ${lasting ? code : status >= 400 ? `HTTP ${status}` : problem}`;
   const words = [401, 403].includes(status) ? "check the API key" : String(message).slice(0, 500);
   log(`${text}: ${words.replace(KEY, "...")}`);
 
-  const original = inStream ? Object(error.cause) : error;
   const markers = Object.getOwnPropertySymbols(original).flatMap((symbol) => Symbol.keyFor(symbol) ?? []);
   const name = original instanceof Error ? original.name : undefined;
   const origin = { markers, fields: { name, statusCode: status, isRetryable: inStream ? retry : isRetryable } };
 
-  const code = providerCode(original);
-  const limit = LASTING.test(code ?? "") ? LASTING_RETRIES : undefined;
+  const limit = lasting ? LASTING_RETRIES : undefined;
   const after = Math.min(requestedDelay(original), MAX_DELAY) || undefined;
   const advice = retry && (after || limit) ? { after, limit } : undefined;
 
-  const data = { status, code: retry && !limit ? undefined : code, [ORIGIN]: origin, [RETRY]: advice };
+  const data = { status, code: retry && !lasting ? undefined : code, [ORIGIN]: origin, [RETRY]: advice };
   const hasRoom = (currentScope()?.journalShare ?? 0) <= JOURNAL_SHARE;
   return new Failure(text, { code: retry ? "model_unavailable" : "model_refused", data, retry: retry && hasRoom });
 }

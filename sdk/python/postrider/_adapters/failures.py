@@ -13,11 +13,11 @@ from typing import Any
 from .._base import errors as _errors
 from .._base.errors import Failure
 from .._base.json import Object
+from .._workflow.execution import RETRY_ADVICE
 from .deps import class_name, find_class
 
 ORIGIN = "postrider/origin"  # in a Failure's data, the library's error that it replaces
 RAISED = "postrider/raised"  # likewise, the exception of a read-only tool
-RETRY = "postrider/retry"  # likewise, the least delay in seconds ("after"), and the most retries ("limit")
 
 _NO_REPLY = re.compile("(API|Model)(Connection|Timeout|EmptyResponse|InvalidResponse)Error|ModelRequestTimeout")
 _KEPT_FIELDS = ("status_code", "model_name", "provider_error_code", "provider_error_type", "retry_after", "request_id")
@@ -28,14 +28,20 @@ _MAX_DELAY = 300
 
 # Finish reasons and error codes that can recur on every attempt, each of which is paid.
 _LASTING = re.compile(
-    r"MALFORMED_\w+|UNEXPECTED_TOOL_CALL|TOO_MANY_TOOL_CALLS|MISSING_THOUGHT_SIGNATURE|LANGUAGE|NO_IMAGE"
-    r"|schema_enforcement_failed|data_residency_mismatch|\w+_policy(_violation)?|(\w+_)?image(_\w+)?"
+    r"MALFORMED_\w+|UNEXPECTED_TOOL_CALL|TOO_MANY_TOOL_CALLS|MISSING_THOUGHT_SIGNATURE|LANGUAGE|NO_IMAGE|(IMAGE_)?OTHER"
+    r"|schema_enforcement_failed|server_timeout"  # Anthropic's, after Gemini's
+    r"|data_residency_mismatch|\w+_policy(_violation)?|(\w+_)?image(_\w+)?"  # OpenAI's
 )
 _LASTING_RETRIES = 3
+_CUTS = ("length", "content_filter", "max_messages")
+
+# Without a stream, the OpenAI Agents SDK describes a reply that it has rejected only in the text of its error.
+_AGENTS_CUT = re.compile(r"`response\.incomplete`|finish_reason='length'")
+_AGENTS_FAILED = re.compile(r"`response\.(failed|cancelled)`|has no choices")
 
 
 class BrokenStream(ConnectionError):
-    """A stream has ended before its reply was complete. body is the server's error, if it has sent one."""
+    """A reply has ended before it was complete, streamed or not. body is the server's error, if it has sent one."""
 
     in_stream = True
 
@@ -48,38 +54,61 @@ def incomplete_reply() -> Failure:
     return Failure("the token limit or a content filter has cut the model's reply", code="model_incomplete")
 
 
+def check_reason(reason: str, has_calls: bool, failed: bool = False) -> None:
+    """Refuses a reply whose finish reason says that it is not whole. Only text may be cut by a limit or a filter."""
+    if reason in _CUTS:
+        if has_calls:
+            raise incomplete_reply()
+    elif failed or reason == "error" or _LASTING.fullmatch(reason):
+        raise BrokenStream({"code": reason, "message": f"the reply has ended with the finish reason {reason}"})
+
+
 def request_failure(name: str, error: Exception) -> Failure | None:
     """Describes an error of a server or of the network. The server's words may quote the API key, so none is stored."""
     if members := getattr(error, "exceptions", None):  # of a model with fallbacks
         failures = [failure for member in members if (failure := request_failure(name, member))]
         return max(failures, key=lambda failure: failure.retry, default=None)
 
+    if name == "model_request" and class_name(type(error)) == "agents.exceptions:ModelBehaviorError":
+        if _AGENTS_CUT.search(str(error)):
+            return Failure(str(incomplete_reply()), code="model_incomplete", data={}, retry=False)
+        if _AGENTS_FAILED.search(str(error)):
+            code = re.search(r"code'?[=:] ?'([^']*)'", str(error))
+            error = BrokenStream({"code": code and code[1], "message": str(error)})
+
     status, codes = getattr(error, "status_code", None), _provider_codes(error)
     if isinstance(status, int) and status >= 400:
         retry = status >= 500 or status in (408, 409, 429)
-    elif getattr(error, "in_stream", False) or class_name(type(error)) == "openai:APIError":
+    elif _is_in_reply(error):
         retry = _REFUSALS.isdisjoint(codes)
     elif status is not None or _errors.is_transient(error) or _NO_REPLY.fullmatch(type(error).__name__):
         retry = True
     else:
         return None
 
+    lasting = next(filter(_LASTING.fullmatch, codes), None) if retry else None
     problem = "no valid response" if retry else "the provider refused it"
-    text = f"the {name.replace('_', ' ')} failed: {f'HTTP {status}' if status else problem}"
+    text = f"the {name.replace('_', ' ')} failed: {lasting or (f'HTTP {status}' if status else problem)}"
     print(f"{text}:", "check the API key" if status in (401, 403) else without_keys(str(error)), file=sys.stderr)
 
     data: Object = {"status": status}
     if codes and not retry:
         data["code"] = codes[0]
-    elif lasting := [*filter(_LASTING.fullmatch, codes)]:
-        data.update({"code": lasting[0], RETRY: {"limit": _LASTING_RETRIES}})
+    if lasting:
+        data.update({"code": lasting, RETRY_ADVICE: {"limit": _LASTING_RETRIES}})
     if retry and (seconds := _requested_delay(error)) > 0:
-        data.setdefault(RETRY, {})["after"] = min(seconds, _MAX_DELAY)
+        data.setdefault(RETRY_ADVICE, {})["after"] = min(seconds, _MAX_DELAY)
     return Failure(text, code="model_unavailable" if retry else "model_refused", data=data, retry=retry)
 
 
 def without_keys(words: str) -> str:
     return _LIKE_A_KEY.sub("...", words[:500])
+
+
+def _is_in_reply(error: Exception) -> bool:
+    """Reports whether the server has sent an error after the status 200."""
+    marked = getattr(error, "in_stream", False) or getattr(error, "provider_error_code", None)
+    return bool(marked) or class_name(type(error)) == "openai:APIError"
 
 
 def _requested_delay(error: Exception) -> float:
