@@ -61,9 +61,9 @@ func modeOf(name string) fs.FileMode {
 // binary and a database in its directory.
 var manualPaths = []string{
 	"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs", "schema.sql", "fold/schema.sql",
-	"examples/alarm", "examples/assistant", "examples/feed/consumer.py", "examples/home", "examples/mosquitto",
-	"examples/order", "examples/thermostat", "examples/embed/main.go", "examples/embed/follow/main.go",
-	"examples/go", "durable/example_test.go",
+	"examples/alarm", "examples/assistant", "examples/chat", "examples/feed/consumer.py", "examples/home",
+	"examples/mosquitto", "examples/order", "examples/thermostat", "examples/embed/main.go",
+	"examples/embed/follow/main.go", "examples/go", "durable/example_test.go",
 	"packaging/Dockerfile", "packaging/systemd", "packaging/prometheus/alerts.yml", "packaging/grafana",
 	"testdata/agents/counter.py", "testdata/consumer/consumer.py", "testdata/consumer/fold.py", "testdata/sdk/README.md",
 	"testdata/smollm2/README.md", "testdata/wire",

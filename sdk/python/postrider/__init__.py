@@ -8,6 +8,7 @@ import typing as _typing
 from ._agents.handler import Context, Result, on
 from ._agents.tool import Call, current_call
 from ._base.errors import Cancelled, Failure, Timeout, Uncertain
+from ._base.files import Files
 from ._devices.devices import Devices
 from ._devices.step import DeviceNotice
 from ._host.app import App
@@ -57,6 +58,7 @@ __all__ = [
     "DeviceNotice",
     "Devices",
     "Failure",
+    "Files",
     "NeedsOperator",
     "Operation",
     "Paused",

@@ -10,6 +10,7 @@ from pathlib import Path
 HOME = Path(sys.argv[1])
 SCHEMA = {"type": "object", "properties": {"order": {"type": "string"}}}
 ERRORS = {"declined": "declined", "hidden": "Error executing tool pay", "proxy": "MCP error -32001: Request timed out"}
+ERRORS["output"] = "MCP error -32602: Output validation error: Invalid structured content for tool pay: receipt is null"
 
 
 def call(params):
@@ -24,6 +25,8 @@ def call(params):
         os._exit(1)
     if how in ("invalid", "internal"):
         return {"error": {"code": -32602 if how == "invalid" else -32603, "message": how}}
+    if how == "output_code":
+        return {"error": {"code": -32602, "message": 'validating tool output: validating root: type: has type "null"'}}
     if how == "image":
         return {"result": {"content": [{"type": "image", "data": "//4=", "mimeType": "image/png"}]}}
     text = ERRORS.get(how, f"done: {params['name']}")

@@ -83,6 +83,22 @@ def test_each_tool_is_a_call_on_one_connection(scene, bank, concurrent):
     assert len(set(bank.actions(1))) == 1
 
 
+def test_a_user_can_approve_the_tools_of_a_server(scene, tmp_path):
+    async def body(ctx):
+        asked = await agent.run("hello")
+        ctx.status(await ctx.run(bank.actions))
+        results = asked.output.build_results(approve_all=True)
+        return (await agent.run(message_history=asked.all_messages(), deferred_tool_results=results)).output
+
+    bank = Pydantic(scene.app, tmp_path)
+    toolset = bank.server().approval_required(lambda ctx, definition, args: definition.name == "pay")
+    agent = pydantic_ai.Agent("openai:test", toolsets=[toolset], output_type=[str, pydantic_ai.DeferredToolRequests])
+    agent = durable(scene.app, agent, user_approvals=True)
+
+    sim = scene.run(body, {"look": {}}, PAY)
+    assert (sim.progress("r"), bank.actions()) == (["look"], ["look", "pay"]) and "done: pay" in sim.result("r")
+
+
 def test_all_tools_can_need_an_approval(scene, bank):
     sim = scene.run(bank.ask(approve=["bank.*"], read_only=["bank.look"]), PAY, {"look": {}})
     sim.reject("bank.pay")
@@ -96,7 +112,7 @@ def test_the_model_gets_the_servers_error(scene, bank, how):
     assert bank.actions() == ["pay"]
 
 
-@pytest.mark.parametrize("how", ["crash", "hidden", "internal"])
+@pytest.mark.parametrize("how", ["crash", "hidden", "internal", "output", "output_code"])
 def test_an_unknown_outcome_waits_for_an_operator(scene, bank, how):
     sim = scene.run(bank.ask(), {"pay": {"order": how}}, {"look": {}})
     assert (bank.actions(), len(scene.requests)) == (["pay"], 1)
@@ -105,7 +121,7 @@ def test_an_unknown_outcome_waits_for_an_operator(scene, bank, how):
     assert "4711" in str(scene.requests[1]) and "done: look" in sim.result("r")
 
 
-@pytest.mark.parametrize("how", ["crash", "hidden"])
+@pytest.mark.parametrize("how", ["crash", "hidden", "output"])
 def test_a_read_only_tool_needs_no_operator(scene, bank, how):
     sim = scene.run(bank.ask(read_only=["bank.look"]), {"look": {"order": how}}, PAY)
     assert "done: pay" in sim.result("r") and bank.actions() == ["look", "pay"]

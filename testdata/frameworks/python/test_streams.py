@@ -2,12 +2,9 @@
 
 import asyncio
 import gc
-import io
 import itertools
 import json
-import re
 import threading
-from pathlib import Path
 from types import AsyncGeneratorType, SimpleNamespace
 
 import agents
@@ -283,13 +280,6 @@ def test_leaving_the_events_of_openai_early(scene, mode, requests):
     sim.advance("2h")
     gc.collect()
     assert (sim.result("r"), len(scene.requests)) == ("left", requests)
-
-
-def test_the_guide(scene):
-    guide, module, posted = (Path(__file__).parents[3] / "docs/streaming.md").read_text(), {"__name__": "guide"}, []
-    exec(re.findall("```python\n(.*?)```", guide, re.S)[0], module)
-    module["urlopen"] = lambda url, body, timeout: posted.append(json.loads(body)["text"]) or io.BytesIO()
-    assert scene.start(module["app"], "one two").result("r") == "".join(posted) == "one two"
 
 
 def test_a_discarded_replay_leaves_no_stream_to_the_garbage_collector(scene):

@@ -18,20 +18,21 @@ from .._base.errors import Cancelled, Failure, Uncertain
 from .._base.json import Object
 from .._workflow import step as _step
 from .._workflow.context import current
-from .._workflow.job import on_thread
+from .._workflow.execution import RETRY_ADVICE, retry_advice
+from .._workflow.job import LIMIT, on_thread
 from .._workflow.scheduler import Operation, settled
-from . import failures as _failures
+from . import failures as _failures, tracing as _tracing
 from .deps import Snapshot
 from .tools import (
     CONTEXT,
     CONTEXT_LOST,
     RESULT,
-    RETRY,
     USAGE,
     FrameworkTool,
     Options,
     Source,
     failure_with_changes,
+    refusal,
     with_changes,
     without_reserved,
 )
@@ -59,10 +60,14 @@ class AgentRun:
         self.ctx = ctx
         self.options: Options = options or (outer.options if outer else Options())
         self.listings: dict[str, Object] = {}  # by the name of an MCP server
+        self.tracer: _tracing.Tracer | None = None  # the adapter sets it if the option tracing asks for that
         self._root: AgentRun = outer._root if outer else self
         self._error: BaseException | None = None
         self._calls: list[Operation[Any]] = []
         self._task, self._outer = asyncio.current_task(), outer
+
+        if self.options.places is not None and not cast(Any, _guard.active.get()).agent.concurrent:
+            raise refusal("model_concurrency across processes", "declare the workflow with concurrent=True")
 
     async def complete(self, start: Callable[[], Awaitable[Any]], is_final: Callable[[Exception], bool]) -> Any:
         """Runs the framework. is_final selects its errors that recorded replies cause, so that no fix would help."""
@@ -106,8 +111,29 @@ class AgentRun:
             self._root._error = error
         raise _Stopped
 
+    async def request(self, name: str, send: Callable[[], Awaitable[Any]], dump: Callable[[Any], Any]) -> Any:
+        """Records a model request. The adapter must pass the tokens of its reply to count."""
+        tracer = self.tracer
+        root = tracer and _tracing.traceparent(self.ctx, tracer)
+
+        async def traced() -> Any:
+            with tracer.within(root) if tracer and root else contextlib.nullcontext():
+                return await send()
+
+        return await self.record(name, traced, dump, places=self.options.places)
+
+    def count(self, input_tokens: int, output_tokens: int, turns: int = 1) -> None:
+        """Adds to the usage of the workflow's run, unless this is a replay."""
+        if self.ctx._reply.enabled:
+            self.ctx._execution.journal.add_usage(turns=turns, input_tokens=input_tokens, output_tokens=output_tokens)
+
     async def record(
-        self, name: str, function: Callable[[], Any], dump: Callable[[Any], Any], snapshot: Snapshot | None = None
+        self,
+        name: str,
+        function: Callable[[], Any],
+        dump: Callable[[Any], Any],
+        snapshot: Snapshot | None = None,
+        places: asyncio.Semaphore | None = None,
     ) -> Any:
         """Executes a function that may ask a server, and waits with timers while that server is unavailable."""
 
@@ -132,15 +158,17 @@ class AgentRun:
                 if vars(failure).get("retry") is False or not self.options.model_retries:
                     raise
                 self.ctx._execution.warn("workflow.model_unavailable", {"status": failure.data["status"]})
-            await self.ctx.sleep(1)
+                delay = max(1, retry_advice(failure).get("after", 0))
+            await self.ctx.sleep(delay)
             return await self.ctx.run(attempt, retry=self.options.model_retries - 1, backoff=2)
 
-        attempt.__name__ = name
+        attempt.__name__, vars(attempt)[LIMIT] = name, places
         try:
-            return await self.guard(lambda: _applied(retried(), snapshot) if snapshot else retried())
+            return await self.guard(lambda: self._applied(retried(), snapshot) if snapshot else retried())
         except Failure as failure:
-            origin = failure.data.pop(_failures.ORIGIN, None) if isinstance(failure.data, dict) else None
-            self.stop(_failures.restored(failure, origin))
+            data = failure.data if isinstance(failure.data, dict) else {}
+            data.pop(RETRY_ADVICE, None)
+            self.stop(_failures.restored(failure, data.pop(_failures.ORIGIN, None)))
 
     async def callback(
         self,
@@ -182,19 +210,35 @@ class AgentRun:
                 tool.pack_context(context)
 
     async def call(
-        self, tool: Tool, arguments: Object, context: Any, usage: Any, retry: int = 0, typed: bool = False
+        self,
+        tool: Tool,
+        arguments: Object,
+        context: Any,
+        usage: Any,
+        extra: Object | None = None,
+        *,
+        typed: bool = False,
+        confirmed: bool = False,
+        traced: bool = True,
     ) -> Any:
-        """Performs a tool, and raises Failure only if it has not acted. With typed, the result has its declared type."""
+        """Performs a tool, and raises Failure only if it has not acted.
+
+        extra has reserved members for the arguments of a FrameworkTool. With typed, the result has its declared type.
+        confirmed says that the framework's approval flow has let the call through.
+        """
 
         def start(reserved: Object) -> Operation[Any]:
             timeout = self.options.approval_timeout if tool.approve else None
             given = {**without_reserved(arguments), **reserved}
             given = ModelArguments(given) if self.ctx._tools.strict else given
-            if typed:
-                call = self.ctx._call(Request(tool.name, given, tool), timeout, 0, "1s")
+            if typed or confirmed:
+                call = self.ctx._call(Request(tool.name, given, tool if typed else None, confirmed), timeout, 0, "1s")
             else:
                 call = self.ctx.call(tool.name, given, timeout=timeout)
+
             self._root._calls.append(call)
+            if traced and self.tracer is not None:
+                self._trace(self.tracer, call, tool.name, without_reserved(arguments))
             return call
 
         if not isinstance(tool, FrameworkTool):
@@ -202,9 +246,9 @@ class AgentRun:
 
         async with self._exclusive(context if tool.needs_context else None, tool.shared):
             snapshot, reserved = tool.pack_context(context)
-            reserved.update({RETRY: retry} if retry else {})
+            reserved.update(extra or {})
             try:
-                return await self.guard(lambda: _applied(start(reserved), snapshot, usage))
+                return await self.guard(lambda: self._applied(start(reserved), snapshot, usage))
             except Failure as failure:
                 if failure.code == CONTEXT_LOST:
                     self.stop(failure)
@@ -220,6 +264,37 @@ class AgentRun:
     def has_room(self) -> bool:
         """Reports whether the journal can take a retry. A replay may get another answer."""
         return len(self.ctx._execution.journal.entries) <= _JOURNAL_SHARE * _step.MAX_ENTRIES
+
+    async def _applied(self, operation: Awaitable[Any], snapshot: Snapshot, usage: Any = None) -> Any:
+        """Repeats the changes that come with an operation's result or failure."""
+
+        def unpack(data: Any) -> Any:
+            if not isinstance(data, dict) or CONTEXT not in data:
+                return data
+            snapshot.apply(data[CONTEXT])
+            if USAGE in data:
+                add = usage.incr if hasattr(usage, "incr") else usage.add
+                add(inner := TypeAdapter(type(usage)).validate_python(data[USAGE]))
+                self.count(inner.input_tokens, inner.output_tokens, inner.requests)
+            return data[RESULT]
+
+        try:
+            return unpack(await operation)
+        except Failure as failure:
+            if "data" in vars(failure):
+                vars(failure)["data"] = unpack(failure.data)
+            raise
+
+    def _trace(self, tracer: _tracing.Tracer, call: Operation[Any], tool: str, arguments: Object) -> None:
+        """Makes a call's span at its end, even if the framework no longer waits for it."""
+        started = self.ctx.now
+
+        def export() -> None:
+            result = call._value[RESULT] if isinstance(call._value, dict) and RESULT in call._value else call._value
+            finished = _tracing.FinishedCall(tool, arguments, result, call._error, started, self.ctx.now)
+            _tracing.trace_call(self.ctx, tracer, finished)
+
+        call._waiters.append(export)
 
     def _note(self, error: Exception, is_final: Callable[[Exception], bool]) -> None:
         if is_final(error) and not isinstance(error, Failure):
@@ -290,26 +365,6 @@ class AgentRun:
     def _check(self) -> None:
         if self._root._error is not None:
             raise _Stopped
-
-
-async def _applied(operation: Awaitable[Any], snapshot: Snapshot, usage: Any = None) -> Any:
-    """Repeats the changes that come with an operation's result or failure."""
-
-    def unpack(data: Any) -> Any:
-        if not isinstance(data, dict) or CONTEXT not in data:
-            return data
-        snapshot.apply(data[CONTEXT])
-        if USAGE in data:
-            add = usage.incr if hasattr(usage, "incr") else usage.add
-            add(TypeAdapter(type(usage)).validate_python(data[USAGE]))
-        return data[RESULT]
-
-    try:
-        return unpack(await operation)
-    except Failure as failure:
-        if "data" in vars(failure):
-            vars(failure)["data"] = unpack(failure.data)
-        raise
 
 
 async def _within(seconds: float, request: Awaitable[Any]) -> Any:

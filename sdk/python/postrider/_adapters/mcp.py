@@ -30,6 +30,9 @@ _NOT_PERFORMED = (-32601, -32602)  # the clients use the other JSON-RPC codes fo
 # The node also recognizes this, among other reports of a lost answer. Here it serves Sim.
 _HIDDEN_EXCEPTION = re.compile(r"(Error (executing|calling) tool [^\s:]+(:\s*|$))+")
 
+# The MCP SDKs for TypeScript and Go check a result after the tool has run.
+_INVALID_OUTPUT = re.compile(r"(^|: )(Output validation error|validating tool output): ")
+
 
 class Server:
     """A server as its framework describes it. approve has the tools that its own settings guard, or "*"."""
@@ -82,15 +85,16 @@ class Server:
 
     async def call(self, run: AgentRun, name: str, arguments: Object, context: Any, usage: Any) -> Any:
         """Performs a tool. If the server was down, it waits for the server and makes the call once more."""
-        tool = self._find(run.ctx._tools, self._source(name), run.options)
+        source = self._source(name)
+        tool, confirmed = self._find(run.ctx._tools, source, run.options), run.options.confirms(source)
         try:
-            return await run.call(tool, arguments, context, usage)
+            return await run.call(tool, arguments, context, usage, confirmed=confirmed)
         except Failure as failure:
             if failure.code != UNAVAILABLE:
                 raise
 
         await self._await_listing(run)
-        return await run.call(tool, arguments, context, usage)
+        return await run.call(tool, arguments, context, usage, confirmed=confirmed)
 
     def _source(self, name: str) -> Source:
         approve = name in self._approve or "*" in self._approve
@@ -112,7 +116,8 @@ class Server:
 
         for retries in itertools.count():
             try:
-                latest[self.name] = await run.call(tool, {"known": known.get("digest", "")}, None, None) or known
+                arguments = {"known": known.get("digest", "")}
+                latest[self.name] = await run.call(tool, arguments, None, None, traced=False) or known
                 break
             except Failure as failure:
                 may_retry = failure.code == UNAVAILABLE and retries < run.options.model_retries and run.has_room()
@@ -155,7 +160,7 @@ class _Tool(FrameworkTool):
         if not re.fullmatch(r"[^.]+\.(\*|[^*?\s]+)", self.name):
             raise ValueError(f"{self.name!r} must name one tool, or all with {self.server.name}.*")
 
-    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[Any, list[Any], Object]:
+    def prepare(self, arguments: Object, context: Any, call: Call, sent: Object) -> tuple[Any, list[Any], Object]:
         ctx = self.server.wrap_context(context, call)
         return ctx, [self.name.partition(".")[2], arguments, ctx], {}
 
@@ -171,7 +176,8 @@ class _Tool(FrameworkTool):
         try:
             yield
         except Exception as error:
-            if isinstance(error, Failure) or not (self.read_only or getattr(error, "code", None) in _NOT_PERFORMED):
+            not_performed = getattr(error, "code", None) in _NOT_PERFORMED and not _INVALID_OUTPUT.search(str(error))
+            if isinstance(error, Failure) or not (self.read_only or not_performed):
                 raise
             raise Failure(without_keys(str(error)), code=TOOL_ERROR) from None
 
@@ -180,4 +186,6 @@ def reported(text: str) -> Exception:
     """Returns the exception for a result with isError."""
     if _HIDDEN_EXCEPTION.fullmatch(text.strip()):
         return RuntimeError(f"the server hides the tool's exception: {text}")
+    if _INVALID_OUTPUT.search(text):
+        return RuntimeError(f"the tool has run, and the server has refused its result: {text}")
     return Failure(text or "the tool failed without a message", code=TOOL_ERROR)

@@ -15,6 +15,7 @@ from pydantic_ai.messages import InstructionPart
 
 from .._agents.tool import Call
 from .._base.errors import Failure
+from .._base.files import Files
 from .._base.json import Object
 from . import mcp as _mcp, pydantic_results as _results
 from .framework import AgentRun
@@ -29,9 +30,10 @@ def is_server(toolset: Any) -> bool:
 
 
 class Server(_mcp.Server):
-    def __init__(self, toolset: Any, model: Any = None) -> None:
-        super().__init__(toolset, toolset.id, takes_context=toolset.process_tool_call is not None)
-        self._model = model
+    def __init__(self, toolset: Any, model: Any = None, files: Files | None = None, guarded: bool = False) -> None:
+        """guarded says that the toolset is within an ApprovalRequiredToolset."""
+        super().__init__(toolset, toolset.id, toolset.process_tool_call is not None, ["*"] if guarded else [])
+        self._model, self._files = model, files
         if getattr(toolset, "_resolves_per_run", False):
             raise refusal(f"a function for the auth or headers of {self.name}", "give fixed ones, or an httpx Auth")
 
@@ -64,7 +66,7 @@ class Server(_mcp.Server):
         tool = client.tool_for_tool_def(_DEFINITION.validate_python(description), ctx=ctx)
         ctx.tool_name = tool.tool_def.name
         try:
-            return _results.dump(await client.call_tool(ctx.tool_name, arguments, ctx, tool))
+            return _results.dump(await client.call_tool(ctx.tool_name, arguments, ctx, tool), self._files)
         except exceptions.ToolFailed as error:  # of process_tool_call
             raise Failure(error.message) from None
         except exceptions.ModelRetry as error:  # the library raises it even for a timeout
@@ -77,6 +79,7 @@ class Toolset(toolsets.WrapperToolset[Any]):
 
     wrapped: Any
     run: AgentRun
+    guarded: bool = False
 
     async def __aenter__(self) -> Toolset:
         return self
@@ -94,8 +97,9 @@ class Toolset(toolsets.WrapperToolset[Any]):
         return {definition.name: self.wrapped.tool_for_tool_def(definition, ctx=ctx) for definition in definitions}
 
     async def call_tool(self, name: str, tool_args: Object, ctx: RunContext[Any], tool: Any) -> Any:
+        server = Server(self.wrapped, guarded=self.guarded)
         try:
-            return _results.load(await Server(self.wrapped).call(self.run, name, tool_args, ctx.deps, ctx.usage))
+            return _results.load(await server.call(self.run, name, tool_args, ctx.deps, ctx.usage))
         except Failure as failure:
             behavior = self.wrapped.tool_error_behavior if failure.code == _mcp.TOOL_ERROR else "failed"
             if behavior == "error":

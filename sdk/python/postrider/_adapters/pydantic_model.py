@@ -21,10 +21,12 @@ from pydantic_ai.messages import (
     TextPartDelta,
 )
 from pydantic_ai.models import CompletedStreamedResponse, Model, StreamedResponse
+from pydantic_ai.models.instrumented import InstrumentationSettings, InstrumentedModel
 from pydantic_ai.models.wrapper import WrapperModel
 
 from . import streams as _streams
 from .framework import AgentRun
+from .pydantic_files import LoadingModel
 from .pydantic_replies import complete_reply
 from .tools import refusal
 
@@ -35,19 +37,24 @@ _client_retries: dict[int, list[int]] = {}  # by a client's ID, its max_retries 
 
 
 class RecordedModel(WrapperModel):
-    def __init__(self, model: Model, run: AgentRun, event_handler: Any) -> None:
+    def __init__(
+        self, model: Model, run: AgentRun, event_handler: Any, tracing: InstrumentationSettings | None
+    ) -> None:
         super().__init__(model)
         self._run, self._event_handler = run, event_handler
+
+        loading = LoadingModel(model, run.options.files)
+        self._sender = loading if tracing is None else InstrumentedModel(loading, tracing)  # so spans have no files
 
     async def request(self, messages: Any, model_settings: Any, model_request_parameters: Any) -> ModelResponse:
         refuse_native(model_request_parameters.native_tools)
 
         async def send() -> ModelResponse:
             with _without_retries(self.wrapped):
-                return await self.wrapped.request(messages, model_settings, model_request_parameters)
+                return await self._sender.request(messages, model_settings, model_request_parameters)
 
-        reply = await self._run.record("model_request", send, functools.partial(_RESPONSE.dump_python, mode="json"))
-        return _RESPONSE.validate_json(json.dumps(reply))
+        reply = await self._run.request("model_request", send, functools.partial(_RESPONSE.dump_python, mode="json"))
+        return self._read(reply)
 
     @contextlib.asynccontextmanager
     async def request_stream(
@@ -56,21 +63,26 @@ class RecordedModel(WrapperModel):
         refuse_native(model_request_parameters.native_tools)
 
         async def read(attempt: _streams.Attempt) -> Any:
-            request = self.wrapped.request_stream(messages, model_settings, model_request_parameters, run_context)
+            request = self._sender.request_stream(messages, model_settings, model_request_parameters, run_context)
             with _without_retries(self.wrapped):
                 async with request as stream, _feeding(self._event_handler, run_context) as feed:
                     async for event in stream:
                         feed(event)
                         await attempt.deliver(_text(event), event)
+                    reply = _RESPONSE.dump_python(complete_reply(stream), mode="json")
 
-            reply = _RESPONSE.dump_python(complete_reply(stream), mode="json")
             return {"reply": reply, "output_mode": stream.model_request_parameters.output_mode}
 
         # Only the model that has answered knows the output mode, and a model with fallbacks has several.
         recorded = await _streams.record(self._run, read)
         parameters = model_request_parameters.with_default_output_mode(recorded["output_mode"])
-        response = _RESPONSE.validate_json(json.dumps(recorded["reply"]))
+        response = self._read(recorded["reply"])
         yield CompletedStreamedResponse(response, model_request_parameters=parameters, replay_events=True)
+
+    def _read(self, reply: Any) -> ModelResponse:
+        response = _RESPONSE.validate_json(json.dumps(reply))
+        self._run.count(response.usage.input_tokens, response.usage.output_tokens)
+        return response
 
 
 async def pass_other_events(run: AgentRun, handler: Any, ctx: Any, events: AsyncIterable[Any]) -> None:

@@ -69,7 +69,7 @@ async def record(run: AgentRun, read: Callable[[Attempt], Awaitable[Any]]) -> An
                 raise BrokenStream from error
             raise
 
-    return await run.record("model_stream", attempt, lambda reply: reply)
+    return await run.request("model_stream", attempt, lambda reply: reply)
 
 
 async def handled(handler: Awaitable[Any]) -> bool:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import functools
 import inspect
 import weakref
 from collections.abc import Collection
@@ -15,10 +17,12 @@ from .._agents import tool as _tool
 from .._agents.tool import Call, Outcome, Tool, Tools
 from .._base import errors as _errors, guard as _guard, time as _time
 from .._base.errors import Failure, Stuck
+from .._base.files import Files
 from .._base.json import Object
 from .._base.time import Duration
 from .._host.app import App
 from .._values import failure as _failure, notes as _notes
+from .approvals import LEDGER, declare_ledger
 from .deps import Snapshot, Unstorable
 from .failures import tool_failure
 
@@ -29,6 +33,7 @@ CONTEXT = "postrider/context"  # beside the model's arguments; in a result or a 
 RESULT = "postrider/result"  # beside those changes
 USAGE = "postrider/usage"  # likewise, of the agents inside the tool
 RETRY = "postrider/retry"
+APPROVAL = "postrider/approval"  # in arguments, the user's decision; as a result, the tool's request for one
 
 CONTEXT_LOST = "context_lost"  # the code of a Failure that stops the agent
 MODEL_RETRIES = 300  # about a day
@@ -76,11 +81,15 @@ class FrameworkTool(Tool):
         wanted = options.wanted(source)
         super().__init__(lambda: None, source.name, wanted["idempotent"], wanted["approve"], concurrency=None)
         self.read_only = wanted["read_only"]
-        self.source, self.shared = source, options.shared_objects()
+        self.user_approval = options.confirms(source)
+        self.source, self.shared, self.files = source, options.shared_objects(), options.files
         self.needs_context = source.takes_context or source.on_error is not None
 
-    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[Any, list[Any], Object]:
-        """Validates the arguments, and returns the framework's wrapper of the context, and those of the function."""
+    def prepare(self, arguments: Object, context: Any, call: Call, sent: Object) -> tuple[Any, list[Any], Object]:
+        """Validates the arguments, and returns the framework's wrapper of the context, and those of the function.
+
+        sent has the reserved members of the arguments, if an agent of the app has made the call.
+        """
         raise NotImplementedError
 
     def dump(self, result: Any) -> Any:
@@ -119,7 +128,7 @@ class FrameworkTool(Tool):
 
         snapshot.mark()
         try:
-            ctx, args, kwargs = self.prepare(without_reserved(arguments), context, call, sent.get(RETRY, 0))
+            ctx, args, kwargs = self.prepare(without_reserved(arguments), context, call, sent)
             if fake is not None:  # it may name its parameters differently
                 bound = inspect.signature(self.source.function).bind(*args, **kwargs)
                 args, kwargs = list(bound.args), bound.kwargs
@@ -188,6 +197,10 @@ class Options:
     model_retries: int = MODEL_RETRIES
     read_only: Collection[str] = ()
     on_stream: Callable[[Any], Any] | None = None
+    user_approvals: bool | str = False
+    files: Files | None = None
+    tracing: bool = False
+    model_concurrency: int | None = None
 
     def __post_init__(self) -> None:
         for names in (self.approve, self.idempotent, self.read_only, self.replayed):
@@ -200,6 +213,26 @@ class Options:
         if type(self.model_retries) is not int or self.model_retries < 0:
             raise ValueError(f"model_retries must be a number of retries, not {self.model_retries!r}")
 
+        if not isinstance(self.user_approvals, (bool, str)) or not isinstance(self.tracing, bool):
+            raise TypeError("tracing takes True or False, and user_approvals also the name for its agent")
+        if self.files is not None and not isinstance(self.files, Files):
+            raise TypeError('files takes a Files, such as Files("uploads")')
+        if (limit := self.model_concurrency) is not None and (type(limit) is not int or limit < 1):
+            raise ValueError(f"model_concurrency must be a number of requests, at least 1, not {limit!r}")
+
+    @property
+    def ledger(self) -> str:
+        return self.user_approvals if isinstance(self.user_approvals, str) else LEDGER
+
+    @functools.cached_property
+    def places(self) -> asyncio.Semaphore | None:
+        """Limits the model requests of all runs in the resident process."""
+        return None if self.model_concurrency is None else asyncio.Semaphore(self.model_concurrency)
+
+    def confirms(self, source: Source) -> bool:
+        """Reports whether the framework's approval flow takes the place of the operator for a tool."""
+        return bool(self.user_approvals) and source.needs_approval and not _is_named(source, self.approve)
+
     def shared_objects(self) -> list[Any]:
         given = self.shared if type(self.shared) in (list, tuple) else [self.shared]
         return [value for value in given if value is not None]
@@ -208,9 +241,7 @@ class Options:
         return {*self.approve, *self.idempotent, *self.read_only}
 
     def wanted(self, source: Source) -> dict[str, bool]:
-        def is_in(names: Collection[str]) -> bool:
-            return source.name in names or _tool.wildcard(source.name) in names
-
+        is_in = functools.partial(_is_named, source)
         return {
             "approve": source.needs_approval or is_in(self.approve),
             "read_only": is_in(self.read_only),
@@ -226,6 +257,9 @@ class Options:
             if not name.startswith(prefixes):
                 hint = f"; the name of an MCP tool starts with {' or '.join(map(repr, prefixes))}" if servers else ""
                 raise ValueError(f"the agent has no function tool named {name}{hint}")
+
+        if self.user_approvals:
+            declare_ledger(app, self.ledger)
 
         _toolsets.add(tools := app._program.tools)
         for tool in candidates:
@@ -255,10 +289,16 @@ class Options:
                 raise refusal(f"the {option} tool {source.name}", "remove its @app.tool, or let it raise Failure")
             if value and not getattr(tool, option):
                 raise refusal(f"the tool {source.name}", f"set {option} where it is first declared")
+        if tool.user_approval and _is_named(source, self.approve):  # the first agent would need no operator
+            raise refusal(f"the tool {source.name}", "set approve where it is first declared")
 
     def check_replayed(self, kind: str, name: str) -> None:
         if name not in self.replayed:
             raise refusal(f"the {kind} {name}", f'if it may run in every replay, give durable replayed=["{name}"]')
+
+
+def _is_named(source: Source, names: Collection[str]) -> bool:
+    return source.name in names or _tool.wildcard(source.name) in names
 
 
 def _declared(tools: Tools, source: Source) -> Tool | None:

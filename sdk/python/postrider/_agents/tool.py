@@ -81,6 +81,7 @@ class Tool:
     ) -> None:
         function = getattr(function, "__postrider_tool__", function)  # another app may have declared it too
         self.function, self.name, self.idempotent, self.approve = function, name, idempotent, approve
+        self.user_approval = False  # a confirmed call of its own app needs no operator
         self.concurrency = concurrency
         self.exclusive = concurrency == 1  # such tools take turns on the main thread
         self.agents: Container[str] = ()  # of its app. Only they exchange type notes, with which a model could cheat.
@@ -141,11 +142,12 @@ class Tool:
             schema["$defs"] = definitions
 
         limit = {} if self.concurrency is None else {"postrider/concurrency": self.concurrency}
+        user = {"postrider/user_approval": True} if self.user_approval else {}
         return {
             "name": self.name,
             "description": inspect.getdoc(self.function) or "",
             "inputSchema": schema,
-            "_meta": {"postrider/approve": self.approve, "postrider/idempotent": self.idempotent, **limit},
+            "_meta": {"postrider/approve": self.approve, "postrider/idempotent": self.idempotent, **limit, **user},
         }
 
     def bind(self, args: tuple[Any, ...], kwargs: Object) -> Object:
@@ -207,6 +209,7 @@ class Request(NamedTuple):
     name: str
     arguments: Any
     tool: Tool | None  # None if the tool was given by its name
+    confirmed: bool = False  # a framework's approval flow has let it through
 
 
 class Tools:

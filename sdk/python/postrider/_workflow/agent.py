@@ -198,6 +198,7 @@ class WorkflowAgent:
             if _size(request["state"]) + _size(entry) > MAX_STATE // 2:
                 step.journal.replace([])  # the earlier steps still have them
             step.reply.fields, step.journal.progress = effects or {}, failed.journal.progress
+            step.journal.usage, step.journal.new_usage = failed.journal.usage, failed.journal.new_usage
             step.jobs = failed.jobs
             step.execution.warn("workflow.aborted", {"reason": _reason(error)})
             handled = bool(failed.execution.registered)

@@ -511,6 +511,8 @@ class Workflow(Effects):
         call = {"tool": request.name, "args": arguments, "parallel": True}
         if timeout is not None:
             call["expires_in"] = _time.expiry(timeout)
+        if request.confirmed and "confirmed" in self._execution.features:
+            call["confirmed"] = True
         return call, self._execution.defaults.checksum(request.arguments)
 
     def _with_retries(

@@ -10,7 +10,7 @@ from collections.abc import Coroutine, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from operator import attrgetter, itemgetter
-from typing import TYPE_CHECKING, Any, Callable, NamedTuple
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple, cast
 
 from .._agents.effects import ASK_PREFIX, CANCEL_ASK, Reply
 from .._base import (
@@ -40,6 +40,9 @@ if TYPE_CHECKING:
 
 TIMER = "workflow.timer"
 CHILDREN = "children"  # the ID of the one timer for all cancelled children, because a step's commands are limited
+
+# In the data of a model request's Failure: the least delay as "after", and as "limit" the most retries of such failures.
+RETRY_ADVICE = "postrider/retry"
 
 _MAX_REFUSALS = 10_000
 _MAX_NOT_CALLED = 1000  # events, because a step's effects are limited
@@ -278,7 +281,7 @@ class Execution:
     async def repeat(
         self, attempt: Callable[[], Operation[Any]], retry: int, backoff: float, compensation: bool = False
     ) -> Any:
-        delay = backoff
+        delay, limited = backoff, 0
         for _ in range(retry):
             try:
                 return await attempt()
@@ -287,7 +290,12 @@ class Execution:
                     type(failure) is Timeout or vars(failure).get("retry") is False
                 ):  # as recorded, not as its class says
                     raise
-            await self.sleep(delay, compensation)
+
+                advice = retry_advice(failure)
+                limited += "limit" in advice
+                if limited >= advice.get("limit", limited + 1):
+                    raise
+            await self.sleep(max(delay, advice.get("after", 0)), compensation)
             delay = max(backoff, min(2 * delay, _MAX_BACKOFF))
         return await attempt()
 
@@ -626,6 +634,12 @@ def _loop_class() -> type[Loop]:
     from ._runtime.loop import Loop  # which imports asyncio
 
     return Loop
+
+
+def retry_advice(failure: Failure) -> Object:
+    """Only an adapter's own failures have advice, because a tool's data may come from anywhere."""
+    is_own = failure.code == "model_unavailable" and isinstance(failure.data, dict)
+    return cast(Object, failure.data.get(RETRY_ADVICE, {})) if is_own else {}
 
 
 def cancellation_text(reason: str) -> str:

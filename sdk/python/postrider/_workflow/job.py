@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import contextvars
 import functools
 import inspect
@@ -25,6 +26,8 @@ from .step import GaveUp, Step, failed_result
 MAX_ERRORS = 5
 MAX_SECONDS = 15 * 60  # of one attempt
 GRACE_SECONDS = 60  # after that, for a function that cannot be interrupted
+
+LIMIT = "_postrider_limit"  # an attribute of a function: a semaphore that each attempt holds
 
 _MAX_DELAY = 300
 _JITTER = random.SystemRandom()  # a workflow may have seeded the module's generator
@@ -70,7 +73,10 @@ class Job:
         errors = 0
         while True:
             try:
-                return await _attempt(waiting, may_exit=not self._simulated)
+                async with contextlib.AsyncExitStack() as held:
+                    if isinstance(limit := getattr(waiting.function, LIMIT, None), asyncio.Semaphore):
+                        await held.enter_async_context(limit)
+                    return await _attempt(waiting, may_exit=not self._simulated)
             except (Failure, StepError):
                 raise
             except BaseException as error:

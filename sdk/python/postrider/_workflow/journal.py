@@ -7,6 +7,7 @@
 #   changed         the names for which ctx.changed is true
 #   inherited       the number of entries from before version 4, whose values are read by the rules of 0.3.0
 #   not_undone      true if an action may remain, because an undo has failed
+#   usage           the turns, input_tokens and output_tokens of the run's model requests
 #   original_name   the value of ctx.original_name, if that is not the run's name
 #
 # In an unattended workflow, an item of undo has after: the action that it follows. No SDK reads waiting or unread.
@@ -27,6 +28,7 @@
 #   encoding, text  json, text or base64, and the payload's exact text if that is not the compact JSON
 #   waits           the operations that have taken a message
 #   late_ms         the ctx.late of a start
+#   trace           the W3C traceparent of the root span, in the entry that has started the run's trace
 #   types, form     the type notes of data, and whether data is a form
 #
 # Only in Python, which adds the defaults from factories to data:
@@ -94,6 +96,8 @@ class Journal:
         self.next: Object | None = state.get("next")  # an entry that is committed, but not yet applied
         self.progress = _progress(state.get("progress"))  # the latest value of ctx.status
         self.starts: dict[str, int] = state.get("starts", {})
+        self.usage: dict[str, int] = dict(state.get("usage", ()))
+        self.new_usage: dict[str, int] = {}  # the part of usage that this step has added
 
         upgraded = state[VERSION_KEY] < 4
         self.original_name: str | None = original_name if upgraded else state.get("original_name")
@@ -137,7 +141,7 @@ class Journal:
             return False
 
         self.next, self.progress = rest.get("next"), _progress(rest.get("progress"))
-        self.starts = rest.get("starts", {})
+        self.starts, self.usage = rest.get("starts", {}), dict(rest.get("usage", ()))
         self.entries += rest["journal"]
         self.stops += _stops(rest["journal"])
         return not any(entry and entry["kind"] in ("start", "abort") for entry in [*rest["journal"], self.next])
@@ -145,8 +149,16 @@ class Journal:
     def set_progress(self, value: Any) -> None:
         text = _progress(_json.encode(value, lossy=True, path="status"))
         if len(text) > MAX_PROGRESS:
-            raise ValueError(f"ctx.status takes at most {MAX_PROGRESS} bytes, not {len(text)}")
+            raise ValueError(
+                f"ctx.status takes at most {MAX_PROGRESS} bytes, not {len(text)}; that limit is fixed, so "
+                "keep large data in a file, and pass a reference to it"
+            )
         self.progress = text
+
+    def add_usage(self, **counts: int) -> None:
+        for totals in (self.usage, self.new_usage):
+            for name, count in counts.items():
+                totals[name] = totals.get(name, 0) + count
 
     def replace(self, entries: list[Object]) -> None:
         self.entries, self._inherited = entries, {}
@@ -226,7 +238,8 @@ class Journal:
             self._encoded = len(self.entries)
 
         self._encoded_next = member(self.next)
-        members = {"progress": self.progress, **status, "changed": member(self.changes), "next": self._encoded_next}
+        members = {"progress": self.progress, "usage": member(self.usage), **status}
+        members.update(changed=member(self.changes), next=self._encoded_next)
         if self.original_name or self._inherited:
             members.update(original_name=member(self.original_name), inherited=member(len(self._inherited)))
         parts = [b',"%s":%s' % (name.encode(), value) for name, value in members.items() if value]

@@ -134,7 +134,7 @@ class Step:
         """Forgets what belongs to the finished step."""
         self.request, self._resumed_from, self.reply.fields, self.execution.registered = {}, None, {}, []
         self.reply.enabled = self.journal.live = self.repeated = False
-        self.journal.asker, self.journal.leftover = self.asker, None
+        self.journal.asker, self.journal.leftover, self.journal.new_usage = self.asker, None, {}
         self.execution.scheduler.moved.clear()
 
     def resume(self, request: Object, heartbeat: Callable[[], None], head: bytes, rest: Object | None) -> bool:
@@ -499,7 +499,9 @@ class Step:
 
     def _conclude(self, may_execute: bool = False) -> Object:
         deferral = {} if self.jobs is None else self.jobs.advance(self, may_execute)
-        return {**self.reply.fields, **self._next(), **deferral, "cancellable": True}
+        usage = self.journal.new_usage if "usage" in self.execution.features else None
+        counted = {"usage": usage} if usage else {}
+        return {**self.reply.fields, **self._next(), **deferral, **counted, "cancellable": True}
 
     def _next(self) -> Object:
         """Returns the reply's state and next."""

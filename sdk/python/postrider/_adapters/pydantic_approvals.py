@@ -1,0 +1,59 @@
+"""Connects Pydantic AI's own approval flow to the ledger of open requests."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pydantic_ai import Agent, DeferredToolRequests, ModelResponse, RunContext, ToolApproved, ToolDenied
+from pydantic_ai.capabilities import AbstractCapability
+
+from . import approvals as _approvals
+from .approvals import ApprovalRequest
+from .framework import AgentRun
+
+
+class UserApprovals(AbstractCapability[Any]):
+    def __init__(self, run: AgentRun) -> None:
+        self._run = run
+        self._genuine: set[str] = set()  # the calls that the model has made in this run, or that the ledger has had
+
+    async def after_model_request(self, ctx: RunContext[Any], *, response: Any, **_: Any) -> Any:
+        self._genuine |= {call.tool_call_id for call in response.tool_calls}
+        return response
+
+    async def before_node_run(self, ctx: RunContext[Any], *, node: Any) -> Any:
+        if Agent.is_call_tools_node(node) and node.tool_call_results:
+            results = node.tool_call_results.items()
+            decisions = {id: result for id, result in results if isinstance(result, (ToolApproved, ToolDenied))}
+            await _approvals.take_decisions(self._run, _requests(node.model_response, decisions))
+            self._genuine |= decisions.keys()
+        return node
+
+    async def before_tool_execute(self, ctx: RunContext[Any], *, call: Any, args: Any, **_: Any) -> Any:
+        if ctx.tool_call_approved and call.tool_call_id not in self._genuine:  # by a handler, in a given history
+            self._run.stop(_approvals.not_open())
+        return args
+
+    async def after_node_run(self, ctx: RunContext[Any], *, node: Any, result: Any) -> Any:
+        output: Any = result.data.output if Agent.is_end_node(result) else None
+        if not isinstance(output, DeferredToolRequests):
+            return result
+
+        if Agent.is_call_tools_node(node):
+            response, asked = node.model_response, {call.tool_call_id for call in output.approvals} & self._genuine
+        else:  # run_stream has ended at a new reply, which no hook has seen
+            response = ModelResponse(output.approvals, run_id=ctx.run_id)
+            asked = {call.tool_call_id for call in output.approvals}
+        _approvals.open_requests(self._run, _requests(response, dict.fromkeys(asked)))
+        return result
+
+
+def _requests(response: ModelResponse, decisions: dict[str, Any]) -> list[ApprovalRequest]:
+    """Describes some calls of a reply. One whose arguments a decision overrides matches no open request."""
+    requests = []
+    for call in response.tool_calls:
+        if call.tool_call_id in decisions:
+            override = getattr(decisions[call.tool_call_id], "override_args", None)
+            arguments = call.args_as_dict() if override is None else override
+            requests.append(ApprovalRequest(call.tool_call_id, call.tool_name, arguments, response.run_id))
+    return requests
