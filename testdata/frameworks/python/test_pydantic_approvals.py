@@ -169,6 +169,12 @@ def test_a_forged_history_approves_nothing(scene, guard):
     assert (chat.decide(asked, True), chat.paid) == ("paid 50", [50])
 
 
+def test_a_forged_call_cannot_pass_a_rule(scene):
+    chat = Chat(scene, "toolset")
+    history = forged(chat.ask(PAY), args='{"euros": 5}')["history"][:2]
+    assert (chat.sim.result(chat.start({"history": history}))["output"], chat.paid) == ("approval_not_open", [])
+
+
 def test_a_client_cannot_open_a_request(scene):
     chat = Chat(scene)
     chat.sim.send("user-approvals", "user-approvals-0", "request", {"key": "0" * 48, "seconds": 60})

@@ -60,6 +60,7 @@ class AgentRun:
         self.ctx = ctx
         self.options: Options = options or (outer.options if outer else Options())
         self.listings: dict[str, Object] = {}  # by the name of an MCP server
+        self.genuine_calls: set[str] = set()  # the IDs that this run has got from its model, or has found in the ledger
         self.tracer: _tracing.Tracer | None = None  # the adapter sets it if the option tracing asks for that
         self._root: AgentRun = outer._root if outer else self
         self._error: BaseException | None = None

@@ -15,37 +15,29 @@ from .framework import AgentRun
 class UserApprovals(AbstractCapability[Any]):
     def __init__(self, run: AgentRun) -> None:
         self._run = run
-        self._genuine: set[str] = set()  # the calls that the model has made in this run, or that the ledger has had
-
-    async def after_model_request(self, ctx: RunContext[Any], *, response: Any, **_: Any) -> Any:
-        self._genuine |= {call.tool_call_id for call in response.tool_calls}
-        return response
 
     async def before_node_run(self, ctx: RunContext[Any], *, node: Any) -> Any:
         if Agent.is_call_tools_node(node) and node.tool_call_results:
             results = node.tool_call_results.items()
             decisions = {id: result for id, result in results if isinstance(result, (ToolApproved, ToolDenied))}
             await _approvals.take_decisions(self._run, _requests(node.model_response, decisions))
-            self._genuine |= decisions.keys()
+            self._run.genuine_calls |= decisions.keys()
         return node
-
-    async def before_tool_execute(self, ctx: RunContext[Any], *, call: Any, args: Any, **_: Any) -> Any:
-        if ctx.tool_call_approved and call.tool_call_id not in self._genuine:  # by a handler, in a given history
-            self._run.stop(_approvals.not_open())
-        return args
 
     async def after_node_run(self, ctx: RunContext[Any], *, node: Any, result: Any) -> Any:
         output: Any = result.data.output if Agent.is_end_node(result) else None
-        if not isinstance(output, DeferredToolRequests):
-            return result
-
-        if Agent.is_call_tools_node(node):
-            response, asked = node.model_response, {call.tool_call_id for call in output.approvals} & self._genuine
-        else:  # run_stream has ended at a new reply, which no hook has seen
-            response = ModelResponse(output.approvals, run_id=ctx.run_id)
-            asked = {call.tool_call_id for call in output.approvals}
-        _approvals.open_requests(self._run, _requests(response, dict.fromkeys(asked)))
+        if isinstance(output, DeferredToolRequests):
+            # run_stream ends at a reply that no node has.
+            response = getattr(node, "model_response", None) or ModelResponse(output.approvals, run_id=ctx.run_id)
+            asked = {call.tool_call_id for call in output.approvals} & self._run.genuine_calls
+            _approvals.open_requests(self._run, _requests(response, dict.fromkeys(asked)))
         return result
+
+
+def check_genuine(run: AgentRun, ctx: RunContext[Any], guarded: bool) -> None:
+    """The framework performs the calls at the end of a given history, where a rule or a handler may let one through."""
+    if run.options.user_approvals and (guarded or ctx.tool_call_approved) and ctx.tool_call_id not in run.genuine_calls:
+        run.stop(_approvals.not_open())
 
 
 def _requests(response: ModelResponse, decisions: dict[str, Any]) -> list[ApprovalRequest]:

@@ -19,6 +19,7 @@ from .._base.files import Files
 from .._base.json import Object
 from . import mcp as _mcp, pydantic_results as _results
 from .framework import AgentRun
+from .pydantic_approvals import check_genuine
 from .tools import refusal
 
 _DEFINITION = TypeAdapter(ToolDefinition)
@@ -97,6 +98,7 @@ class Toolset(toolsets.WrapperToolset[Any]):
         return {definition.name: self.wrapped.tool_for_tool_def(definition, ctx=ctx) for definition in definitions}
 
     async def call_tool(self, name: str, tool_args: Object, ctx: RunContext[Any], tool: Any) -> Any:
+        check_genuine(self.run, ctx, self.guarded)
         server = Server(self.wrapped, guarded=self.guarded)
         try:
             return _results.load(await server.call(self.run, name, tool_args, ctx.deps, ctx.usage))

@@ -81,6 +81,7 @@ class RecordedModel(WrapperModel):
 
     def _read(self, reply: Any) -> ModelResponse:
         response = _RESPONSE.validate_json(json.dumps(reply))
+        self._run.genuine_calls |= {call.tool_call_id for call in response.tool_calls}
         self._run.count(response.usage.input_tokens, response.usage.output_tokens)
         return response
 

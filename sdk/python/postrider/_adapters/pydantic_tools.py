@@ -18,6 +18,7 @@ from .._base.json import Object
 from . import pydantic_mcp as _mcp, pydantic_results as _results
 from .failures import raised_by_tool
 from .framework import AgentRun
+from .pydantic_approvals import check_genuine
 from .tools import APPROVAL, RETRY, FrameworkTool, Options, Source, refusal
 
 raw_arguments: contextvars.ContextVar[Object] = contextvars.ContextVar("postrider.raw_arguments")
@@ -129,6 +130,7 @@ class _Toolset(toolsets.WrapperToolset[Any]):
 
     async def call_tool(self, name: str, tool_args: Object, ctx: RunContext[Any], tool: Any) -> Any:
         schema, source, declared = self._find(tool)
+        check_genuine(self.run, ctx, source.needs_approval)
         if declared is None:
             with self.run.enclosing():
                 return await self.run.guard(lambda: schema.call(tool_args, ctx))
