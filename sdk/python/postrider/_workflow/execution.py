@@ -160,6 +160,7 @@ class Execution:
         self.start_entry: Object = {}
         self.in_run = False
         self.callbacks = 0  # an adapter's functions in flight, whose changes to variables last only until they end
+        self.cleanups: list[Callable[[], None]] = []  # with which an adapter frees what its library keeps
         self._kinds: dict[str, int] = {}  # the number of open operations of each
         self._entered = False
         self._refusals = self._not_called = 0
@@ -432,6 +433,8 @@ class Execution:
         if self.scheduler.branches:
             with self:
                 self.scheduler.close()
+        while self.cleanups:
+            self.cleanups.pop()()
         self.scheduler.halted, self.scheduler.loop = True, None
         self.open, self.work, self.undo, self.unread, self.listing = {}, [], [], [], Listing()
         self.journal.replace([])
