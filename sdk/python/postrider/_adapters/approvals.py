@@ -67,7 +67,7 @@ def declare_ledger(app: App, name: str) -> None:
                 del self.open[matches[0]]
             return len(matches) == 1
 
-    app.agent(name=name)(Ledger)
+    app.agent(name=name, pure=True)(Ledger)
     declared.add(name)
 
 
