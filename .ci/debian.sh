@@ -8,7 +8,8 @@ packages_of() {
 	lint) echo "$interpreters shellcheck prometheus" ;;
 	race | race-rest) echo gcc libc6-dev ;;
 	interpreters | mcp | site | recipes | clients | workflows) echo "$interpreters" ;;
-	sdk | sdk-binary | sdk-released | frameworks | guides | schemathesis | models) echo "$interpreters $broker curl" ;;
+	sdk | sdk-binary | sdk-released | guides | schemathesis | models) echo "$interpreters $broker curl" ;;
+	frameworks) echo "$interpreters $broker curl chromium" ;;
 	contract | measuring | mosquitto | nats | cloud | gateway | small-disk) echo "python3 $broker curl" ;;
 	faults) echo "$interpreters $broker curl strace e2fsprogs postgresql python3-paho-mqtt python3-zstandard" ;;
 	home) echo "$interpreters $broker iproute2" ;;

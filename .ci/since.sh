@@ -5,7 +5,7 @@ BUDGET=27
 
 # Estimates of the minutes that each stage adds. Allow at least half of the CPU time that .ci/run reports for it. The
 # stages that a change affects are chosen in this order, if they fit into the rest of the budget.
-MINUTES='site=1 recipes=1 guides=1 mcp=1 browser=1 schemathesis=1 faults=7 sdk-binary=8 frameworks=4
+MINUTES='site=1 recipes=1 guides=1 mcp=1 browser=1 schemathesis=1 faults=7 sdk-binary=8 frameworks=7
 	dist=5 platforms=2 measuring=3 race-rest=5 interpreters=6 sdk-released=8 full-size=10'
 
 # The code that stores, ships and folds records.
@@ -26,7 +26,7 @@ faults        ^examples/|^docs/(.*/)?(postgres|upgrading|brokers)
 sdk-binary    ^(durable|internal/builtin)/
 sdk-binary    ^(sdk|testdata/sdk|internal/(host/(app|kind|tool)|replay|test/sdktest))/|^docs/unattended\.md$
 frameworks    ^sdk/.*(adapters/|/(ai|pydantic_ai|openai_agents)\.)|^(testdata|\.ci)/frameworks/
-frameworks    ^internal/test/sdktest/framework_|^docs/(frameworks|streaming)\.md$
+frameworks    ^(examples|testdata)/chat/|^internal/test/sdktest/framework_|^docs/(frameworks|streaming)\.md$
 dist          ^packaging/|(^|/)(package\.json|pyproject\.toml)$|^\.ci/uv/|^\.dockerignore$
 platforms     _(linux|darwin|unix|other|arm)\.go$|^go\.(mod|sum)$|^packaging/.*\.go$
 measuring     ^(relay|internal/mqtt)/

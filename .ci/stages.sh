@@ -14,7 +14,7 @@ full-size     full     first  make test with the full number of cases, on the di
 race-rest     full     first  the race detector on the other packages
 sdk-binary    full     left   the other tests of the SDKs on the binary, and those of Go programs
 faults        full     left   kill loops, failing disks, power cuts, PostgreSQL and the released binaries; needs root
-frameworks    full     right  the adapters with the real agent frameworks
+frameworks    full     right  the adapters with the real agent frameworks, and the chat example in Chromium
 sdk-released  full     right  the apps, clients and projects of every release, also with frameworks
 interpreters  full     right  the SDKs' own tests on other versions of Python and Node.js
 mcp           full     right  the reference MCP servers, and one on the Python MCP SDK
@@ -152,6 +152,7 @@ stage_frameworks() {
 	build_binary
 	go_test sdk $SDKTEST -parallel 2 -run "$FRAMEWORK_TESTS" -skip "$RELEASED_SDK_TESTS"
 	PYTHONPATH=sdk/python pytest .ci/frameworks/venv testdata/frameworks/python
+	PYTHONPATH=sdk/python pytest .ci/frameworks/venv testdata/chat
 
 	create_vercel_project frameworks
 	run .ci/frameworks/venv/bin/node --test "$scratch"/*.test.mjs
