@@ -1,6 +1,7 @@
 // These declarations are not generated, so that make sdk-types does not need the package "ai".
-import type { ToolLoopAgent, ToolSet, generateText, streamText, wrapLanguageModel } from "ai";
-import type { App } from "./index.js";
+import type { ModelMessage, ToolApprovalConfiguration, ToolLoopAgent, ToolSet } from "ai";
+import type { generateText, streamText, wrapLanguageModel } from "ai";
+import type { App, Failure, Files } from "./index.js";
 
 type ModelStream = Awaited<ReturnType<ReturnType<typeof wrapLanguageModel>["doStream"]>>["stream"];
 
@@ -28,8 +29,22 @@ export interface DurableOptions {
   readOnly?: string[];
   /** The tools and callbacks that are workflow code, and may run in every replay. */
   replayed?: string[];
-  /** How long a call waits for its approval, such as "1d". The model is then told that it timed out. */
+  /**
+   * How long a call waits for an operator's approval, such as "1d". The model is then told that it timed out. It also
+   * limits how long a request for a user's approval stays open, by default 30 days.
+   */
   approvalTimeout?: string;
+  /**
+   * Leaves toolApproval and needsApproval to the user, and lets each request take one decision. A string names the
+   * agent that keeps the open requests, in place of "user-approvals".
+   */
+  userApprovals?: boolean | string;
+  /** The folder of the file parts whose URL is a reference. The file parts that tools return are saved there. */
+  files?: Files;
+  /** Gives each model request and call a span. It needs the packages `@opentelemetry/api` and `@ai-sdk/otel`. */
+  tracing?: boolean;
+  /** Limits the agent's model requests in flight across all runs. The workflow must be concurrent. */
+  modelConcurrency?: number;
   /** The retries of a request while the server is unavailable. The default is maxRetries if that is set, or else 300. */
   modelRetries?: number;
   /**
@@ -39,21 +54,33 @@ export interface DurableOptions {
   onStream?: (chunk: StreamChunk) => unknown;
 }
 
+/** The Failure of a stopped agent, whose code is "AbortError", or of a model request. */
+export interface AgentFailure extends Failure {
+  /** The messages of the finished steps, with a result for each call. */
+  responseMessages: ModelMessage[];
+}
+
+interface FunctionOptions<TOOLS extends ToolSet> extends DurableOptions {
+  tools?: TOOLS;
+  /** Declares which tools need an approval, and applies to each generation that has no toolApproval of its own. */
+  toolApproval?: ToolApprovalConfiguration<NoInfer<TOOLS>, any>;
+}
+
 /** Declares an agent's tools on the app, and returns an agent for workflows. Call it before app.main. */
 export function durable<A extends Pick<ToolLoopAgent, "version">>(app: App, agent: A, options?: DurableOptions): A;
 
 /** Declares the tools on the app, and returns a generateText for workflows. Call it before app.main. */
-export function durable(
+export function durable<TOOLS extends ToolSet>(
   app: App,
   generate: typeof generateText,
-  options?: DurableOptions & { tools?: ToolSet },
+  options?: FunctionOptions<TOOLS>,
 ): typeof generateText;
 
 /** Declares the tools on the app, and returns a streamText for workflows. Call it before app.main. */
-export function durable(
+export function durable<TOOLS extends ToolSet>(
   app: App,
   stream: typeof streamText,
-  options?: DurableOptions & { tools?: ToolSet },
+  options?: FunctionOptions<TOOLS>,
 ): typeof streamText;
 
-export {}; // keeps ModelStream private
+export {}; // keeps the other types private

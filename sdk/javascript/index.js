@@ -5,6 +5,7 @@
 export { App } from "./lib/host/app.js";
 export { Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Unavailable } from "./lib/client/client.js";
 export { Cancelled, Failure, Paused, Timeout, Uncertain } from "./lib/base/errors.js";
+export { Files } from "./lib/base/files.js";
 export { Agent, Context } from "./lib/agents/handler.js";
 export { Devices } from "./lib/devices/devices.js";
 export { Sim } from "./lib/sim/sim.js";

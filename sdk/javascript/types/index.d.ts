@@ -1,4 +1,5 @@
 export { App } from "./lib/host/app.js";
+export { Files } from "./lib/base/files.js";
 export { Devices } from "./lib/devices/devices.js";
 export { Sim } from "./lib/sim/sim.js";
 export { currentCall } from "./lib/agents/tool.js";

@@ -21,6 +21,8 @@ export class Playback {
   /** @type {Promise<void> | undefined} Pending from when the last reader leaves until another one comes. */
   #paused;
   #resume = ignore;
+  /** @type {Fields | undefined} The failure of a stopped agent. Its streams end normally, as the library's do. */
+  #stop;
 
   /** @param {Scheduler} scheduler */
   constructor(scheduler) {
@@ -50,9 +52,12 @@ export class Playback {
    * @param {any} result The library's.
    * @param {Promise<unknown>} outcome
    * @param {(options: Fields) => void} checkOptions Gets the options of the result's methods.
+   * @param {{ error?: Error }} [stop]
    */
-  expose(result, outcome, checkOptions) {
+  expose(result, outcome, checkOptions, stop) {
     this.#outcome = outcome.catch((error) => {
+      if (error && error === stop?.error) return void (this.#stop = error);
+
       this.#failed = true;
       for (const interrupt of this.#readers.values()) interrupt();
       throw error;
@@ -83,7 +88,11 @@ export class Playback {
 
     value.catch(ignore);
     this.#join(value, ignore);
-    return this.#outcome.then(() => value.catch((error) => Promise.reject(asFailure(error))));
+    return this.#outcome.then(() => {
+      if (!this.#stop || name === "consumeStream") return value.catch((error) => Promise.reject(asFailure(error)));
+      if (name === "responseMessages") return this.#stop.responseMessages;
+      throw this.#stop;
+    });
   }
 
   /**

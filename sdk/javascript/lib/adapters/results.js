@@ -4,6 +4,7 @@ import * as json from "../base/json.js";
 import { warn } from "../base/warnings.js";
 import { apply } from "../values/notes.js";
 import { get, put } from "../values/places.js";
+import { contentOf, withUrls } from "./attachments.js";
 
 /** @import { Fields } from "../base/json.js" */
 /** @import { Note } from "../values/notes.js" */
@@ -107,17 +108,17 @@ function binary(type, base64) {
  */
 export function modelOutputOf(tool) {
   return async (options) => {
-    if (!tool.toModelOutput) {
+    const output = tool.toModelOutput ? await tool.toModelOutput(options) : contentOf(options.output);
+    if (!output && !tool.toModelOutput) {
       const value = forModel(options.output);
       return { type: typeof value === "string" && !(options.output instanceof Date) ? "text" : "json", value };
     }
 
-    const output = await tool.toModelOutput(options);
     if (output.type !== "content") return { ...output, value: forModel(output.value) };
 
     // Only the part "file" takes bytes and URLs as they are.
     const value = output.value.map((/** @type {Fields} */ part) => (part.type === "file" ? part : forModel(part)));
-    return { ...output, value };
+    return { ...output, value: withUrls(value) };
   };
 }
 

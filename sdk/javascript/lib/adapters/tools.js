@@ -4,6 +4,7 @@ import * as ai from "ai"; // see the note on imports in vercel.js
 import { modelInputs } from "../agents/rules.js";
 import { Tool, attempt } from "../agents/tool.js";
 import { Failure, Stuck, lastLine } from "../base/errors.js";
+import { Files } from "../base/files.js";
 import * as json from "../base/json.js";
 import { currentScope, misuse } from "../base/scope.js";
 import * as time from "../base/time.js";
@@ -11,19 +12,20 @@ import { programs } from "../host/program.js";
 import { describe, restore } from "../values/failure.js";
 import { attach } from "../values/notes.js";
 import { isPlain } from "../values/verbatim.js";
+import { INTERNAL } from "../workflow/context.js";
+import { saveFiles } from "./attachments.js";
 import { applyChanges, contextOf, partsOf, watch } from "./deps.js";
 import { packResult, unpackResult, warnOfKeptTypes } from "./results.js";
 
 /** @import { Fields } from "../base/json.js" */
-/** @import { Workflow } from "../workflow/context.js" */
+/** @import { InternalOptions, Workflow } from "../workflow/context.js" */
 
 const CONTEXT = "postrider/context"; // beside the model's arguments; in a result or a Failure's data, the changes to it
 export const CONTEXT_LOST = "context_lost"; // the code of a Failure that stops the agent
 const CALLBACK = /^(experimental_)?on[A-Z]/;
 
 const REMEDIES = {
-  abortSignal: "cancel the run instead",
-  timeout: "use --tool-timeout for tools, and the provider's fetch for requests",
+  timeout: "abort an abortSignal after ctx.sleep, or use --tool-timeout for tools",
   experimental_sandbox: "use the sandbox inside a tool",
   experimental_steering: "use ctx.receive between generations",
   experimental_toolCallers: "let the model call the tools",
@@ -84,6 +86,9 @@ export class Toolbox {
       approvalTimeout,
       modelRetries,
       onStream,
+      userApprovals,
+      files,
+      modelConcurrency,
     } = options;
     const program = programs.get(app);
     if (program === undefined) throw new TypeError("the first argument of durable must be the App");
@@ -97,14 +102,16 @@ export class Toolbox {
     if (modelRetries !== undefined && !(Number.isInteger(modelRetries) && modelRetries >= 0)) {
       throw new TypeError(`modelRetries must be a number of retries, not ${modelRetries}`);
     }
+    if (modelConcurrency !== undefined && !(Number.isInteger(modelConcurrency) && modelConcurrency >= 1)) {
+      throw new TypeError(`modelConcurrency must be a number of requests, not ${modelConcurrency}`);
+    }
+    if (files !== undefined && !(files instanceof Files)) throw new TypeError("files takes new Files(folder)");
 
     const unknown = [...approve, ...idempotent, ...readOnly].find((name) => !settings.tools?.[name]);
     if (unknown !== undefined) throw new TypeError(`the agent has no tool named ${unknown}`);
 
-    this.modelRetries = modelRetries;
-    this.onStream = onStream;
     this.#tools = program.tools;
-    this.#options = { approve, idempotent, readOnly, replayed, approvalTimeout };
+    this.#options = { approve, idempotent, readOnly, replayed, approvalTimeout, userApprovals };
     this.checkSettings(settings);
     for (const context of Object.values(settings.toolsContext ?? {})) {
       if (isPlain(context)) for (const part of partsOf(context)) sharedParts.add(part);
@@ -112,7 +119,7 @@ export class Toolbox {
 
     for (const [name, tool] of Object.entries(settings.tools ?? {})) {
       if (tool.execute && !replayed.includes(name) && !this.#declared(name, tool)) {
-        this.#tools.add(new FrameworkTool(name, tool, this.#wanted(name, tool, settings)));
+        this.#tools.add(new FrameworkTool(name, tool, this.#wanted(name, tool, settings), files));
       }
       if (this.find(name, tool, settings) && this.#declared(name, tool)?.options.approve) guard(name, tool);
     }
@@ -131,7 +138,7 @@ export class Toolbox {
    * @param {string} name
    * @param {Fields} tool
    * @param {Fields} settings
-   * @returns {((ctx: Workflow, input: any, options: Fields) => Promise<unknown>) | undefined}
+   * @returns {((ctx: Workflow, input: any, options: Fields, stop: InternalOptions["stop"]) => Promise<unknown>) | undefined}
    */
   find(name, tool, settings) {
     if (tool.type === "provider" && (tool.isProviderExecuted || !tool.execute)) {
@@ -142,7 +149,8 @@ export class Toolbox {
 
     const wanted = this.#wanted(name, tool, settings);
     if (!tool.execute || this.#options.replayed.includes(name)) {
-      if (wanted.approve) throw refusal(`the approval of ${name}`, "give it an execute function that is not replayed");
+      if (wanted.approve && !wanted.userApproval)
+        throw refusal(`the approval of ${name}`, "give it an execute function that is not replayed");
       if (wanted.readOnly)
         throw refusal(`the readOnly tool ${name}`, "give it an execute function that is not replayed");
       return undefined;
@@ -157,9 +165,13 @@ export class Toolbox {
       throw refusal(`the tool ${name}`, "set readOnly where it is first declared");
     }
     for (const option of /** @type {const} */ (["approve", "idempotent"])) {
-      if (wanted[option] && !declared.options[option]) {
-        throw refusal(`the tool ${name}`, `set ${option} where it is first declared`);
-      }
+      if (!wanted[option] || declared.options[option]) continue;
+
+      // One function for all tools does not say which it guards, and a tool of the app has declared that itself.
+      const isUsers = option === "approve" && wanted.userApproval;
+      if (isUsers && typeof settings.toolApproval === "function" && !(declared instanceof FrameworkTool)) continue;
+      const remedy = isUsers && declared instanceof FrameworkTool ? "give it a rule in toolApproval" : `set ${option}`;
+      throw refusal(`the tool ${name}`, `${remedy} where it is first declared`);
     }
 
     if (declared instanceof FrameworkTool && currentScope() && !tool.contextSchema) {
@@ -167,11 +179,12 @@ export class Toolbox {
     }
 
     const timeout = declared.options.approve ? this.#options.approvalTimeout : undefined;
-    return async (ctx, input, options) => {
-      if (declared instanceof FrameworkTool) return declared.call(ctx.with({ timeout }), input, contextOf(options));
+    return async (ctx, input, options, stop) => {
+      const callOptions = { timeout, [INTERNAL]: { stop, confirmed: wanted.userApproval } };
+      if (declared instanceof FrameworkTool) return declared.call(ctx.with(callOptions), input, contextOf(options));
       const args = declared.parameters.length > 0 ? [json.copy(await parse(tool, input))] : [];
       if (json.isObject(args[0])) modelInputs.set(args[0], input);
-      return ctx.with({ timeout }).call(declared.fn, ...args);
+      return ctx.with(callOptions).call(declared.fn, ...args);
     };
   }
 
@@ -214,12 +227,18 @@ export class Toolbox {
    */
   #wanted(name, tool, { toolApproval }) {
     const rule = typeof toolApproval === "function" ? toolApproval : toolApproval?.[name];
-    if (typeof rule === "function") throw refusal(`the toolApproval function for ${name}`, "name the tool in approve");
+    const { userApprovals, approve } = this.#options;
+    if (typeof rule === "function" && !userApprovals) {
+      throw refusal(`the toolApproval function for ${name}`, "give durable userApprovals, or name the tool in approve");
+    }
 
-    const flagged = Boolean(tool.needsApproval) || (rule?.type ?? rule) === "user-approval";
+    const flagged =
+      Boolean(tool.needsApproval) || typeof rule === "function" || (rule?.type ?? rule) === "user-approval";
     const readOnly = this.#options.readOnly.includes(name);
     return {
-      approve: flagged || this.#options.approve.includes(name),
+      approve: flagged || approve.includes(name),
+      // An agent without a rule for the tool has asked nobody, so it is like any other caller.
+      userApproval: Boolean(userApprovals) && (flagged || rule != null) && !approve.includes(name),
       idempotent: readOnly || this.#options.idempotent.includes(name),
       readOnly,
     };
@@ -231,15 +250,18 @@ class FrameworkTool extends Tool {
   /**
    * @param {string} name
    * @param {Fields} source
-   * @param {{ approve: boolean, idempotent: boolean, readOnly: boolean }} options
+   * @param {{ approve: boolean, userApproval: boolean, idempotent: boolean, readOnly: boolean }} options
+   * @param {Files} [files]
    */
-  constructor(name, source, { readOnly, ...options }) {
+  constructor(name, source, { readOnly, userApproval, ...options }, files) {
     const description = typeof source.description === "string" ? source.description : "";
     const inputSchema = { ...ai.asSchema(source.inputSchema).jsonSchema, type: "object" };
     super(name, { ...options, description, inputSchema, params: ["input", "options"] }, (input, more) =>
       functionOf(source).call(source, input, more),
     );
+    this.options.userApproval = options.approve && userApproval;
     this.source = source;
+    this.files = files;
     this.readOnly = readOnly;
   }
 
@@ -302,8 +324,9 @@ class FrameworkTool extends Tool {
     try {
       const input = await parse(this.source, raw);
       const invoke = async () => {
+        let result;
         try {
-          return await lastValue(fn(input, options));
+          result = await lastValue(fn(input, options));
         } catch (thrown) {
           if (!this.readOnly && !(thrown instanceof Failure)) throw thrown;
 
@@ -312,6 +335,7 @@ class FrameworkTool extends Tool {
           if (this.readOnly) Reflect.set(failure, "retry", false); // only a final failure ends a call after a crash
           throw failure;
         }
+        return this.files ? saveFiles(result, this.files) : result;
       };
       if (!own) return await attempt(call, invoke);
       return await attempt(call, invoke, (result) => {
@@ -362,7 +386,7 @@ function failureWithChanges(failure, changes) {
  * @param {Fields} tool
  * @param {unknown} value
  */
-async function parse(tool, value) {
+export async function parse(tool, value) {
   const result = (await ai.asSchema(tool.inputSchema).validate?.(value)) ?? { success: true, value };
   if (!result.success) throw result.error;
   return result.value;

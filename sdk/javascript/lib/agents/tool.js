@@ -102,6 +102,7 @@ export class Tool {
   constructor(name, options, fn) {
     const known = ["params", "result", "description", "idempotent", "approve", "concurrency", "inputSchema"];
     this.name = checkName("tool", name);
+    /** @type {ToolOptions & { params?: readonly Param[], userApproval?: boolean }} Only adapters set userApproval. */
     this.options = checkOptions(`the tool ${name}`, options, known);
     this.fn = originals.get(fn) ?? fn;
     this.guarded = guard(name, this.fn);
@@ -121,7 +122,7 @@ export class Tool {
   }
 
   describe() {
-    const { description = "", approve, idempotent, concurrency, inputSchema } = this.options;
+    const { description = "", approve, userApproval, idempotent, concurrency, inputSchema } = this.options;
     const properties = this.parameters.map((p) => [p.name, jsonSchema(p.validator, `#/properties/${p.name}`)]);
     const required = this.parameters.filter(isRequired).map((p) => p.name);
 
@@ -132,6 +133,7 @@ export class Tool {
       _meta: {
         "postrider/approve": Boolean(approve),
         "postrider/idempotent": Boolean(idempotent),
+        ...(userApproval && { "postrider/user_approval": true }),
         ...(concurrency && { "postrider/concurrency": concurrency }),
       },
     };

@@ -38,6 +38,9 @@ export const programs = new WeakMap();
 /** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
 export const inProcess = (Object(globalThis)[Symbol.for("postrider.programs")] ??= []);
 
+/** @type {Set<() => unknown>} The server waits for these functions before its process ends. */
+export const beforeExit = new Set();
+
 export class Program {
   line = runningLine() ?? "the app";
   served = false;

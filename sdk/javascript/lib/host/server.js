@@ -15,6 +15,7 @@ import { Cache } from "../workflow/cache/cache.js";
 import { Jobs } from "../workflow/jobs.js";
 import { VERSION } from "../workflow/journal.js";
 import { Lines, divertOutput } from "./output.js";
+import { beforeExit } from "./program.js";
 import { readLines, takeOutput } from "./stdio.js";
 
 /** @import { Program } from "./program.js" */
@@ -109,6 +110,7 @@ class Server {
   /** Exits when all steps and tools have returned, even if the application has open connections or jobs in flight. */
   async close() {
     await Promise.all(this.#running);
+    await Promise.allSettled([...beforeExit].map(async (finish) => finish()));
     this.#output("", () => process.stderr.write("", () => process.exit()));
   }
 

@@ -100,7 +100,7 @@ export class WorkflowAgent {
       try {
         const reply = await take(kept, heartbeat);
         repeated = slot.needsCheck(request.state.journal.length);
-        if (!repeated) return reply;
+        if (!repeated) return final(kept, reply);
       } catch (error) {
         if (!(error instanceof Diverged)) throw error;
       }
@@ -110,8 +110,18 @@ export class WorkflowAgent {
     step.repeated = repeated;
     if (step.execution.overlaps) step.jobs = jobs;
     slot?.begin(step);
-    return await take(step, heartbeat);
+    return final(step, await take(step, heartbeat));
   }
+}
+
+/**
+ * Returns the reply of a step that this process will not take again.
+ * @param {Step} step
+ * @param {json.Fields} reply
+ */
+function final({ execution }, reply) {
+  for (const action of execution.whenFinal.splice(0)) action();
+  return reply;
 }
 
 /**
@@ -189,7 +199,8 @@ function abort(failed, thrown, leftover, { effects = {}, singly = false, inputAp
   const step = new Step(failed.agent, inputApplied || failed.starts ? { ...request, input: null } : request);
   if (size(request.state) + size(entry) > MAX_STATE / 2) step.journal.clear(); // the earlier steps still have them
   step.jobs = failed.jobs;
-  step.journal.progress = failed.journal.progress;
+  const { progress, usage, newUsage } = failed.journal;
+  Object.assign(step.journal, { progress, usage, newUsage });
   if (error instanceof Misled) reportUnsent(step, effects);
   else step.reply.fields = effects;
 

@@ -19,6 +19,18 @@ import { Operation } from "./scheduler.js";
 const MAX_CAUGHT_RESTARTS = 100;
 const MAX_PROGRESS = 16 << 10;
 
+/** The key of the InternalOptions among those of ctx.with. */
+export const INTERNAL = Symbol("internal options");
+
+/**
+ * What only an adapter can ask of a call or a run.
+ * @typedef {Pick<import("./execution.js").Wait, "stop" | "limit"> & {
+ *   confirmed?: boolean, leastDelay?: (failure: import("../base/errors.js").Failure) => number }} InternalOptions
+ */
+
+/** @type {(ctx: Workflow) => import("./execution.js").Execution} Gives adapters access without a public member of ctx. */
+export let executionOf;
+
 /**
  * @typedef {object} CallOptions
  * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
@@ -74,6 +86,10 @@ export class Workflow extends Effects {
   #restarts = 0;
   #checksums = new Checksums();
 
+  static {
+    executionOf = (ctx) => ctx.#execution;
+  }
+
   /**
    * @param {json.Fields} request
    * @param {import("./execution.js").Execution} execution
@@ -108,7 +124,10 @@ export class Workflow extends Effects {
       if (!this.#execution.reply.enabled) return;
       const text = json.stringify(json.encode(value));
       const size = Buffer.byteLength(text);
-      if (size > MAX_PROGRESS) throw new RangeError(`ctx.status takes at most ${MAX_PROGRESS} bytes, not ${size}`);
+      if (size > MAX_PROGRESS) {
+        const remedy = "that limit is fixed, so keep large data in a file, and pass a reference to it";
+        throw new RangeError(`ctx.status takes at most ${MAX_PROGRESS} bytes, not ${size}; ${remedy}`);
+      }
       this.#execution.journal.progress = json.parse(text);
     });
   }
@@ -429,7 +448,10 @@ export class Workflow extends Effects {
     return this.#operation(() => {
       checkOptions("ctx.call", options, ["timeout", "retry", "backoff"]);
       const { call, checksum, declared } = this.#prepare(tool, args, options.timeout);
-      const fields = { validator: declared?.result, whole: () => operation };
+      const { stop, confirmed } = internal(options);
+      if (confirmed && this.#execution.features.includes("confirmed")) call.confirmed = true;
+
+      const fields = { validator: declared?.result, whole: () => operation, stop };
       const attempt = () => this.#execution.call(call, checksum, fields);
       const start = (once = attempt) => this.#withRetries(`call ${call.tool}`, once, options);
       /** @type {Operation} */
@@ -520,7 +542,8 @@ export class Workflow extends Effects {
       const detail = args.length > 0 ? this.#checksums.of(`run ${name}`, [args, {}]) : ""; // {} for Python's keywords
 
       // The function gets copies, because a replay would not repeat what it does to them.
-      const fields = { fn, args: json.copy(args), brief: true, retried: Boolean(options.retry) };
+      const { stop, limit } = internal(options);
+      const fields = { fn, args: json.copy(args), brief: true, retried: Boolean(options.retry), stop, limit };
       const attempt = () => {
         const recorded = execution.stopped === undefined ? execution.fingerprints.identify(fn, name) : name;
         const { id, operation } = execution.start({ kind: "run", name: recorded, ...fields }, detail);
@@ -564,7 +587,8 @@ export class Workflow extends Effects {
     if (!policy.retry) return execution.branches.track(name, attempt());
 
     const { flow } = execution.scheduler;
-    const attempts = execution.repeat(attempt, policy);
+    const { stop, leastDelay } = internal(options);
+    const attempts = execution.repeat(attempt, policy, { stop }, leastDelay);
     const operation = execution.scheduler.spawn(attempts);
     if (execution.overlaps && name.startsWith("run")) operation.trace.extent = new Extent(flow, [flow.trace(attempts)]);
     return execution.branches.track(name, operation);
@@ -590,6 +614,14 @@ class WithOptions {}
 
 watchMissingMembers(Workflow);
 watchMissingMembers(WithOptions);
+
+/**
+ * @param {CallOptions} options
+ * @returns {InternalOptions}
+ */
+function internal(options) {
+  return Object(options)[INTERNAL] ?? {};
+}
 
 /** @param {CallOptions} options */
 function retries({ retry = 0, backoff }) {

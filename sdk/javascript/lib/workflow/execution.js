@@ -47,6 +47,8 @@ const LONG_SLEEP_MS = 60_000;
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
  * @property {boolean} [brief] It usually ends within seconds.
+ * @property {import("./semaphore.js").Semaphore} [limit] Of a run: each attempt of its job needs a place.
+ * @property {{ error?: Error, poll(): Error | undefined }} [stop] Once it has an error, the operation does not start.
  */
 
 /**
@@ -74,6 +76,8 @@ export class Execution {
   incomplete = false;
   /** @type {Map<string, { stack?: string }> | undefined} Collects the call sites of new operations. */
   sites;
+  /** @type {(() => void)[]} What must happen only once, although a process may take a step twice to check it. */
+  whenFinal = [];
 
   #request;
   #tools;
@@ -213,6 +217,11 @@ export class Execution {
       return { operation };
     }
 
+    if (wait.stop?.poll()) {
+      operation.reject(wait.stop.error);
+      return { operation };
+    }
+
     const label = `${wait.kind} ${wait.name}`.trimEnd();
     const id = this.record(`${label} ${detail}`.trimEnd());
     if (id !== undefined) this.open.set(id, { label, operation, ...wait });
@@ -235,10 +244,13 @@ export class Execution {
     return operation;
   }
 
-  /** @param {Fields} due */
-  sleep(due, compensation = false) {
+  /**
+   * @param {Fields} due
+   * @param {Partial<Wait>} [fields]
+   */
+  sleep(due, fields) {
     const duration = due.at ? Date.parse(due.at) - Date.parse(this.journal.entry.now) : parseInt(due.in);
-    const { id, operation } = this.start({ kind: "sleep", name: "", compensation, brief: duration < LONG_SLEEP_MS });
+    const { id, operation } = this.start({ kind: "sleep", name: "", brief: duration < LONG_SLEEP_MS, ...fields });
     if (id !== undefined) this.setTimer(id, due);
     return operation;
   }
@@ -246,15 +258,19 @@ export class Execution {
   /**
    * @param {() => Operation} attempt
    * @param {{ retry?: number, backoff?: number }} retries
+   * @param {Partial<Wait>} [fields] Of each delay.
+   * @param {(failure: Failure) => number} [leastDelay] In seconds. It may throw to end the retries.
    */
-  async repeat(attempt, { retry = 0, backoff = 0 }, compensation = false) {
+  async repeat(attempt, { retry = 0, backoff = 0 }, fields, leastDelay = () => 0) {
     for (let i = 0, delay = backoff; i < retry; i++, delay = Math.max(backoff, Math.min(2 * delay, MAX_BACKOFF))) {
+      let seconds;
       try {
         return await attempt();
       } catch (error) {
         if (!(error instanceof Failure) || error.retry === false || error instanceof Timeout) throw error;
+        seconds = Math.max(delay, leastDelay(error));
       }
-      await this.sleep({ in: `${Math.round(delay * 1000)}ms` }, compensation);
+      await this.sleep({ in: `${Math.round(seconds * 1000)}ms` }, fields);
     }
     return await attempt();
   }
@@ -295,6 +311,22 @@ export class Execution {
       if (waiting.kind === "call" || waiting.cancelling || (children && this.children.cancel(id, waiting))) continue;
       this.#reject(id, new Cancelled(this.stopped));
     }
+  }
+
+  /**
+   * Ends the operations of one agent with an error. A call that the node knows stays open, because it may have started.
+   * @param {Wait["stop"]} stop
+   * @param {Error} error
+   */
+  withdraw(stop, error) {
+    const { fields } = this.reply;
+    for (const [id, waiting] of this.open) {
+      if (waiting.stop !== stop) continue;
+      if (waiting.kind !== "call" || this.isNew(id)) this.#reject(id, error);
+      else if (!fields.cancel_calls?.includes(id)) this.reply.add("cancel_calls", id);
+      if (this.journal.live && this.journal.next?.op === id) this.journal.next = undefined;
+    }
+    fields.calls &&= fields.calls.filter((/** @type {Fields} */ call) => this.open.has(call.id));
   }
 
   get isEnding() {
@@ -454,11 +486,12 @@ export class Execution {
    * @param {Open} waiting
    * @param {Fields} entry
    */
-  #failure({ label }, { status, error: text, failure }) {
+  #failure({ label, stop }, { status, error: text, failure }) {
     if (status === "error" && saysUnusableResult(text)) return new Failure(text, { retry: false });
     if (status === "error") return restore(text, failure, this.fingerprints.classTest());
     if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
     if (status === "expired") return new Timeout(`${label} timed out`);
+    if (status === "cancelled" && !this.stopped && stop?.error) return stop.error;
     if (status === "cancelled" && !this.stopped && this.gathers.strict) return new Withdrawn(`${label} was cancelled`);
     if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);
     return new Failure(`${label} was ${status}${text ? `: ${text}` : ""}`, { retry: false });

@@ -12,7 +12,7 @@ import { resultEntry } from "./entries.js";
 
 /**
  * An open ctx.run, with the scope of its function.
- * @typedef {Pick<import("./execution.js").Open, "label" | "fn" | "args" | "retried">
+ * @typedef {Pick<import("./execution.js").Open, "label" | "fn" | "args" | "retried" | "limit">
  *   & { id: string, agent: string, scope: Scope }} Task
  */
 
@@ -92,7 +92,7 @@ export class Job {
     if (starts > 0) await this.#backOff(Math.min(1.5 ** (starts - 1), MAX_START_DELAY));
 
     for (let attempt = 1; !this.interrupted; attempt++) {
-      const outcome = await this.#attempt(task);
+      const outcome = await (task.limit ? this.#attemptInTurn(task, task.limit) : this.#attempt(task));
       if (this.interrupted) break;
       if (!(outcome.error instanceof RunFailed)) return outcome;
 
@@ -109,6 +109,24 @@ export class Job {
       await this.#backOff(2 ** (attempt - 1));
     }
     return undefined;
+  }
+
+  /**
+   * The attempt's time limit begins when it has a place.
+   * @param {Task} task
+   * @param {import("./semaphore.js").Semaphore} limit
+   * @returns {Promise<Outcome>}
+   */
+  async #attemptInTurn(task, limit) {
+    const granted = await new Promise((resolve) => (this.#stop = limit.acquire(resolve)));
+    if (!granted) return {};
+
+    try {
+      this.began = performance.now();
+      return this.interrupted ? {} : await this.#attempt(task);
+    } finally {
+      limit.release();
+    }
   }
 
   /**

@@ -23,6 +23,7 @@ export const VERSION = 4;
 
 /** @typedef {{ undo: Undo[], open: Fields[], not_undone?: boolean }} Leftover What an abort must finish. */
 /** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
+/** @typedef {{ turns: number, input_tokens: number, output_tokens: number }} Usage */
 
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {
@@ -42,6 +43,10 @@ export class Journal {
   next;
   /** @type {unknown} The latest value of ctx.status. */
   progress;
+  /** @type {Usage | undefined} The totals of the run's model requests. */
+  usage;
+  /** @type {Usage | undefined} The part of usage that this step has added. */
+  newUsage;
   /** The index at which the step's replay begins. The code has seen the earlier entries, or has been given up. */
   first = 0;
 
@@ -108,6 +113,7 @@ export class Journal {
     this.changes = [...(state.changed ?? [])];
     this.next = state.next;
     this.progress = state.progress;
+    [this.usage, this.newUsage] = [state.usage, undefined];
 
     for (this.first = 0; this.#loaded < this.entries.length; this.#loaded++) {
       const entry = this.entries[this.#loaded];
@@ -149,6 +155,18 @@ export class Journal {
       return { step, tag, now, kind, type, data, types, form };
     });
     this.inherited = 0;
+  }
+
+  /**
+   * Counts a model's reply, unless an earlier step has done so.
+   * @param {number} input
+   * @param {number} output
+   */
+  addUsage(input, output) {
+    const add = ({ turns = 0, input_tokens = 0, output_tokens = 0 } = {}) => {
+      return { turns: turns + 1, input_tokens: input_tokens + input, output_tokens: output_tokens + output };
+    };
+    if (this.live) [this.usage, this.newUsage] = [add(this.usage), add(this.newUsage)];
   }
 
   /** @returns {string | undefined} The entry's next recorded operation. */
@@ -245,8 +263,8 @@ export class Journal {
    * @returns {Fields}
    */
   state(status) {
-    const { changes: changed, next, inherited, originalName: original_name } = this;
-    const optional = [status, { changed, next, inherited, original_name }].map(withoutEmpty);
+    const { changes: changed, next, inherited, originalName: original_name, usage } = this;
+    const optional = [{ usage }, status, { changed, next, inherited, original_name }].map(withoutEmpty);
     if (this.progress != null) optional.unshift({ progress: this.progress });
     return Object.assign({ postrider_journal: VERSION }, ...optional, { journal: this.entries });
   }

@@ -391,7 +391,7 @@ export class Step {
    * @returns {import("./job.js").Task}
    */
   task(id) {
-    const { label, operation, fn, args, retried } = this.execution.get(id);
+    const { label, operation, fn, args, retried, limit } = this.execution.get(id);
     const { flow } = this.scheduler;
 
     // A replay discards what the function does to the workflow's variables, and to instances among its arguments.
@@ -401,7 +401,7 @@ export class Step {
     this.execution.noteSite(`end of ${label}`, operation.origin);
 
     const scope = { runOf: this.lifecycle.context, journalShare: this.journal.entries.length / MAX_ENTRIES };
-    return { id, agent: this.agent.name, label, fn, args, retried, scope };
+    return { id, agent: this.agent.name, label, fn, args, retried, limit, scope };
   }
 
   #waiting() {
@@ -413,7 +413,8 @@ export class Step {
   }
 
   #conclude() {
-    return Object.assign({}, this.reply.fields, this.#next(), { cancellable: true });
+    const usage = this.execution.features.includes("usage") ? this.journal.newUsage : undefined;
+    return Object.assign({}, this.reply.fields, this.#next(), usage && { usage }, { cancellable: true });
   }
 
   /** Returns the reply's state and next. */

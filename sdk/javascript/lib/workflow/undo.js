@@ -56,5 +56,5 @@ function perform(execution, { field, effect, name, checksum, retry, backoff }, s
       inFlight.pop() ?? execution.call(call, execution.journal.failedChecksum(name) ?? checksum, { compensation: true })
     );
   };
-  return execution.repeat(attempt, { retry, backoff }, true);
+  return execution.repeat(attempt, { retry, backoff }, { compensation: true });
 }

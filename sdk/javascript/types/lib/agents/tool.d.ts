@@ -55,8 +55,10 @@ export class Tool {
     /** @type {Tools | undefined} Those of its app. A Sim has it in another list too. */
     owner: Tools | undefined;
     name: string;
+    /** @type {ToolOptions & { params?: readonly Param[], userApproval?: boolean }} Only adapters set userApproval. */
     options: ToolOptions & {
         params?: readonly Param[];
+        userApproval?: boolean;
     };
     fn: AnyFunction;
     guarded: AnyFunction;
@@ -80,6 +82,7 @@ export class Tool {
         inputSchema: json.Fields;
         _meta: {
             "postrider/concurrency"?: number | undefined;
+            "postrider/user_approval"?: boolean | undefined;
             "postrider/approve": boolean;
             "postrider/idempotent": boolean;
         };

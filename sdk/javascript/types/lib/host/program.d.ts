@@ -5,6 +5,8 @@ export const FEATURES: string[];
 export const programs: WeakMap<object, Program>;
 /** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
 export const inProcess: Program[];
+/** @type {Set<() => unknown>} The server waits for these functions before its process ends. */
+export const beforeExit: Set<() => unknown>;
 export class Program {
     constructor(strict?: boolean);
     line: string;

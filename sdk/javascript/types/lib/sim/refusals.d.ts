@@ -10,9 +10,8 @@ export function checkTopic(topic: string, path?: string): void;
 /**
  * Checks an input or a command, and returns the size of its data.
  * @param {json.Fields} input
- * @param {number} limit
  */
-export function checkInput({ agent, run, type, data }: json.Fields, limit: number, path?: string): number;
+export function checkInput({ agent, run, type, data }: json.Fields, limit?: number, advice?: string, path?: string): number;
 /**
  * @param {json.Fields} reply
  * @param {number} maxRecord
@@ -32,5 +31,6 @@ export function refuse(message: string): never;
 export const MAX_RECORD: number;
 export const MAX_RESULT: number;
 export const MAX_CONTINUE: 10000;
+export const RESULT_ADVICE: "(--tool-max-result); keep large data in a file, and pass a reference to it";
 export const PLACEHOLDER: RegExp;
 import * as json from "../base/json.js";

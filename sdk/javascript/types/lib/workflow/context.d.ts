@@ -1,3 +1,12 @@
+/** The key of the InternalOptions among those of ctx.with. */
+export const INTERNAL: unique symbol;
+/**
+ * What only an adapter can ask of a call or a run.
+ * @typedef {Pick<import("./execution.js").Wait, "stop" | "limit"> & {
+ *   confirmed?: boolean, leastDelay?: (failure: import("../base/errors.js").Failure) => number }} InternalOptions
+ */
+/** @type {(ctx: Workflow) => import("./execution.js").Execution} Gives adapters access without a public member of ctx. */
+export let executionOf: (ctx: Workflow) => import("./execution.js").Execution;
 /**
  * @typedef {object} CallOptions
  * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
@@ -201,6 +210,13 @@ export class Workflow extends Effects {
     restart(data?: unknown): never;
     #private;
 }
+/**
+ * What only an adapter can ask of a call or a run.
+ */
+export type InternalOptions = Pick<import("./execution.js").Wait, "stop" | "limit"> & {
+    confirmed?: boolean;
+    leastDelay?: (failure: import("../base/errors.js").Failure) => number;
+};
 export type CallOptions = {
     /**
      * A call throws Timeout if it has not started by then. A started call is waited for.

@@ -15,6 +15,8 @@
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
  * @property {boolean} [brief] It usually ends within seconds.
+ * @property {import("./semaphore.js").Semaphore} [limit] Of a run: each attempt of its job needs a place.
+ * @property {{ error?: Error, poll(): Error | undefined }} [stop] Once it has an error, the operation does not start.
  */
 /**
  * An operation that waits for an entry.
@@ -50,6 +52,8 @@ export class Execution {
     sites: Map<string, {
         stack?: string;
     }> | undefined;
+    /** @type {(() => void)[]} What must happen only once, although a process may take a step twice to check it. */
+    whenFinal: (() => void)[];
     journal: import("./journal.js").Journal;
     reply: import("../agents/effects.js").Reply;
     scheduler: import("./scheduler.js").Scheduler;
@@ -115,16 +119,21 @@ export class Execution {
      * @param {Partial<Wait>} fields
      */
     call(call: Fields, current: string, fields: Partial<Wait>): Operation;
-    /** @param {Fields} due */
-    sleep(due: Fields, compensation?: boolean): Operation;
+    /**
+     * @param {Fields} due
+     * @param {Partial<Wait>} [fields]
+     */
+    sleep(due: Fields, fields?: Partial<Wait>): Operation;
     /**
      * @param {() => Operation} attempt
      * @param {{ retry?: number, backoff?: number }} retries
+     * @param {Partial<Wait>} [fields] Of each delay.
+     * @param {(failure: Failure) => number} [leastDelay] In seconds. It may throw to end the retries.
      */
     repeat(attempt: () => Operation, { retry, backoff }: {
         retry?: number;
         backoff?: number;
-    }, compensation?: boolean): Promise<any>;
+    }, fields?: Partial<Wait>, leastDelay?: (failure: Failure) => number): Promise<any>;
     /**
      * @param {string} id
      * @param {Fields} due
@@ -142,6 +151,12 @@ export class Execution {
     stop(reason: string, { children }?: {
         children?: boolean | undefined;
     }): void;
+    /**
+     * Ends the operations of one agent with an error. A call that the node knows stays open, because it may have started.
+     * @param {Wait["stop"]} stop
+     * @param {Error} error
+     */
+    withdraw(stop: Wait["stop"], error: Error): void;
     get isEnding(): boolean;
     /** Ends an interruption. */
     resume(): void;
@@ -238,6 +253,17 @@ export type Wait = {
      * It usually ends within seconds.
      */
     brief?: boolean | undefined;
+    /**
+     * Of a run: each attempt of its job needs a place.
+     */
+    limit?: import("./semaphore.js").Semaphore | undefined;
+    /**
+     * Once it has an error, the operation does not start.
+     */
+    stop?: {
+        error?: Error;
+        poll(): Error | undefined;
+    } | undefined;
 };
 /**
  * An operation that waits for an entry.
@@ -260,4 +286,5 @@ import { Races } from "./runtime/races.js";
 import type { Fields } from "../base/json.js";
 import { Cancelled } from "../base/errors.js";
 import { Operation } from "./scheduler.js";
+import { Failure } from "../base/errors.js";
 import { Stuck } from "../base/errors.js";

@@ -49,7 +49,7 @@ export class Job {
 /**
  * An open ctx.run, with the scope of its function.
  */
-export type Task = Pick<import("./execution.js").Open, "label" | "fn" | "args" | "retried"> & {
+export type Task = Pick<import("./execution.js").Open, "label" | "fn" | "args" | "retried" | "limit"> & {
     id: string;
     agent: string;
     scope: Scope;

@@ -13,6 +13,7 @@ export const VERSION: 4;
  */
 /** @typedef {{ undo: Undo[], open: Fields[], not_undone?: boolean }} Leftover What an abort must finish. */
 /** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
+/** @typedef {{ turns: number, input_tokens: number, output_tokens: number }} Usage */
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {
     /**
@@ -35,6 +36,10 @@ export class Journal {
     next: Fields | undefined;
     /** @type {unknown} The latest value of ctx.status. */
     progress: unknown;
+    /** @type {Usage | undefined} The totals of the run's model requests. */
+    usage: Usage | undefined;
+    /** @type {Usage | undefined} The part of usage that this step has added. */
+    newUsage: Usage | undefined;
     /** The index at which the step's replay begins. The code has seen the earlier entries, or has been given up. */
     first: number;
     started: boolean;
@@ -67,6 +72,12 @@ export class Journal {
      * @param {Fields[]} [unread] The inputs to keep.
      */
     clear(unread?: Fields[]): void;
+    /**
+     * Counts a model's reply, unless an earlier step has done so.
+     * @param {number} input
+     * @param {number} output
+     */
+    addUsage(input: number, output: number): void;
     /** @returns {string | undefined} The entry's next recorded operation. */
     get expected(): string | undefined;
     /** The ID that the next operation gets. */
@@ -146,6 +157,11 @@ export type Leftover = {
     not_undone?: boolean;
 };
 export type Topic = "classes" | "defaults" | "functions" | "parameters";
+export type Usage = {
+    turns: number;
+    input_tokens: number;
+    output_tokens: number;
+};
 import type { Fields } from "../base/json.js";
 import { JournalText } from "./journaltext.js";
 import { Stuck } from "../base/errors.js";

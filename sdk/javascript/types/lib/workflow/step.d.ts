@@ -54,24 +54,7 @@ export class Step {
      * @param {json.Fields} entry
      * @param {boolean} resultHandled The code has registered an undo for the input.
      */
-    abort(entry: json.Fields, resultHandled: boolean): Promise<json.Fields & (({
-        state: json.Fields;
-        next: string;
-        pause?: undefined;
-        defer?: undefined;
-    } | {
-        state: json.Fields;
-        next: string;
-        pause: string;
-        defer?: undefined;
-    } | {
-        state: json.Fields;
-        next: string;
-        defer: true;
-        pause?: undefined;
-    }) & {
-        cancellable: boolean;
-    })>;
+    abort(entry: json.Fields, resultHandled: boolean): Promise<any>;
     /**
      * Replays the journal in a step without effects, and then runs the body there.
      * @param {(lifecycle: Lifecycle) => Promise<void>} body
