@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import functools
 import inspect
 import json
+import weakref
 from collections.abc import Collection
 from typing import Any, Callable, TypeVar, cast
 
 import agents
-from agents import Agent, FunctionTool, Handoff, Model, RunConfig
+from agents import Agent, FunctionTool, Handoff, Model, RunConfig, RunState
 from agents.function_schema import function_schema
 from agents.run import AgentRunner, set_default_agent_runner
 from agents.tool_context import ToolContext
@@ -18,13 +20,17 @@ from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
 from ._adapters.failures import raised_by_tool
-from ._adapters.framework import AgentRun, resolved
+from ._adapters.framework import resolved
+from ._adapters.openai_approvals import WORKFLOW, forget_inner_runs
 from ._adapters.openai_events import Events
+from ._adapters.openai_files import with_references
 from ._adapters.openai_model import RecordedModel
+from ._adapters.openai_run import Run, current_run, recorded_approval, watch
 from ._adapters.streams import Chunk
 from ._adapters.tools import MODEL_RETRIES, RESULT, FrameworkTool, Options, Source, check_approval, refusal
 from ._agents.tool import Call
 from ._base.errors import Failure
+from ._base.files import Files
 from ._base.json import Object
 from ._base.time import Duration
 from ._host.app import App
@@ -38,12 +44,14 @@ C = TypeVar("C")
 
 _NOTE = "postrider/note"  # beside a tool's result
 _HISTORY = "keep result.to_input_list() in the workflow instead"
+_USERS = "give durable user_approvals=True"
 
 # Attributes of agents and of a RunConfig.
 _OPTIONS = "_postrider_options"
 _ORIGINAL = "_postrider_original"  # of a copy that belongs to one run
 _DURABLE = "_postrider_durable"
 
+_is_restoring = contextvars.ContextVar("postrider.restoring_state", default=False)
 _default_provider = functools.cache(agents.MultiProvider)  # or each replay would build an HTTP client
 _to_json = functools.partial(to_jsonable_python, fallback=str, inf_nan_mode="strings", bytes_mode="base64")
 
@@ -60,28 +68,50 @@ def durable(
     model_retries: int = MODEL_RETRIES,
     read_only: Collection[str] = (),
     on_stream: Callable[[Chunk], object] | None = None,
+    user_approvals: bool | str = False,
+    files: Files | None = None,
+    tracing: bool = False,
+    model_concurrency: int | None = None,
 ) -> Agent[C]:
     """Declares the tools of the agent and of those that it can reach, and returns an agent for Runner.run in workflows.
 
-    It replaces the library's default runner, and turns its tracing off.
+    It replaces the library's default runner, and turns off the tracing of all agents that lack the option tracing.
 
     replayed names the tools, hook classes and on_handoff functions that are workflow code, and may run in every replay.
     shared lists the module-level clients and secrets in a context. A tool gets its process's, and they are not stored.
     model_retries limits the retries of a request while the server is unavailable.
     read_only names the tools that change nothing. Their exceptions reach the framework, and are not uncertain.
     on_stream gets each chunk of a streamed request as it arrives, and never in a replay.
+    user_approvals leaves needs_approval to the library's interruptions. A text names the agent that keeps the requests.
+    files is the folder for the references in file and image parts, and for the files that tools return.
+    tracing sends a span for each model request and call to the app's own exporters.
+    model_concurrency limits the model requests in flight across all runs.
     """
     if not isinstance(agent, Agent):
         raise TypeError(f"durable takes an Agent of the OpenAI Agents SDK, not a {type(agent).__name__}")
 
-    options = Options(approve, idempotent, replayed, approval_timeout, shared, model_retries, read_only, on_stream)
+    options = Options(
+        approve=approve,
+        idempotent=idempotent,
+        replayed=replayed,
+        approval_timeout=approval_timeout,
+        shared=shared,
+        model_retries=model_retries,
+        read_only=read_only,
+        on_stream=on_stream,
+        user_approvals=user_approvals,
+        files=files,
+        tracing=tracing,
+        model_concurrency=model_concurrency,
+    )
     team = _reachable(agent, options)
     for member in team:
         vars(member).setdefault(_OPTIONS, options)  # a later run may start with result.last_agent
     tools = [_Tool(tool, options) for member in team for tool in member.tools if not tool._is_agent_tool]
-    options.declare(app, tools, [server for member in team for server in _servers(member)])
+    options.declare(app, tools, [server for member in team for server in _servers(member, options)])
 
     _extend_clone()
+    _extend_states()
     agents.set_tracing_disabled(True)
     set_default_agent_runner(_Runner())
     return _changed(agent, **{_OPTIONS: options, _DURABLE: True})
@@ -97,6 +127,29 @@ def _extend_clone() -> None:
         return cloned
 
     cast(Any, Agent).clone = clone
+
+
+@functools.cache
+def _extend_states() -> None:
+    """Makes a workflow restore a RunState with durable copies. The library lists the MCP servers' tools to do that."""
+
+    def extended(original: Any) -> Any:
+        @functools.wraps(original)
+        async def restore(initial_agent: Any, *args: Any, **kwargs: Any) -> Any:
+            options = vars(initial_agent).get(_OPTIONS)
+            if current() is None or not (options and options.user_approvals) or _is_restoring.get():
+                return await original(initial_agent, *args, **kwargs)
+
+            async def start() -> Any:
+                _is_restoring.set(True)  # from_string calls from_json
+                return await original(_Team(options).agent(initial_agent), *args, **kwargs)
+
+            return await Run(options).complete(start, lambda error: True)  # no fix of the code would repair a state
+
+        return staticmethod(restore)
+
+    for name in ("from_json", "from_string"):
+        setattr(RunState, name, extended(getattr(RunState, name)))
 
 
 def _reachable(agent: Agent[Any], options: Options) -> list[Any]:
@@ -123,8 +176,8 @@ def _check(agent: Agent[Any], options: Options) -> list[Any]:
         if not isinstance(tool, FunctionTool):
             raise refusal(f"the built-in tool {tool.name}", "do its work inside a function tool")
         if tool._is_agent_tool:
-            if tool.needs_approval:
-                raise refusal(f"the approval of the agent {tool.name}", "approve that agent's tools instead")
+            if tool.needs_approval and not options.user_approvals:
+                raise refusal(f"the approval of the agent {tool.name}", f"approve that agent's tools, or {_USERS}")
             if callback := _stream_callback(tool):
                 options.check_replayed("on_stream function", getattr(callback, "__name__", tool.name))
             others.append(tool._agent_instance)
@@ -155,13 +208,13 @@ def _stream_callback(tool: FunctionTool) -> Any:
     return cell and cell.cell_contents
 
 
-def _servers(agent: Agent[Any]) -> list[Any]:
+def _servers(agent: Agent[Any], options: Options) -> list[Any]:
     if not agent.mcp_servers:
         return []
 
     from ._adapters.openai_mcp import Server
 
-    return [Server(server, agent) for server in agent.mcp_servers]
+    return [Server(server, agent, options) for server in agent.mcp_servers]
 
 
 def _check_plain(agent: Agent[Any]) -> None:
@@ -221,22 +274,23 @@ class _Tool(FrameworkTool):
         super().__init__(_source(tool), options)
         self._tool = tool
 
-    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[Any, list[Any], Object]:
+    def prepare(self, arguments: Object, context: Any, call: Call, sent: Object) -> tuple[Any, list[Any], Object]:
         args, kwargs = _validate(self._tool, text := json.dumps(arguments))
         ctx = ToolContext(context, tool_name=self.name, tool_call_id=call.key, tool_arguments=text)
         return ctx, [ctx, *args] if self.source.takes_context else args, kwargs
 
     def dump(self, result: Any) -> Any:
-        return _to_json(result)
+        return _to_json(with_references(result, self.files))
 
     def dump_for_app(self, result: Any) -> Any:
         """In a strict app, it adds the note with which the workflow restores instances without their validators."""
+        result = with_references(result, self.files)
         with contextlib.suppress(Exception):  # the framework knows more types than the SDK
             if not self.rules.reader.guess and not is_plain(hint := _schema(self.source.function).return_annotation):
                 data, note = self.rules.result(hint, result, self.name)
                 if _notes.has(note, "instance") or "instances" in note:
                     return {RESULT: data, _NOTE: note}
-        return self.dump(result)
+        return _to_json(result)
 
 
 class _Runner(AgentRunner):
@@ -248,8 +302,14 @@ class _Runner(AgentRunner):
             return await super().run(starting_agent, input, **kwargs)
 
         run, agent = _prepare(starting_agent, input, kwargs)
-        result = await run.complete(functools.partial(super().run, agent, input, **kwargs), _is_final)
-        result._last_agent = vars(result.last_agent)[_ORIGINAL]
+        start = functools.partial(super().run, agent, input, **kwargs)
+
+        async def finished() -> Any:
+            await run.approvals.open(result := await start())
+            return result
+
+        result = await run.complete(finished, _is_final)
+        result._last_agent = _release(run, result)
         return result
 
     def run_sync(self, starting_agent: Any, input: Any, **kwargs: Any) -> Any:
@@ -266,76 +326,123 @@ class _Runner(AgentRunner):
         with run.enclosing():
             result: Any = super().run_streamed(agent, input, **kwargs)
 
-        async def complete(start: Any) -> None:
-            await run.complete(start, _is_final)
-            result.current_agent = vars(result.last_agent)[_ORIGINAL]
+        async def finished(start: Any) -> None:
+            await start()
+            if result._cancel_mode == "none":
+                await run.approvals.open(result)
+            else:
+                result.interruptions = []
 
+        async def complete(start: Any) -> None:
+            await run.complete(functools.partial(finished, start), _is_final)
+            result.current_agent = _release(run, result)
+
+        run.history.complete(result)
         result.stream_events = Events(result, complete).read
         return result
 
 
-def _prepare(starting_agent: Any, input: Any, kwargs: Object) -> tuple[AgentRun, Agent[Any]]:
+def _release(run: Run, result: Any) -> Any:
+    """Returns the original of a result's last agent. The result's states keep the copy."""
+    last, original = result.last_agent, result.to_state
+
+    def to_state() -> Any:
+        state = original()
+        state._current_agent = last
+        return state
+
+    if run.options.user_approvals:
+        result.to_state = to_state
+    return vars(last)[_ORIGINAL]
+
+
+def _prepare(starting_agent: Any, input: Any, kwargs: Object) -> tuple[Run, Agent[Any]]:
     """Returns a run and its copy of the agent, and changes the arguments for that copy."""
-    run = AgentRun(vars(starting_agent).get(_OPTIONS))
+    state: Any = input if isinstance(input, RunState) else None
+    run = Run(vars(starting_agent).get(_OPTIONS), state)
     for name in ("session", "conversation_id"):
         if kwargs.get(name) is not None:
             raise refusal(f"the argument {name}", _HISTORY)
-    if isinstance(input, agents.RunState):
-        raise refusal("a RunState", _HISTORY)
+    if state is not None and not run.options.user_approvals:
+        raise refusal("a RunState", f"{_HISTORY}, or {_USERS}")
+    if state is not None and vars(state._current_agent).get(WORKFLOW) is not run.ctx._execution:
+        raise refusal("this RunState", "restore it in the workflow, with the agent that durable returned")
     if kwargs.get("hooks") is not None:
         run.options.check_replayed("hooks", type(kwargs["hooks"]).__name__)
 
     tools = [tool for member in _reachable(starting_agent, run.options) for tool in member.tools]
-    run.check_context([_source(t) for t in tools if not t._is_agent_tool], _unwrapped(kwargs.get("context")))
+    context = state._context if state is not None and kwargs.get("context") is None else kwargs.get("context")
+    run.check_context([_source(t) for t in tools if not t._is_agent_tool], _unwrapped(context))
 
-    team = _Team(run, kwargs.get("run_config") or {})
-    kwargs["run_config"] = team.config
-    return run, team.agent(starting_agent)
+    team = _Team(run.options)
+    config = kwargs["run_config"] = team.config(kwargs.get("run_config") or {})
+    run.trace(vars(config)[_ORIGINAL])
+    return run, team.agent(starting_agent) if state is None else state._starting_agent
 
 
 def _is_final(error: Exception) -> bool:
     return isinstance(error, agents.AgentsException) and not isinstance(error, agents.UserError)
 
 
-class _Team(agents.ModelProvider):
-    """Makes the durable copies of the agents, the tools and the models of one run."""
+class _Provider(agents.ModelProvider):
+    def __init__(self, original: agents.ModelProvider) -> None:
+        self._original = original
 
-    def __init__(self, run: AgentRun, config: Any) -> None:
+    def get_model(self, model_name: str | None) -> Model:
+        return RecordedModel(self._original.get_model(model_name))
+
+
+class _Team:
+    """Makes the durable copies of the agents, the tools and the models of one run, and of those that resume it."""
+
+    def __init__(self, options: Options, copies: dict[tuple[int, int], Any] | None = None) -> None:
+        self._options, self._ctx = options, cast(Any, current())
+        self._copies = {} if copies is None else copies  # by the IDs of an agent and of its options
+        if options.user_approvals:
+            forget_inner_runs(self._ctx._execution)
+
+    def config(self, config: Any) -> Any:
         if isinstance(config, dict):
             config = RunConfig(**{"model_provider": _default_provider(), **config})
         config = vars(config).get(_ORIGINAL, config)  # an agent as a tool inherits it
         if config.sandbox is not None:
             raise refusal("a sandbox", "use it inside a function tool")
 
-        self._run, self._provider = run, config.model_provider
-        self._agents: dict[int, Agent[Any]] = {}
-        self.config = self._copy(config, model_provider=self, tracing_disabled=True)
-
-    def get_model(self, model_name: str | None) -> Model:
-        return RecordedModel(self._provider.get_model(model_name), self._run)
+        return self._copy(config, model_provider=_Provider(config.model_provider), tracing_disabled=True)
 
     def agent(self, original: Any) -> Agent[Any]:
         original = vars(original).get(_ORIGINAL, original)
-        if id(original) not in self._agents:
-            _check(original, self._run.options)
-            agent = self._agents[id(original)] = self._copy(original, tools=[*map(self._tool, original.tools)])
+        options, key = self._options, (id(original), id(self._options))
+        if key not in self._copies:
+            _check(original, options)
+            agent = self._copies[key] = self._copy(original, **{WORKFLOW: self._ctx._execution})
+            vars(agent)["tools"] = [*map(self._tool, original.tools)]
             agent.handoffs = [*map(self._handoff, original.handoffs)]
-            agent.mcp_servers = [self._guard_tool(server.stand_in(self._run)) for server in _servers(original)]
-            agent.mcp_config = {**original.mcp_config, "tool_needs_approval": False}
+
+            agent.mcp_servers = [self._guard_tool(server.stand_in(options)) for server in _servers(original, options)]
+            agent.get_mcp_tools = functools.partial(self._mcp_tools, agent)
+            if not options.user_approvals:
+                agent.mcp_config = {**original.mcp_config, "tool_needs_approval": False}
             if callable(original.instructions):
                 agent.instructions = self._instructions
-        return self._agents[id(original)]
+        return cast(Agent[Any], self._copies[key])
+
+    async def _mcp_tools(self, agent: Any, run_context: Any) -> list[Any]:
+        """The library calls this for every agent, before a run calls a tool or a model."""
+        await current_run().approvals.resume()
+        tools = await type(agent).get_mcp_tools(agent, run_context)
+        return [watch(_changed(tool, needs_approval=recorded_approval(tool))) for tool in tools]
 
     async def _instructions(self, ctx: Any, agent: Any) -> Any:
         original = vars(agent)[_ORIGINAL]
-        return await self._run.callback("instructions", lambda: original.instructions(ctx, original), ctx.context)
+        return await current_run().callback("instructions", lambda: original.instructions(ctx, original), ctx.context)
 
     def _copy(self, original: Any, **fields: Any) -> Any:
         """Adapts the fields that an agent and a RunConfig have in common."""
         for name in ("input_guardrails", "output_guardrails"):
             fields[name] = self._guardrails(getattr(original, name), agents.GuardrailFunctionOutput)
         if isinstance(original.model, Model):
-            fields["model"] = RecordedModel(original.model, self._run)
+            fields["model"] = RecordedModel(original.model)
         return _changed(original, **fields, **{_ORIGINAL: original})
 
     def _handoff(self, target: Any) -> Any:
@@ -343,27 +450,39 @@ class _Team(agents.ModelProvider):
             return self.agent(target)
 
         async def invoke(*args: Any) -> Agent[Any]:
-            return self.agent(await self._run.guard(lambda: target.on_invoke_handoff(*args)))
+            return self.agent(await current_run().guard(lambda: target.on_invoke_handoff(*args)))
 
-        return _changed(target, on_invoke_handoff=invoke)
+        copied = _changed(target, on_invoke_handoff=invoke)
+        if self._options.user_approvals and target._agent_ref is not None:  # a stored state names its agent
+            copied._agent_ref = weakref.ref(self.agent(target._agent_ref()))
+        return copied
 
     def _guardrails(self, guardrails: Any, verdict: Any) -> list[Any]:
         def recorded(guardrail: Any) -> Any:
             async def check(*args: Any) -> Any:
                 function = functools.partial(guardrail.guardrail_function, *args)
-                return verdict(**await self._run.callback("guardrail", function, _unwrapped(args[0].context), _to_json))
+                return verdict(
+                    **await current_run().callback("guardrail", function, _unwrapped(args[0].context), _to_json)
+                )
 
             return _changed(guardrail, guardrail_function=check, name=guardrail.get_name(), run_in_parallel=False)
 
         return [*map(recorded, guardrails or ())]
 
     def _tool(self, tool: FunctionTool) -> FunctionTool:
-        # The node asks for approvals, and limits the duration of a call.
-        fields: Object = {"needs_approval": False, "timeout_seconds": None}
+        # The node limits the duration of a call, and asks for the approvals that no user gives.
+        options, is_replayed = self._options, False
+        fields: Object = {
+            "needs_approval": bool(options.user_approvals) and recorded_approval(tool),
+            "timeout_seconds": None,
+        }
         if not tool._is_agent_tool:
-            declared = self._run.options.find(self._run.ctx._tools, _source(tool))
-            fields["on_invoke_tool"] = functools.partial(self._invoke, tool, declared)
-        return self._guard_tool(_changed(tool, **fields))
+            declared = options.find(self._ctx._tools, _source(tool))
+            fields["on_invoke_tool"], is_replayed = functools.partial(self._invoke, tool, declared), declared is None
+        elif options.user_approvals:  # the library restores the inner state with this agent
+            inner = _Team(vars(tool._agent_instance).get(_OPTIONS, options), self._copies)
+            fields["_agent_instance"] = inner.agent(tool._agent_instance)
+        return watch(self._guard_tool(_changed(tool, **fields)), is_replayed)
 
     def _guard_tool(self, copied: C) -> C:
         """Records the guardrails of this run's copy of a tool or an MCP server."""
@@ -372,7 +491,7 @@ class _Team(agents.ModelProvider):
         return copied
 
     async def _invoke(self, tool: FunctionTool, declared: Any, ctx: ToolContext[Any], text: str) -> Any:
-        source, text = _source(tool), text or "{}"
+        run, source, text = current_run(), _source(tool), text or "{}"
         try:
             args, kwargs = _validate(tool, text)
         except ValueError as error:
@@ -381,19 +500,20 @@ class _Team(agents.ModelProvider):
         if declared is None:
             args = [ctx, *args] if source.takes_context else args
             try:
-                return await self._run.guard(lambda: resolved(source.function(*args, **kwargs)))
+                return await run.guard(lambda: resolved(source.function(*args, **kwargs)))
             except Exception as error:  # the function may have made calls
-                self._run.stop(error)
+                run.stop(error)
 
-        is_typed = self._run.ctx._tools.strict and not is_plain(declared.result)  # a function with @app.tool
+        is_typed = run.ctx._tools.strict and not is_plain(declared.result)  # a function with @app.tool
         try:
-            result = await self._run.call(declared, json.loads(text), ctx.context, ctx.usage, typed=is_typed)
+            how = {"typed": is_typed, "confirmed": run.options.confirms(source)}
+            result = await run.call(declared, json.loads(text), ctx.context, ctx.usage, None, **how)
         except Failure as failure:
             raised = raised_by_tool(failure)
             if tool._use_default_failure_error_function:
                 return agents.default_tool_error_function(ctx, raised) if raised else f"error: {failure}"
             if raised or tool._failure_error_function is None:  # that function has seen an exception already
-                self._run.stop(raised or failure)
+                run.stop(raised or failure)
             return await resolved(tool._failure_error_function(ctx, failure))
 
         if is_typed:

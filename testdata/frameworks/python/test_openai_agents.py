@@ -2,6 +2,7 @@ from http.client import BadStatusLine
 from json import JSONDecodeError
 
 import agents
+import conftest
 import pytest
 from agents import Agent, Runner, function_tool, handoff
 
@@ -133,3 +134,23 @@ def test_an_explicit_error_function_handles_all_but_a_lost_answer(scene, error):
 
     sim = scene.run(ask(durable(scene.app, Agent("a", tools=[find])), context="ann"), {"find": {}}, unattended=True)
     assert sim.result("r") == "ann ValueError()" if error is ValueError else "unknown" in sim.error("r")
+
+
+@pytest.mark.parametrize(
+    "fields", [{"native_finish_reason": "MALFORMED_FUNCTION_CALL"}, {"error": {"code": "bio_policy"}}]
+)
+def test_a_gateways_lasting_reason_limits_the_retries(scene, monkeypatch, fields):
+    def events(reply, fault):
+        choice = {"index": 0, "delta": {}, "finish_reason": "error", **fields}
+        yield {**reply, "object": "chat.completion.chunk", "choices": [choice]}
+
+    async def body(ctx):
+        config = agents.RunConfig(model_provider=agents.OpenAIProvider(use_responses=False))
+        async for _ in Runner.run_streamed(agent, "hello", run_config=config).stream_events():
+            pass
+
+    monkeypatch.setattr(conftest, "chat_events", events)
+    agent = durable(scene.app, Agent("a"))
+    sim = scene.run(body)
+    sim.advance("1h")
+    assert (sim.status("r"), len(scene.requests)) == ("failed", 4)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import copy
 import json
@@ -16,7 +17,10 @@ from .._agents.tool import Call
 from .._base.errors import Failure
 from .._base.json import Object
 from . import mcp as _mcp
-from .framework import AgentRun
+from .files import store
+from .openai_history import note_output
+from .openai_run import current_run
+from .tools import Options
 
 _DEFAULT_NAME = re.compile("(stdio|sse|streamable_http): ")  # the rest varies with the machine, and may have a secret
 
@@ -24,7 +28,8 @@ _DEFAULT_NAME = re.compile("(stdio|sse|streamable_http): ")  # the rest varies w
 class Server(_mcp.Server):
     """The context of a call is its _meta."""
 
-    def __init__(self, server: Any, agent: Any) -> None:
+    def __init__(self, server: Any, agent: Any, options: Options) -> None:
+        self._files = options.files
         policy = agent.mcp_config.get("tool_needs_approval") or server._needs_approval_policy
         guarded = policy if isinstance(policy, dict) else {"*": policy}
         name = None if _DEFAULT_NAME.match(server.name) else server.name
@@ -57,31 +62,41 @@ class Server(_mcp.Server):
         result = _dump(await client.call_tool(description["name"], arguments, **meta))
         if result.get("isError"):
             raise _mcp.reported("\n".join(block.get("text", "") for block in result["content"]))
+
+        for block in result["content"]:
+            if self._files is not None and block["type"] == "image":
+                block["data"] = store(self._files, base64.b64decode(block["data"]), block["mimeType"])
         return result
 
-    def stand_in(self, run: AgentRun) -> Any:
+    def stand_in(self, options: Options) -> Any:
         """Returns the copy that takes the server's place in the workflow, and never connects."""
 
         async def list_tools(run_context: Any = None, agent: Any = None) -> Any:
-            tools = [*map(Tool.model_validate, (await self.listing(run))["tools"].values())]
+            tools = [*map(Tool.model_validate, (await self.listing(current_run()))["tools"].values())]
             if getattr(self.original, "tool_filter", None) is None:
                 return tools
             return await self.original._apply_tool_filter(tools, run_context, agent)
 
         async def call_tool(tool_name: str, arguments: Any, meta: Any = None) -> CallToolResult:
-            try:
-                result = await self.call(run, tool_name, arguments or {}, meta, None)
-            except Failure as failure:
-                return _text_result(f"error: {failure}", isError=True)
-
-            with contextlib.suppress(ValueError):
-                return CallToolResult.model_validate(result)
-            return _text_result(result if isinstance(result, str) else json.dumps(result))  # of an operator or a fake
+            result = await self._result(tool_name, arguments or {}, meta)
+            note_output("\n".join(getattr(block, "text", f"[{block.type}]") for block in result.content))
+            return result
 
         server = copy.copy(self.original)
         server.list_tools, server.call_tool = list_tools, call_tool
-        server._needs_approval_policy = False  # the node asks for approvals
+        if not options.user_approvals:
+            server._needs_approval_policy = False  # the node asks for approvals
         return server
+
+    async def _result(self, name: str, arguments: Object, meta: Any) -> CallToolResult:
+        try:
+            result = await self.call(current_run(), name, arguments, meta, None)
+        except Failure as failure:
+            return _text_result(f"error: {failure}", isError=True)
+
+        with contextlib.suppress(ValueError):
+            return CallToolResult.model_validate(result)
+        return _text_result(result if isinstance(result, str) else json.dumps(result))  # of an operator or a fake
 
 
 def _dump(value: Any) -> Any:

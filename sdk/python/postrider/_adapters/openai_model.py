@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
-from collections.abc import AsyncIterator, Iterator
-from typing import Any, cast
+from collections.abc import AsyncIterator, Awaitable, Iterator
+from typing import Any, Callable, cast
 
 from agents import Model, ModelResponse
 from agents.models._retry_runtime import provider_managed_retries_disabled
@@ -18,9 +18,12 @@ from pydantic import TypeAdapter
 from .._base.json import Object
 from . import streams as _streams
 from .failures import BrokenStream, incomplete_reply
-from .framework import AgentRun
+from .openai_files import with_files
+from .openai_run import Run, current_run
+from .openai_tracing import OpenAITracer
 
 _RESPONSE = TypeAdapter(ModelResponse)
+_PARAMETERS = ("system_instructions", "input", "model_settings", "tools", "output_schema", "handoffs", "tracing")
 _KEPT_FIELDS = ("id", "object", "created_at", "model", "status", "output", "usage")  # the others repeat the prompt
 _NO_USAGE = {
     "input_tokens": 0,
@@ -34,8 +37,8 @@ _reading = contextvars.ContextVar("postrider.reading_stream", default=False)
 
 
 class RecordedModel(Model):
-    def __init__(self, model: Model, run: AgentRun) -> None:
-        self._model, self._run = model, run
+    def __init__(self, model: Model) -> None:
+        self._model = model
 
     def get_default_model_settings(self) -> Any:
         return self._model.get_default_model_settings()
@@ -44,13 +47,14 @@ class RecordedModel(Model):
         return self._model._get_request_settings(*args, **kwargs)
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
-        async def send() -> ModelResponse:
-            with provider_managed_retries_disabled(True):  # their delays would occupy the process
-                return await self._model.get_response(*args, **kwargs)
+        async def send(arguments: Object) -> Any:
+            response = await self._model.get_response(**arguments)
+            # The library sends the items back to the server, with exactly the fields that were set.
+            return _RESPONSE.dump_python(response, mode="json", exclude_unset=True, by_alias=True, warnings=False)
 
-        # The library sends the items back to the server, with exactly the fields that were set.
-        dump = functools.partial(_RESPONSE.dump_python, mode="json", exclude_unset=True, by_alias=True, warnings=False)
-        reply = await self._run.record("model_request", send, dump)
+        run = current_run()
+        reply = await run.request("model_request", lambda: self._send(run, args, kwargs, send), lambda reply: reply)
+        run.note_reply(reply)
 
         # Like the client, this tolerates an item that lacks a required field.
         response = _RESPONSE.validate_python({**reply, "output": []})
@@ -58,20 +62,33 @@ class RecordedModel(Model):
         return response
 
     async def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
-        async def read(attempt: _streams.Attempt) -> Object:
+        async def read(attempt: _streams.Attempt, arguments: Object) -> Object:
             _check_chat_streams()
             _reading.set(True)
-            with provider_managed_retries_disabled(True):
-                async with contextlib.aclosing(cast(Any, self._model.stream_response(*args, **kwargs))) as events:
-                    return await _read(events, attempt)
+            positional = [arguments.pop(name) for name in _PARAMETERS[: len(args)]]
+            async with contextlib.aclosing(cast(Any, self._model.stream_response(*positional, **arguments))) as events:
+                return await _read(events, attempt)
 
-        recorded = await _streams.record(self._run, read)
+        run = current_run()
+        recorded = await _streams.record(run, lambda at: self._send(run, args, kwargs, functools.partial(read, at)))
+        run.note_reply(recorded["reply"])
+
         for number, (kind, fields) in enumerate(_events(recorded["reply"])):
             value = {"type": f"response.{kind}", "sequence_number": number, **fields}
             event: Any = construct_type(type_=ResponseStreamEvent, value=value)
             if kind == "completed" and recorded["end_turn"] is False:
                 event = Model.with_turn_decision(event, end_turn=False)
             yield event
+
+    async def _send(self, run: Run, args: Any, kwargs: Object, send: Callable[[Object], Awaitable[Object]]) -> Object:
+        async def with_data(arguments: Object) -> Object:
+            with provider_managed_retries_disabled(True):  # their delays would occupy the process
+                return await send({**arguments, "input": with_files(arguments["input"], run.options.files)})
+
+        arguments = {**dict(zip(_PARAMETERS, args)), **kwargs}
+        if isinstance(run.tracer, OpenAITracer):
+            return await run.tracer.request(self._model, arguments, with_data)
+        return await with_data(arguments)
 
 
 async def _read(events: AsyncIterator[Any], attempt: _streams.Attempt) -> Object:
@@ -111,18 +128,26 @@ def _check_chat_streams() -> None:
 
 
 async def _complete_chunks(chunks: AsyncIterator[Any]) -> AsyncIterator[Any]:
-    reason, has_calls, has_text = None, False, False
+    reason, has_calls, has_text, error = None, False, False, {}
     async for chunk in chunks:
         for choice in chunk.choices or ():
             reason = choice.finish_reason or reason
+            error.update(_reported_error(choice))
             has_calls |= bool(choice.delta and choice.delta.tool_calls)
             has_text |= bool(choice.delta and choice.delta.content)
         yield chunk
 
     if reason in (None, "error"):
-        raise BrokenStream
+        raise BrokenStream(error or (reason and {"message": "the stream has ended with the finish reason error"}))
     if (reason in ("length", "content_filter") and has_calls) or (reason == "length" and not has_text):
         raise incomplete_reply()
+
+
+def _reported_error(choice: Any) -> Object:
+    """Gateways such as OpenRouter add an error, or the provider's own finish reason, to the finish reason "error"."""
+    error, native = getattr(choice, "error", None), getattr(choice, "native_finish_reason", None)
+    named = {"message": f"the stream has ended with the finish reason {native}", "status": native} if native else {}
+    return {**named, **(error if isinstance(error, dict) else {})}
 
 
 def _events(reply: Object) -> Iterator[tuple[str, Object]]:
