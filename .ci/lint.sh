@@ -59,12 +59,13 @@ lint_python() {
 	local mypy=(env MYPYPATH=sdk/python "$tools/mypy" --cache-dir /dev/null)
 	local adapters=(sdk/python/postrider/{,_adapters/}{pydantic,openai}_*.py 'testdata/frameworks/*_app.py' 'testdata/mcp/*.py')
 	local scripts=(testdata/{agents,clients,consumer,openapi,tinymodel}'/*.py' 'internal/test/peerbench/*.py' testdata/home/run_hass.py)
-	local feed='examples/feed/*.py' home='examples/home/*.py' packaging='packaging/*.py'
-	local others=("${adapters[@]}" "${scripts[@]}" "$feed" "$home" "$packaging" sdk/python/tests testdata/frameworks)
+	local chat='examples/chat/*.py' feed='examples/feed/*.py' home='examples/home/*.py' packaging='packaging/*.py'
+	local others=("${adapters[@]}" "${scripts[@]}" "$chat" "$feed" "$home" "$packaging" sdk/python/tests testdata/{chat,frameworks})
 
 	on_files '*.py' .ci/install "${others[@]/#/:!}" -- "${mypy[@]}" --strict
 	on_files "$home" -- "${mypy[@]}" --strict
 	on_files "${adapters[@]}" -- "${mypy[@]}" --strict --python-executable .ci/types/venv/bin/python
+	on_files "$chat" -- "${mypy[@]}" --strict --python-executable .ci/types/venv/bin/python
 	on_files "$packaging" -- "${mypy[@]}" --strict --python-executable .ci/site/venv/bin/python
 	on_files "${scripts[@]}" -- "${mypy[@]}" --no-site-packages --ignore-missing-imports
 	on_files "$feed" -- "${mypy[@]}"
@@ -72,7 +73,7 @@ lint_python() {
 
 lint_javascript() {
 	local modules=.ci/js/node_modules
-	local all=('*.js' '*.mjs' '*.cjs' ":!$VENDOR_DIR") browser=('internal/web/*.js' 'packaging/site/*.js')
+	local all=('*.js' '*.mjs' '*.cjs' ":!$VENDOR_DIR") browser=('examples/chat/*.js' 'internal/web/*.js' 'packaging/site/*.js')
 	on_files "${all[@]}" -- $modules/.bin/eslint --config .ci/js/eslint.config.mjs --max-warnings 0
 
 	# Generating the SDK's declarations also checks its types.
