@@ -415,13 +415,15 @@ class _Team:
         options, key = self._options, (id(original), id(self._options))
         if key not in self._copies:
             _check(original, options)
-            agent = self._copies[key] = self._copy(original, **{WORKFLOW: self._ctx._execution})
+            agent = self._copies[key] = self._copy(original)
             vars(agent)["tools"] = [*map(self._tool, original.tools)]
             agent.handoffs = [*map(self._handoff, original.handoffs)]
 
             agent.mcp_servers = [self._guard_tool(server.stand_in(options)) for server in _servers(original, options)]
             agent.get_mcp_tools = functools.partial(self._mcp_tools, agent)
-            if not options.user_approvals:
+            if options.user_approvals:
+                vars(agent)[WORKFLOW] = self._ctx._execution
+            else:
                 agent.mcp_config = {**original.mcp_config, "tool_needs_approval": False}
             if callable(original.instructions):
                 agent.instructions = self._instructions

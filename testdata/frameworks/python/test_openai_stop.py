@@ -11,6 +11,7 @@ from agents.mcp import MCPServerStdio
 from agents.models.openai_provider import OpenAIProvider
 
 from postrider import Uncertain
+from postrider._adapters.openai_history import History
 from postrider.openai_agents import durable
 
 NOT_PERFORMED = "error: the run was stopped, and this call was not performed"
@@ -204,3 +205,27 @@ def test_a_stop_does_not_hide_an_uncertain_call(scene):
     sim = scene.run(body, {"pay": {}}, unattended=True)
     stop(sim)
     assert "unknown" in sim.result("r")["pay"]
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+def test_a_replay_gets_the_history_that_its_run_has_used(scene, monkeypatch, is_older):
+    async def body(ctx):
+        result = Runner.run_streamed(agent, "hello")
+        await ctx.receive("stop")
+        result.cancel()
+        async for _ in result.stream_events():
+            pass
+        await ctx.call("save", history=(history := result.to_input_list()))
+        await ctx.receive("end")
+        return [*outputs(history)]
+
+    agent = durable(scene.app, Agent("a", tools=[refund]))
+    with monkeypatch.context() as patch:
+        if is_older:  # releases up to 0.5.0 leave the history as it is
+            patch.setattr(History, "complete", lambda *args: None)
+        sim = scene.run(body, {"refund": {}}, save=lambda arguments: None)
+        stop(sim)
+
+    sim.deploy(scene.app)
+    sim.send("support", "r", "end")
+    assert sim.result("r") == ([] if is_older else ["refund"])

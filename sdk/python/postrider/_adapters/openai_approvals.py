@@ -16,7 +16,7 @@ from agents.util._approvals import evaluate_function_tool_approval
 from .approvals import ApprovalRequest, not_open, open_requests, take_decisions
 from .framework import AgentRun
 
-WORKFLOW = "_postrider_workflow"  # an attribute of an agent's copy: the execution that has made it
+WORKFLOW = "_postrider_workflow"  # an attribute of a copy whose states can be resumed: the execution that has made it
 
 _ORIGIN = "postrider:"  # in the request_id of a reply with approval requests, because a stored state keeps that field
 

@@ -15,6 +15,8 @@ from typing import Any
 from agents import ItemHelpers
 from openai.types.responses import ResponseFunctionToolCall
 
+from .._workflow.context import current
+
 _NOT_PERFORMED = "error: the run was stopped, and this call was not performed"
 _UNKNOWN = "error: the run was stopped, and the outcome of this call is unknown; do not repeat it"
 _WITHHELD = "the call was performed, but the run was stopped before its output was checked"
@@ -70,7 +72,8 @@ class History:
 
         def to_input_list(**options: Any) -> list[Any]:
             items: list[Any] = original(**options)
-            return items if result._cancel_mode == "none" else self._completed(items, result)
+            completed = items if result._cancel_mode == "none" else self._completed(items, result)
+            return completed if len(completed) > len(items) and _may_complete() else items
 
         result.to_input_list = to_input_list
 
@@ -90,6 +93,14 @@ class History:
         outputs = {call_id: call.outcome() for call_id, call in self._calls.items()}
         calls = [ResponseFunctionToolCall.construct(**item) for item in unanswered.values()]
         return items + [ItemHelpers.tool_call_output_item(c, outputs.get(c.call_id, _NOT_PERFORMED)) for c in calls]
+
+
+def _may_complete() -> bool:
+    """A run of an earlier release may have given the library's own list to a call, and its replay must do the same."""
+    if (ctx := current()) is None:
+        return True
+    execution = ctx._execution
+    return execution.journal.decide("complete history", True) and execution.record("complete history") is not None
 
 
 def note_output(output: Any) -> None:
