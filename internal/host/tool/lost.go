@@ -33,6 +33,10 @@ var (
 	// answer. A deliberate ToolError keeps its text.
 	hiddenException = regexp.MustCompile(`^(Error (executing|calling) tool [^\s:]+(:\s*|$))+$`)
 
+	// invalidOutput matches the errors of the MCP SDKs for TypeScript and Go, which check a result after the tool has run.
+	// The first has the same code as for invalid arguments.
+	invalidOutput = regexp.MustCompile(`(^|: )(Output validation error|validating tool output): `)
+
 	// lostResult matches a result with isError into which a proxy has put the message of an MCP SDK. A tool's own message
 	// may mention a timeout too, so only those messages match.
 	lostResult = regexp.MustCompile(`(?i)` + strings.Join([]string{
@@ -65,7 +69,7 @@ func lostByProxy(err error) bool {
 		e.Code == codeRequestTimeout && !refusedRequest.MatchString(e.Message)
 }
 
-// reportedOutcome returns the error of an MCP result, or an uncertain outcome if it is a proxy's report of a lost answer.
+// reportedOutcome returns the error of an MCP result, or an uncertain outcome if the tool may have acted all the same.
 func reportedOutcome(err error) error {
 	reported, ok := errors.AsType[*reportedError](err)
 	switch {
@@ -73,6 +77,8 @@ func reportedOutcome(err error) error {
 		return finalIf(ok, err)
 	case hiddenException.MatchString(reported.text):
 		return uncertainf("the server hides the tool's exception, so the call may have run; see the server's log\n%s", reported.text)
+	case invalidOutput.MatchString(reported.text):
+		return resultRefused(reported.text)
 	case lostByServer(reported.exact):
 		return answerLost(reported.text)
 	}
@@ -90,6 +96,11 @@ func lostByServer(text string) bool {
 // answerLost returns an uncertain outcome. Listings show only the first line of its text.
 func answerLost(report string) error {
 	return uncertainf("the server reports a timeout or a lost connection, so the call may have run\n%s", report)
+}
+
+// resultRefused returns the uncertain outcome for a report that matches invalidOutput.
+func resultRefused(report string) error {
+	return uncertainf("the tool has run, but its server has refused the result\n%s", report)
 }
 
 const (

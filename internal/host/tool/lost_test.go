@@ -1,6 +1,7 @@
 package tool
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -138,6 +139,15 @@ func TestAnswerLostByAnMCPProxyIsUncertain(t *testing.T) {
 		isError("Timed out while waiting for response to ClientRequest."):                    "uncertain",
 		isError("Error calling tool 'pay': HTTP error 504: Gateway Timeout"):                 "uncertain",
 
+		// The TypeScript SDK has the first two forms, depending on its version. The Go SDK has the third.
+		isError("MCP error -32602: Output validation error: Invalid structured content for tool pay: null"): "uncertain",
+		failure(-32602, "MCP error -32602: Output validation error: Tool pay has an output schema"):         "uncertain",
+		failure(0, "validating tool output: validating root: required: missing properties"):                 "uncertain",
+
+		isError("MCP error -32602: Input validation error: Invalid arguments for tool pay: null"):      "error",
+		isError(`validating "arguments": enum: "validating tool output: " does not equal any of: [a]`): "error",
+		failure(-32602, "MCP error -32602: Input validation error: Invalid arguments for tool pay"):    "error",
+
 		failure(-32602, "timeout must be positive"):                         "error",
 		failure(-32601, "Method not found"):                                 "error",
 		failure(-32603, "the account does not exist"):                       "error",
@@ -169,6 +179,27 @@ func TestAnswerLostByAnMCPProxyIsUncertain(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", reply, got, want)
 		}
 	}
+}
+
+func TestResultThatItsServerRefusesIsUncertain(t *testing.T) {
+	t.Parallel()
+	type amount struct {
+		EUR int `json:"eur"`
+	}
+	w := newWebServer(t, mcp.StreamableHTTPOptions{})
+	pay := &mcp.Tool{Name: "pay", OutputSchema: json.RawMessage(`{"type":"object","required":["receipt"]}`)}
+	mcp.AddTool(w.fixture, pay, func(_ context.Context, _ *mcp.CallToolRequest, in amount) (*mcp.CallToolResult, any, error) {
+		record(w.dir, "pay", "called")
+		return nil, in, nil
+	})
+	server := w.client(t)
+	ready(t, server)
+
+	expect(t, call(t, server, "s.pay", `{"eur":"five"}`), `error: validating "arguments"~`)
+	count(t, w.dir, "pay", 0)
+
+	expect(t, call(t, server, "s.pay", `{"eur":5}`), "uncertain: the tool has run, but its server has refused the result~")
+	count(t, w.dir, "pay", 1)
 }
 
 func TestAnswerLostByAProgramIsUncertain(t *testing.T) {

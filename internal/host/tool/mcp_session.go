@@ -258,6 +258,8 @@ func (c *session) send(ctx context.Context, x *exchange, idempotent bool, reques
 	case reply != nil && invalidResult(reply.Error) && c.client.InitializeResult().ProtocolVersion <= handshakeVersion:
 		return nil, unusablef(`the server could not send its result; if the tool takes several requests, `+
 			`set the server's "protocolVersion" to %q`, latestVersion)
+	case reply != nil && invalidOutput.MatchString(reply.Error.Error()):
+		return nil, resultRefused(s.describe(replyError(reply.Error)))
 	case reply != nil && lostByProxy(reply.Error):
 		return nil, answerLost(s.describe(replyError(reply.Error)))
 	case reply != nil:
