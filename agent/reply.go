@@ -92,7 +92,7 @@ func decodeReply(b []byte) (Reply, error) {
 
 // check rejects a line that mixes the forms of a reply. An agent that encodes one struct for all forms writes a null state
 // and often empty lists and cancellable beside an error or a heartbeat. They are allowed there, because ignoring them loses
-// nothing.
+// nothing. So is usage, which counts only with a commit.
 func (r *Reply) check(seen map[string]bool) error {
 	e := &r.Effects
 	if isNull(e.State) {
@@ -100,7 +100,7 @@ func (r *Reply) check(seen map[string]bool) error {
 	}
 	items := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
 		len(e.CancelUnapproved)
-	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || e.Withdraw != "" || e.Usage != Usage{} || items > 0
+	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || e.Withdraw != "" || items > 0
 	switch {
 	case seen["log"] && len(seen) > 1:
 		return errors.New("log: must be the only field")

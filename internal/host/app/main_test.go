@@ -147,6 +147,7 @@ func start(t *testing.T, source string, s settings) *host {
 		Exec:  kind.ExecOptions{Reload: s.dev, Logger: log, Procs: 1},
 		Tools: tool.Options{Dir: ops.ToolDir(db), Logger: log, HiddenEnv: s.hidden, MaxResult: s.calls.MaxResult},
 
+		Approve:     s.calls.Approve,
 		IdleTimeout: testkit.Timeout,
 	})
 	h.must(err)

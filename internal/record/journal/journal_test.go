@@ -208,6 +208,14 @@ func TestNullResultEndsAWorkflow(t *testing.T) {
 	}
 }
 
+func TestUsageOutlivesTheEntries(t *testing.T) {
+	const state = `{"postrider_journal":4,"outcome":{"result":1},"usage":{"turns":1,"input_tokens":2,"output_tokens":3},` +
+		`"journal":[{"step":1,"kind":"start","trace":"00-1-2-01"}]}`
+	if s, _ := Summarize(OutcomeOnly([]byte(state))); s.Usage == nil || *s.Usage != (Usage{1, 2, 3}) {
+		t.Errorf("the reduced state has the usage %v", s.Usage)
+	}
+}
+
 // Any agent can write a state that claims to be a journal.
 func FuzzJournal(f *testing.F) {
 	f.Add(journalOf(`"kind":"start","ops":["receive x","receive x","take 9","<b> <i>",""]`,

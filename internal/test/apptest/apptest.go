@@ -27,6 +27,7 @@ type Source struct {
 type Tool struct {
 	Name                string
 	Approve, Idempotent any
+	UserApproval        bool
 	Concurrency         int
 }
 
@@ -41,7 +42,7 @@ type Args struct {
 	Result json.RawMessage // default: the version
 }
 
-// State is that of every agent. An input's data may be {"calls": […]} or {"error": …}.
+// State is that of every agent. An input's data may be {"calls": […]}, {"usage": …} or {"error": …}.
 type State struct {
 	Version string            `json:"version"`
 	Agent   string            `json:"agent"`
@@ -151,7 +152,7 @@ func (p *program) step(r request) {
 	state := r.State
 	state.Version, state.Agent, state.Seed = p.Version, r.Agent, os.Getenv("PYTHONHASHSEED")
 
-	var data struct{ Calls, Commands, Error json.RawMessage }
+	var data struct{ Calls, Commands, Usage, Error json.RawMessage }
 	if r.Input.Type == "postrider.call.result" {
 		state.Results = append(state.Results, r.Input.Data)
 	} else {
@@ -162,7 +163,7 @@ func (p *program) step(r request) {
 		p.write(object{"id": r.ID, "error": data.Error})
 		return
 	}
-	p.write(object{"id": r.ID, "state": state, "calls": data.Calls, "commands": data.Commands})
+	p.write(object{"id": r.ID, "state": state, "calls": data.Calls, "commands": data.Commands, "usage": data.Usage})
 }
 
 func (p *program) answer(r request) {
@@ -182,7 +183,7 @@ func (p *program) answer(r request) {
 			tools = append(tools, object{"name": t.Name, "description": "Performs " + t.Name + ".",
 				"inputSchema": object{"type": "object", "properties": object{"wait": object{"type": "string"}}},
 				"_meta": object{"postrider/approve": t.Approve, "postrider/idempotent": t.Idempotent,
-					"postrider/concurrency": t.Concurrency}})
+					"postrider/concurrency": t.Concurrency, "postrider/user_approval": t.UserApproval}})
 		}
 		result["tools"] = tools
 	case "tools/call":

@@ -206,7 +206,7 @@ var arrows = map[string][]string{
 		"agent", "internal/host/endpoint", "internal/host/subprocess", "internal/record/ingress",
 	},
 	"internal/host/app": {
-		"agent", "internal/host/kind", "internal/host/subprocess", "internal/host/tool", "internal/record",
+		"agent", "internal/glob", "internal/host/kind", "internal/host/subprocess", "internal/host/tool", "internal/record",
 		"internal/record/ingress", "internal/replay", "internal/schedule", "internal/setup",
 	},
 	"internal/host/llm": {

@@ -334,7 +334,7 @@ Call:
     result: *userJSON
     error: *text
     attempts: *integer
-    approved: *boolean
+    approved: {type: boolean, description: An operator or a user of the tool's app has approved the call.}
     undone: {type: boolean, description: "A rewind has abandoned the call's step, so the agent gets no result."}
     replayed: {type: boolean, description: The call may repeat an action from before a restore.}
     waits_for: {type: string, description: The ID of the call that must finish first.}

@@ -147,3 +147,13 @@ func TestProgressAndWaitsForMessagesAreShown(t *testing.T) {
 		wantText("Progress", "<north>", "An MQTT message on valves/+/flow", "It has no timeout", "OPEN").
 		wantNoText("An MQTT message on valves/7/state")
 }
+
+func TestWorkflowShowsItsUsage(t *testing.T) {
+	s := newSite(t, nil)
+	const usage = `"usage":{"turns":2,"input_tokens":12345,"output_tokens":67},"journal":`
+	s.send("chat", "start", strings.Replace(journalWith("receive stop"), `"journal":`, usage, 1))
+	s.send("plain", "start", journalWith("receive stop"))
+
+	s.get("/runs/default/chat").wantText("Input tokens", "12,345", "Output tokens", "67")
+	s.get("/runs/default/plain").wantNoText("Input tokens")
+}
