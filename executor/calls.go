@@ -13,6 +13,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -80,7 +81,7 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call, steady int
 		if err := validate.Type(call.Tool); err != nil {
 			return fmt.Errorf("calls[%d].tool: %w", i, err)
 		}
-		if err := validate.JSON(call.Args, pl.maxRecord); err != nil {
+		if err := validate.JSON(call.Args, pl.maxRecord, errcode.MaxRecord); err != nil {
 			return fmt.Errorf("calls[%d].args: %w", i, err)
 		}
 		if err := checkExpiry(p.occurred, call.ExpiresIn); err != nil {

@@ -12,6 +12,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/rawjson"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
@@ -28,7 +29,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		return fmt.Errorf("type: %w", err)
 	}
 
-	if err := validate.JSON(orNull(cmd.Data), pl.maxRecord); err != nil {
+	if err := validate.JSON(orNull(cmd.Data), pl.maxRecord, errcode.MaxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
 	id, err := pl.commandID(c, i, cmd.ID)
@@ -126,7 +127,7 @@ func (pl planner) addTypes(p *stepPlan, a *inbox.Arrival, types []byte) error {
 	if types == nil {
 		return nil
 	}
-	if err := validate.JSON(types, len(types)); err != nil {
+	if err := validate.JSON(types, len(types), errcode.Fixed); err != nil {
 		return err
 	}
 	if rawjson.TrimSpace(types)[0] != '{' {

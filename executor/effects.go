@@ -15,6 +15,7 @@ import (
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/validate"
 	"postrider/internal/delta"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
 )
@@ -206,7 +207,8 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	}
 
 	if total := p.dataSize(); total > maxBytes {
-		return nil, fmt.Errorf("effects: records hold %d bytes; at most %d per step are allowed", total, maxBytes)
+		return nil, fmt.Errorf("effects: records hold %d bytes; at most %d per step are allowed %s",
+			total, maxBytes, errcode.Fixed.Advice())
 	}
 	return p, nil
 }
@@ -214,7 +216,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 // checkEffectLimits validates the state and the number of effects.
 func checkEffectLimits(e *agent.Effects, previousState []byte) error {
 	if e.State != nil {
-		if err := validate.JSONAfter(e.State, previousState, maxState); err != nil {
+		if err := validate.JSONAfter(e.State, previousState, maxState, errcode.Fixed); err != nil {
 			return fmt.Errorf("state: %w", err)
 		}
 	}
@@ -247,7 +249,7 @@ func (pl planner) message(p *stepPlan, stamp record.Record, i int, m agent.Messa
 		return fmt.Errorf("messages[%d].%w", i, err)
 	}
 	if len(m.Payload) > pl.maxRecord {
-		return fmt.Errorf("messages[%d]: payload has %d bytes; at most %d are allowed", i, len(m.Payload), pl.maxRecord)
+		return fmt.Errorf("messages[%d]: payload %w", i, errcode.MaxRecord.Exceeded(len(m.Payload), pl.maxRecord))
 	}
 
 	r := stamp
@@ -272,7 +274,7 @@ func (pl planner) event(r *record.Record) error {
 	if err := record.CheckText(r.Subject); err != nil {
 		return fmt.Errorf("subject: %w", err)
 	}
-	if err := validate.JSON(r.Data, pl.maxRecord); err != nil {
+	if err := validate.JSON(r.Data, pl.maxRecord, errcode.MaxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
 	return nil

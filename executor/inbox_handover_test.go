@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
@@ -190,15 +191,15 @@ func TestUndeliverableHandOverIsADeadLetter(t *testing.T) {
 	n.receive(late)
 	large := `"` + strings.Repeat("x", 99) + `"`
 	var field *FieldError
-	if _, err := n.trySend("a", "r", "large", large); !errors.As(err, &field) || field.Field != "data" || !strings.Contains(err.Error(), "at most 100 (--max-record) can be sent to another node") {
+	if _, err := n.trySend("a", "r", "large", large); !errors.As(err, &field) || field.Field != "data" || !strings.Contains(err.Error(), "at most 100 can be sent to another node "+errcode.MaxRecord.Advice()) {
 		t.Errorf("oversized input: got %v, want a FieldError for data", err)
 	}
 	n.receive(mqttInput("a", "r", "large", large))
 	n.send("a", "r", "fits", `"`+strings.Repeat("x", 98)+`"`)
 	n.exec("UPDATE inbox SET data = CAST(? AS BLOB) WHERE input_id = 'fits'", large) // as if it was stored under a higher limit
 	n.settle()
-	n.want("inbox", n.inbox(), []string{"late dead nowhere: expired before it was handed over", "large dead nowhere: invalid data: has 101 bytes; at most 100 (--max-record) can be sent to another node",
-		"fits dead nowhere: has 101 bytes; at most 100 (--max-record) can be sent to another node"})
+	n.want("inbox", n.inbox(), []string{"late dead nowhere: expired before it was handed over", "large dead nowhere: invalid data: has 101 bytes; at most 100 can be sent to another node " + errcode.MaxRecord.Advice(),
+		"fits dead nowhere: has 101 bytes; at most 100 can be sent to another node " + errcode.MaxRecord.Advice()})
 }
 
 // A fault before any statement leaves the input in exactly one of the inbox and the outbox.

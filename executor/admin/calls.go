@@ -12,6 +12,7 @@ import (
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/validate"
 	"postrider/executor/runner"
+	"postrider/internal/errcode"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
 )
@@ -70,7 +71,7 @@ func RetryCall(ctx context.Context, store *sqlite.Store, id, reason string) (Dec
 
 // ResolveCall ends an uncertain call as a success with the given JSON as its result, without performing it.
 func ResolveCall(ctx context.Context, store *sqlite.Store, id string, result []byte, reason string) (Decided, error) {
-	if err := calls.CheckResult(result, runner.ResultLimit); err != nil {
+	if err := calls.CheckResult(result, runner.ResultLimit, errcode.Fixed); err != nil {
 		return Decided{}, &validate.FieldError{Field: "result", Err: err}
 	}
 

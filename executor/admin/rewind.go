@@ -13,6 +13,7 @@ import (
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
@@ -151,7 +152,7 @@ func (r *Rewinding) validate() error {
 	if err := validate.InputType(r.Inject.Type); err != nil {
 		return &validate.FieldError{Field: "injected type", Err: err}
 	}
-	if err := validate.JSON(r.Inject.Data, validate.MaxInput); err != nil {
+	if err := validate.JSON(r.Inject.Data, validate.MaxInput, errcode.Fixed); err != nil {
 		return &validate.FieldError{Field: "injected data", Err: err}
 	}
 	return nil

@@ -63,7 +63,7 @@ func (r *Runner) loadResult(ctx context.Context, a attempt) (_ attempt, release 
 	}
 	var unusable error
 	if structured != nil {
-		if unusable = calls.CheckResult(structured, r.o.MaxResult); unusable != nil {
+		if unusable = calls.CheckResult(structured, r.o.MaxResult, errcode.ToolMaxResult); unusable != nil {
 			structured = nil
 		}
 	}
@@ -74,7 +74,7 @@ func (r *Runner) loadResult(ctx context.Context, a attempt) (_ attempt, release 
 	if len(result) == 0 {
 		result = []byte("null")
 	}
-	if err := cmp.Or(calls.CheckResult(result, r.o.MaxResult), unusable); err != nil {
+	if err := cmp.Or(calls.CheckResult(result, r.o.MaxResult, errcode.ToolMaxResult), unusable); err != nil {
 		refused := failed(fmt.Errorf("%w its result %w", errcode.ErrPerformed, err), nil)
 		if a.ofFunction { // a workflow would take an error for proof that the action did not happen
 			refused.outcome = outcomeUncertain

@@ -12,6 +12,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/runstate"
+	"postrider/internal/errcode"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -140,7 +141,8 @@ func (r *Runner) endAttempt(ctx context.Context, name, key string) bool {
 // exception, or the node's own words.
 var publicReason = regexp.MustCompile(`^([\w.]+ at [\w.-]+:\d+|\w*(Error|Exception)\b|timeout|no answer|` +
 	`the node (crashed|stopped)|the tool panicked|the call (expired|was cancelled)|the database was restored|` +
-	`its cause is older than the restore|its step was undone|` + calls.EarlierAttempt + `)`)
+	`its cause is older than the restore|its step was undone|` + calls.EarlierAttempt + `|` +
+	`the tool ran, but its result exceeds the limit of \w+ ` + regexp.QuoteMeta(errcode.ToolMaxResult.Advice()) + `)`)
 
 // causeOf returns the cause of a call that has just changed, if it has failed and its agent is unattended.
 func (r *Runner) causeOf(c *calls.Call) (cause retry.Cause, failed bool) {

@@ -19,6 +19,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
+	"postrider/internal/errcode"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
@@ -205,7 +206,7 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 	case err != nil:
 		return nil, cmdkit.Usagef("--%s: %w", flag, err)
 	case len(b) > maxData:
-		return nil, cmdkit.Usagef("--%s: data is larger than %d bytes", flag, maxData)
+		return nil, cmdkit.Usagef("--%s: data is larger than %d bytes %s", flag, maxData, errcode.Fixed.Advice())
 	case len(b) == 0:
 		return nil, cmdkit.WithHint(cmdkit.Usagef("--%s: %s is empty, which is not valid JSON", flag, name),
 			"use null for an input without data")

@@ -1,4 +1,5 @@
-// Package errcode has the failures that an SDK must tell apart, and the codes by which the node reports them.
+// Package errcode has the failures that an SDK must tell apart, and the codes by which the node reports them. It also
+// words the errors about the size of a user's data.
 //
 // The SDKs of 0.3.0 and 0.4.0 match the words of these errors instead, so those must not change. TestPinnedWords.
 package errcode

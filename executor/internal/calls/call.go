@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -280,13 +281,13 @@ func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) e
 }
 
 // CheckResult returns an error unless result is JSON of at most limit bytes that can be nested in an input.
-func CheckResult(result []byte, limit int) error {
-	if err := validate.JSON(result, limit); err != nil {
+func CheckResult(result []byte, limit int, source errcode.SizeLimit) error {
+	if err := validate.JSON(result, limit, source); err != nil {
 		return err
 	}
 
 	// An agent's request nests the result three levels deep.
-	if validate.JSON(fmt.Appendf(nil, "[[[[%s]]]]", result), limit+8) != nil {
+	if validate.JSON(fmt.Appendf(nil, "[[[[%s]]]]", result), limit+8, source) != nil {
 		return errors.New("is nested too deeply")
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
@@ -158,5 +159,6 @@ func (d Destination) dataToSend(a Arrival) []byte {
 
 // tooLarge returns the error for an input that is too large for another node.
 func tooLarge(a Arrival, to Destination) error {
-	return fmt.Errorf("has %d bytes; at most %d (--max-record) can be sent to another node", len(a.Data), to.limit)
+	return fmt.Errorf("has %d bytes; at most %d can be sent to another node %s",
+		len(a.Data), to.limit, errcode.MaxRecord.Advice())
 }

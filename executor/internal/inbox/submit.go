@@ -10,6 +10,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
@@ -208,7 +209,7 @@ func (in *Input) Validate() error {
 		}
 	}
 
-	if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
+	if err := validate.JSON(in.Data, validate.MaxInput, errcode.Fixed); err != nil {
 		return &validate.FieldError{Field: "data", Err: err}
 	}
 	if _, err := ingress.ParseAttributes(in.Attributes); err != nil {

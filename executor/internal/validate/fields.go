@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 	"postrider/internal/rawjson"
 	"postrider/internal/record"
 )
@@ -47,14 +48,16 @@ func InputType(s string) error {
 	return Type(s)
 }
 
-// JSON checks that b is one JSON value in UTF-8 of at most limit bytes.
-func JSON(b []byte, limit int) error { return JSONAfter(b, nil, limit) }
+// JSON checks that b is one JSON value in UTF-8 of at most limit bytes. The error for a larger one names source.
+func JSON(b []byte, limit int, source errcode.SizeLimit) error {
+	return JSONAfter(b, nil, limit, source)
+}
 
 // JSONAfter is JSON for a later version of previous, which must be empty or valid. See rawjson.ValidAfter.
-func JSONAfter(b, previous []byte, limit int) error {
+func JSONAfter(b, previous []byte, limit int, source errcode.SizeLimit) error {
 	switch {
 	case len(b) > limit:
-		return fmt.Errorf("has %d bytes; at most %d are allowed", len(b), limit)
+		return source.Exceeded(len(b), limit)
 	case !utf8.Valid(b):
 		return errors.New("is not UTF-8")
 	}

@@ -35,7 +35,8 @@ func TestOutcomesOfAFunction(t *testing.T) {
 		{"pay", `{"fail":" no credit\n"}`, "done error   no credit\n"},
 		{"pay", `{"raise":"KeyError"}`, "uncertain   KeyError\nTraceback:\n  in pay"},
 		{"pay", `{"result":"` + strings.Repeat("x", 100) + `"}`,
-			"uncertain   the tool ran, but its result exceeds the limit of 100"},
+			"uncertain   the tool ran, but its result exceeds the limit of 100 (--tool-max-result); " +
+				"keep large data in a file, and pass a reference to it"},
 		{"pay", `[]`, "done error  the arguments of pay must be a JSON object"},
 		{"pya", `{}`, `done error  this node has no tool "pya"`},
 		{"*", `{}`, `done error  this node has no tool "*"`},
@@ -47,6 +48,8 @@ func TestOutcomesOfAFunction(t *testing.T) {
 			t.Errorf("%s %s: got %q, want %q", c.tool, c.args, got, c.want)
 		}
 	}
+
+	testkit.Eventually(t, "the log names the flag", func() bool { return h.log.Count("(--tool-max-result)") > 0 })
 
 	first := h.await("r0", query.CallDone, "")
 	want := `{"postrider/call":{"agent":"clerk","run":"r0","tenant":"default"},"postrider/idempotency-key":"` + first.ID + `"}`

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 	"postrider/internal/host/endpoint"
 	"postrider/internal/retry"
 )
@@ -255,7 +256,7 @@ func newFrame(buffer []byte, s agent.Step, payloads bool) ([]byte, error) {
 		frame = appendFrame(frame[:0], s, false)
 	}
 	if len(frame)-1 > maxFrame {
-		return nil, fmt.Errorf("request has %d bytes; at most %d are allowed", len(frame)-1, maxFrame)
+		return nil, fmt.Errorf("request %w", errcode.Fixed.Exceeded(len(frame)-1, maxFrame))
 	}
 	return frame, nil
 }

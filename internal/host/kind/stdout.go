@@ -29,7 +29,7 @@ func (p *process) readStdout(stdout io.Reader) {
 			err = p.handleLine(line)
 			p.decoding.Store(false)
 		} else if errors.Is(err, errProtocol) && p.isResidentReply(line) {
-			err = p.refuseLongReply(r, line)
+			err = p.refuseLongReply(r)
 		}
 		if errors.Is(err, errProtocol) {
 			// Further output cannot be trusted. Discard it, so that the process does not block before it handles SIGTERM.
@@ -122,7 +122,7 @@ func leadingID(line []byte) string {
 }
 
 // refuseLongReply discards the rest of a reply that readLine has cut off, and fails its step.
-func (p *process) refuseLongReply(r *bufio.Reader, start []byte) error {
+func (p *process) refuseLongReply(r *bufio.Reader) error {
 	err := bufio.ErrBufferFull
 	for errors.Is(err, bufio.ErrBufferFull) {
 		_, err = r.ReadSlice('\n')
@@ -132,8 +132,8 @@ func (p *process) refuseLongReply(r *bufio.Reader, start []byte) error {
 	}
 
 	p.importing = false
-	p.deliver(result{err: fmt.Errorf("%w: the reply is longer than %d bytes: %s", errcode.ErrInvalidEffects, maxFrame,
-		quote(start))})
+	p.deliver(result{err: fmt.Errorf("%w: the reply is longer than %d bytes %s", errcode.ErrInvalidEffects,
+		maxFrame, errcode.Fixed.Advice())})
 	return nil
 }
 
@@ -170,7 +170,8 @@ func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 		if *line = append(*line, bytes.TrimSuffix(part, []byte("\n"))...); len(*line) > limit {
 			_ = r.UnreadByte() // cannot fail after a read
 			start := bytes.Clone((*line)[:min(len(*line), maxLogLine)])
-			return start, fmt.Errorf("%w: line longer than %d bytes: %s", errProtocol, limit, quote(start))
+			return start, fmt.Errorf("%w: line longer than %d bytes: %s %s",
+				errProtocol, limit, quote(start), errcode.Fixed.Advice())
 		}
 		if !errors.Is(err, bufio.ErrBufferFull) {
 			return bytes.Clone(*line), err

@@ -33,7 +33,7 @@ func TestExecOutcomes(t *testing.T) {
 		`echo {}; kill -KILL $$`:               "uncertain: ~signal: killed~",
 		`sh -c 'kill -KILL $$'; exit $?`:       "uncertain: ~exit status 137~",
 		`head -c 3000000 /dev/zero && exit 4`:  "error: exit status 4~",
-		`head -c 3000000 /dev/zero || exit 99`: "error: the tool ran, but its result exceeds the limit of 1MiB",
+		`head -c 3000000 /dev/zero || exit 99`: "error: the tool ran, but its result exceeds the limit of 1MiB (--tool-max-result)~",
 	} {
 		tool, _ := shell(t, command)
 		got := call(t, tool, "t", args)

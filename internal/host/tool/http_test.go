@@ -151,7 +151,7 @@ func TestEndlessHTTPResponseIsReported(t *testing.T) {
 			_, err = w.Write(make([]byte, 64<<10))
 		}
 	})
-	expect(t, call(t, tool, "t", ""), "error: the tool ran, but its result exceeds the limit of 1MiB")
+	expect(t, call(t, tool, "t", ""), "error: the tool ran, but its result exceeds the limit of 1MiB (--tool-max-result)~")
 }
 
 func TestUnreachableHTTPToolIsProbed(t *testing.T) {

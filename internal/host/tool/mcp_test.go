@@ -65,7 +65,7 @@ func TestMCPCallsDoNotDisturbEachOther(t *testing.T) {
 		expect(t, testkit.Receive(t, "the cancelled call", cancelled), "uncertain: ~canceled")
 		for _, n := range []int{s.maxResult, 2 * testFrame} {
 			ready(t, s)
-			expect(t, call(t, s, "s.large", fmt.Sprintf(`{"N":%d}`, n)), "error: the tool ran, but its result exceeds the limit of 32KiB")
+			expect(t, call(t, s, "s.large", fmt.Sprintf(`{"N":%d}`, n)), "error: the tool ran, but its result exceeds the limit of 32KiB (--tool-max-result)~")
 		}
 		expect(t, call(t, s, "s.echo", ""), "ok: ~")
 		record(dir, "release", "now")

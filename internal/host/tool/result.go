@@ -25,7 +25,7 @@ func unusablef(format string, args ...any) error {
 }
 
 func tooLarge(limit int) error {
-	return unusablef("its result exceeds the limit of %s", units.FormatSize(int64(limit)))
+	return unusablef("its result exceeds the limit of %s %s", units.FormatSize(int64(limit)), errcode.ToolMaxResult.Advice())
 }
 
 // finalIf returns err, as a final error if the tool has marked it so.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"postrider/internal/errcode"
 	"postrider/internal/rawjson"
 	"postrider/internal/record"
 )
@@ -57,7 +58,7 @@ func bodyData(contentType string, body []byte) ([]byte, error) {
 		if data, fits := AppendString(nil, body); fits {
 			return data, nil
 		}
-		return nil, fmt.Errorf("the data must be at most %d bytes as JSON", MaxInput)
+		return nil, fmt.Errorf("the data must be at most %d bytes as JSON %s", MaxInput, errcode.Fixed.Advice())
 	}
 
 	return WrapBase64(contentType, base64.StdEncoding.EncodeToString(body)), nil

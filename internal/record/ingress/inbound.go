@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"postrider/internal/errcode"
 	"postrider/internal/rawjson"
 	"postrider/internal/record"
 )
@@ -268,7 +269,7 @@ func checkInput(typ, id string, data []byte) error {
 		return fmt.Errorf("input ID %w", err)
 	}
 	if len(data) > MaxInput {
-		return fmt.Errorf("data has %d bytes; at most %d are allowed", len(data), MaxInput)
+		return fmt.Errorf("data %w", errcode.Fixed.Exceeded(len(data), MaxInput))
 	}
 	return nil
 }

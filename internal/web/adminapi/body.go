@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"postrider/internal/errcode"
 	"postrider/internal/record/ingress"
 	"postrider/internal/units"
 	"postrider/internal/web/httpapi"
@@ -38,7 +39,8 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *htt
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
 	case tooLarge:
-		return nil, httpapi.NewProblem(http.StatusRequestEntityTooLarge, "the body must be at most %d bytes", limit)
+		return nil, httpapi.NewProblem(http.StatusRequestEntityTooLarge,
+			"the body must be at most %d bytes %s", limit, errcode.Fixed.Advice())
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return nil, httpapi.NewProblem(http.StatusRequestTimeout, "timed out reading the request body")
 	case err != nil:

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"postrider/internal/errcode"
 )
 
 // maxBody is the maximum size of an input's data in bytes. It must match the executor's limit (TestLargestInput).
@@ -65,7 +67,7 @@ func readProblem(err error) *Problem {
 }
 
 func tooLarge() *Problem {
-	p := NewProblem(http.StatusRequestEntityTooLarge, "data: must be at most %d bytes", maxBody)
+	p := NewProblem(http.StatusRequestEntityTooLarge, "data: must be at most %d bytes %s", maxBody, errcode.Fixed.Advice())
 	p.Field = "data"
 	return p
 }

@@ -11,14 +11,16 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"postrider/internal/errcode"
 	"postrider/internal/rawjson"
 	"postrider/internal/record/ingress"
 )
 
 // Errors of ToJSON. No error of that function quotes the body.
 var (
-	ErrTooLarge = fmt.Errorf("must be at most %d bytes as JSON, and a form may have %d fields", ingress.MaxInput, maxFields)
-	ErrCharset  = errors.New("the charset is unknown, or the body is not valid in it; send UTF-8")
+	ErrTooLarge = fmt.Errorf("must be at most %d bytes as JSON, and a form may have %d fields %s",
+		ingress.MaxInput, maxFields, errcode.Fixed.Advice())
+	ErrCharset = errors.New("the charset is unknown, or the body is not valid in it; send UTF-8")
 )
 
 const formType = "application/x-www-form-urlencoded"

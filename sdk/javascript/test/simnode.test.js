@@ -3,6 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Sim } from "../index.js";
+import { programs } from "../lib/host/program.js";
+import { Calls } from "../lib/sim/calls.js";
 import { appWith, read } from "./support.js";
 
 process.env.TZ = "America/St_Johns";
@@ -65,6 +67,35 @@ test("the sizes follow the flags of the node", async () => {
   const sim = new Sim(app, { read: () => "x".repeat(1 << 20) }, { maxRecord: 2 << 20, toolMaxResult: 2 << 20 });
   await sim.send("w", "r", "start");
   assert.equal(sim.status("r"), "done");
+});
+
+test("a size error names its limit", async () => {
+  for (const [size, limit] of [
+    [300_000, "--max-record"],
+    [17 << 20, "a fixed limit"],
+  ]) {
+    const sim = new Sim(appWith(async () => "x".repeat(size)));
+    const message = new RegExp(`\\(${limit}\\); keep large data in a file, and pass a reference to it$`);
+    await assert.rejects(sim.send("w", "r", "start"), { message });
+  }
+});
+
+test("a confirmation counts only in the app of a tool that accepts it", () => {
+  for (const [caller, confirmed, userApproval, status] of [
+    ["own", true, true, "pending"],
+    ["own", false, true, "awaiting_approval"],
+    ["own", true, false, "awaiting_approval"],
+    ["other", true, true, "awaiting_approval"],
+  ]) {
+    const app = agent("message", undefined, "own");
+    app.tool("pay", { approve: true }, () => {});
+    const program = programs.get(app);
+    program.tools.byName.get("pay").options.userApproval = userApproval;
+
+    const run = { agent: caller, calls: [] };
+    new Calls({ program, ids: 0 }).apply(run, { calls: [{ tool: "pay", confirmed }] });
+    assert.equal(run.calls[0].status, status);
+  }
 });
 
 test("a run that never waits is paused", async () => {

@@ -92,6 +92,42 @@ def test_the_sizes_follow_the_flags_of_the_node():
     assert sim.status("r") == "done"
 
 
+ADVICE = "keep large data in a file, and pass a reference to it"
+
+
+@pytest.mark.parametrize("size, limit", [(300_000, "--max-record"), (17 << 20, "a fixed limit")])
+def test_a_size_error_names_its_limit(size, limit):
+    async def flow(ctx):
+        return "x" * size
+
+    with pytest.raises(Paused, match=rf"\({limit}\); {ADVICE}$"):
+        Sim(app_of(flow)).send("flow", "r", "start")
+
+
+def test_a_large_result_names_its_flag():
+    async def flow(ctx):
+        await ctx.call("read")
+
+    sim = Sim(app_of(flow), read=lambda _: "x" * 11, tool_max_result=10)
+    sim.send("flow", "r", "start")
+    assert f"(--tool-max-result); {ADVICE}" in json.dumps(sim._find("r").state)
+
+
+@pytest.mark.parametrize(
+    "caller, confirmed, user_approval, waits",
+    [("own", True, True, False), ("own", False, True, True), ("own", True, False, True), ("other", True, True, True)],
+)
+def test_a_confirmation_counts_only_in_the_app_of_a_tool_that_accepts_it(caller, confirmed, user_approval, waits):
+    own, other = agent(on("message"), name="own"), agent(on("message"), name="other")
+    own.tool(name="pay", approve=True)(lambda: None)
+    own._program.tools.named("pay").user_approval = user_approval
+
+    sim = Sim(own, other)
+    sim.send(caller, "r")
+    sim._node.calls.apply(sim._find("r"), {"calls": [{"tool": "pay", "args": {}, "confirmed": confirmed}]})
+    assert sim.awaiting_approval == ["pay"] * waits
+
+
 def test_a_run_that_never_waits_is_paused(monkeypatch):
     async def flow(ctx):
         ctx.restart()

@@ -141,7 +141,10 @@ export class Client {
     const request = newRequest("inputs", agent, run, checkOptions("client.send", options, ["key", "signal"]));
     const body = prepare(data, this.#strict);
     const size = Buffer.byteLength(body);
-    if (size > MAX_INPUT) throw new RangeError(`the data has ${size} bytes; the limit is ${MAX_INPUT}`);
+    if (size > MAX_INPUT) {
+      const advice = "keep large data in a file, and pass a reference to it";
+      throw new RangeError(`the data has ${size} bytes; the limit is ${MAX_INPUT} (a fixed limit); ${advice}`);
+    }
     await this.#retry({ ...request, query: { type: checkText("type", type) }, body });
   }
 

@@ -6,6 +6,7 @@ import { Failure, log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import * as time from "../base/time.js";
 import { KEY, describe } from "../values/failure.js";
+import { RESULT_ADVICE } from "./refusals.js";
 import { MAX_ATTEMPTS } from "./run.js";
 
 /** @import { Outcome, Tool } from "../agents/tool.js" */
@@ -176,7 +177,7 @@ export class Calls {
     const outcome = await (tool?.perform(args, identity, fake, own) ?? attempt(identity, () => fake?.(args)));
     if (Object(outcome.error).name === "AssertionError") throw outcome.error; // a failed check in a fake
     if (outcome.status === "ok" && Buffer.byteLength(outcome.text) > this.#node.maxResult) {
-      const text = `the tool ran, but its result exceeds the limit of ${this.#node.maxResult} bytes`;
+      const text = `the tool ran, but its result exceeds the limit of ${this.#node.maxResult} bytes ${RESULT_ADVICE}`;
       return { status: tool ? "uncertain" : "error", text, code: UNUSABLE_RESULT };
     }
     return outcome;

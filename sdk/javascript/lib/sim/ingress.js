@@ -1,7 +1,6 @@
 // The input that a node makes of an MQTT message: a plain message or a CloudEvent.
 
 import * as json from "../base/json.js";
-import { MAX_INPUT } from "../base/limits.js";
 import { checkInput, refuse } from "./refusals.js";
 
 const REQUIRED = ["specversion", "id", "source", "type"];
@@ -19,7 +18,7 @@ export function readPayload(payload, envelope) {
     ? readEvent(Object.fromEntries(Object.entries(content.json).filter(([, value]) => value !== null)))
     : { type: "mqtt.message", data: { ...envelope, ...content }, payload: exact, source: `mqtt:${envelope.topic}` };
 
-  checkInput(fields, MAX_INPUT);
+  checkInput(fields);
   return fields;
 }
 

@@ -1,7 +1,7 @@
 // What a node refuses: rules, inputs and effects that are invalid or too large. Each check throws a RangeError.
 
 import * as json from "../base/json.js";
-import { MAX_STATE, isJournal } from "../base/limits.js";
+import { MAX_INPUT, MAX_STATE, isJournal } from "../base/limits.js";
 import { NAME } from "../base/names.js";
 import { overlap } from "../base/topics.js";
 
@@ -13,6 +13,12 @@ const [MAX_EFFECTS, MAX_WORKFLOW_EFFECTS, MAX_EFFECT_BYTES] = [1000, 10_000, 8 <
 const [MAX_TYPES, MAX_REMOTE_TYPES] = [4 << 20, 64 << 10];
 const [MAX_TYPE, MAX_SUBJECT, MAX_TOPIC] = [255, 1024, 65535];
 const CONTROL = /[\p{Cc}\p{NChar}]/u;
+
+// The ends of the errors about the size of data, in the node's words.
+const ADVICE = "keep large data in a file, and pass a reference to it";
+const FIXED_ADVICE = `(a fixed limit); ${ADVICE}`;
+const RECORD_ADVICE = `(--max-record); ${ADVICE}`;
+export const RESULT_ADVICE = `(--tool-max-result); ${ADVICE}`;
 
 export const PLACEHOLDER = /\{(\d+)(\.\.\.)?\}/g;
 
@@ -49,16 +55,15 @@ export function checkTopic(topic, path = "") {
 /**
  * Checks an input or a command, and returns the size of its data.
  * @param {json.Fields} input
- * @param {number} limit
  */
-export function checkInput({ agent, run, type, data }, limit, path = "") {
+export function checkInput({ agent, run, type, data }, limit = MAX_INPUT, advice = FIXED_ADVICE, path = "") {
   if (agent?.split(/@(.*)/s, 2).some((/** @type {string} */ name) => !NAME.test(name))) {
     refuse(`${path}agent: a name has 1 to 64 characters from A-Z a-z 0-9 _ -`);
   }
   if (run !== undefined) checkText(`${path}run`, run, MAX_TOPIC);
 
   checkText(`${path}type`, type, MAX_TYPE);
-  return checkSize(`${path}data:`, sizeOf(data), limit);
+  return checkSize(`${path}data:`, sizeOf(data), limit, advice);
 }
 
 /**
@@ -67,7 +72,7 @@ export function checkInput({ agent, run, type, data }, limit, path = "") {
  */
 export function checkReply(reply, maxRecord) {
   const { state, events = [], commands = [], messages = [], calls = [] } = reply;
-  checkSize("state:", sizeOf(state), MAX_STATE);
+  checkSize("state:", sizeOf(state), MAX_STATE, FIXED_ADVICE);
 
   const limit = isJournal(state) ? MAX_WORKFLOW_EFFECTS : MAX_EFFECTS;
   const count = events.length + commands.length + messages.length + calls.length;
@@ -79,28 +84,28 @@ export function checkReply(reply, maxRecord) {
 
   let total = 0;
   for (const [i, event] of events.entries()) {
-    total += checkInput(event, maxRecord, `events[${i}].`);
+    total += checkInput(event, maxRecord, RECORD_ADVICE, `events[${i}].`);
     if ((event.subject ?? "") !== "") checkText(`events[${i}].subject`, event.subject, MAX_SUBJECT);
   }
 
   for (const [i, command] of commands.entries()) {
-    total += checkInput(command, maxRecord, `commands[${i}].`);
+    total += checkInput(command, maxRecord, RECORD_ADVICE, `commands[${i}].`);
     if (command.type === "postrider.call.result") refuse(`commands[${i}].type: ${command.type} is reserved`);
   }
 
   for (const [i, { topic, ...payload }] of messages.entries()) {
     checkTopic(topic, `messages[${i}].`);
     if (/^postrider(\/|$)/.test(topic)) refuse(`messages[${i}].topic: ${topic} is reserved for Postrider`);
-    total += checkSize(`messages[${i}]: payload`, payloadOf(payload).length, maxRecord);
+    total += checkSize(`messages[${i}]: payload`, payloadOf(payload).length, maxRecord, RECORD_ADVICE);
   }
 
   for (const [i, { tool, args }] of calls.entries()) {
     checkText(`calls[${i}].tool`, tool, MAX_TYPE);
-    total += checkSize(`calls[${i}].args:`, sizeOf(args), maxRecord);
+    total += checkSize(`calls[${i}].args:`, sizeOf(args), maxRecord, RECORD_ADVICE);
   }
 
   if (total > MAX_EFFECT_BYTES) {
-    refuse(`effects: records hold ${total} bytes; at most ${MAX_EFFECT_BYTES} per step are allowed`);
+    refuse(`effects: records hold ${total} bytes; at most ${MAX_EFFECT_BYTES} per step are allowed ${FIXED_ADVICE}`);
   }
 }
 
@@ -137,8 +142,9 @@ function checkText(path, text, limit) {
  * @param {number} size
  * @param {number} limit
  */
-function checkSize(what, size, limit) {
-  return size > limit ? refuse(`${what} has ${size} bytes; at most ${limit} are allowed`) : size;
+function checkSize(what, size, limit, advice = "") {
+  if (size > limit) refuse(`${what} has ${size} bytes; at most ${limit} are allowed ${advice}`.trimEnd());
+  return size;
 }
 
 /** @param {unknown} value */

@@ -2,7 +2,6 @@
 
 import { Paused, log } from "../base/errors.js";
 import * as json from "../base/json.js";
-import { MAX_INPUT } from "../base/limits.js";
 import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { overlap } from "../base/topics.js";
@@ -92,7 +91,7 @@ export class Sim {
       this.#node.checkAgent(agent);
       const origin = form ? { source: "http", form: true } : { source: "cli" };
       const fields = { type, data: json.encode(data), ...origin };
-      checkInput({ agent, run, ...fields }, MAX_INPUT);
+      checkInput({ agent, run, ...fields });
       this.#node.arrive({ agent, run, fields });
     });
   }

@@ -134,7 +134,10 @@ class _Plans:
         prepared, classes = prepare(data, plain, self._strict)
         body = _json.to_bytes(prepared)
         if len(body) > MAX_INPUT:  # the node would close the connection, which looks like an outage
-            raise ValueError(f"the data has {len(body)} bytes; the limit is {MAX_INPUT}")
+            raise ValueError(
+                f"the data has {len(body)} bytes; the limit is {MAX_INPUT} (a fixed limit); "
+                "keep large data in a file, and pass a reference to it"
+            )
 
         request = _request("inputs", agent, run, type=_text("type", type))._replace(key=_key(key))
         deadline = self._clock() + self._timeout

@@ -11,6 +11,7 @@ from .._agents import tool as _tool
 from .._base import codes as _codes, debugger as _debugger, json as _json, time as _time
 from .._base.json import Object
 from .._values import failure as _failure
+from .refusals import RESULT_ADVICE
 from .run import MAX_ATTEMPTS, Call, Input, Run
 
 if TYPE_CHECKING:
@@ -155,7 +156,7 @@ class Calls:
                 raise error  # a failed check in a fake, or Ctrl-C
             BaseException.with_traceback(error, None)  # a Mock raises one instance, whose traceback would keep growing
         if outcome.status == "ok" and len(_json.utf8(outcome.text)) > self._node.max_result:
-            problem = f"the tool ran, but its result exceeds the limit of {self._node.max_result} bytes"
+            problem = f"the tool ran, but its result exceeds the limit of {self._node.max_result} bytes {RESULT_ADVICE}"
             return _tool.Outcome("uncertain" if tool else "error", problem, code=_codes.UNUSABLE_RESULT)
         return outcome
 

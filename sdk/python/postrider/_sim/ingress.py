@@ -8,7 +8,6 @@ from typing import Any
 
 from .._base import json as _json, nesting as _nesting
 from .._base.json import Object
-from .._base.limits import MAX_INPUT
 from . import refusals as _refusals
 
 _REQUIRED = ("specversion", "id", "source", "type")
@@ -26,7 +25,7 @@ def read(payload: bytes, envelope: Object) -> Object:
         if content.keys() == {"json"}:
             fields["payload"] = payload.decode()
 
-    _refusals.check_input(fields, MAX_INPUT)
+    _refusals.check_input(fields)
     return fields
 
 

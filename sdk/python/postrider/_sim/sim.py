@@ -8,7 +8,6 @@ from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Callable
 
 from .._base import json as _json, time as _time, topics as _topics
-from .._base.limits import MAX_INPUT
 from .._base.names import run_name
 from .._base.time import Duration
 from .._devices.devices import DeviceAgent
@@ -71,7 +70,7 @@ class Sim(Record):
 
     def _submit(self, agent: str, run: str, fields: dict[str, Any]) -> None:
         self._node.check_agent(agent)
-        _refusals.check_input({"agent": agent, "run": run, **fields}, MAX_INPUT)
+        _refusals.check_input({"agent": agent, "run": run, **fields})
         self._node.arrive(Input(agent, run, fields))
         self._node.settle()
 
