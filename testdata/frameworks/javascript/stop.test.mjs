@@ -2,6 +2,8 @@ import { ToolLoopAgent } from "ai";
 import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
 import { test } from "node:test";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { z } from "zod";
 import { Chat, PAY, decided, partsOf, payment, scripted, testAll, user } from "./chat.mjs";
 import { durable } from "./postrider/ai.js";
@@ -226,4 +228,23 @@ test("a cancellation wins over a stop in a finally block", async () => {
   await chat.turn();
   await chat.sim.cancel(chat.run);
   assert.deepEqual([chat.sim.state(chat.run).outcome.cause, chat.sim.calls], ["cancelled", []]);
+});
+
+testAll("a signal that outlives the runs keeps none of them in memory", async (chatOf) => {
+  const { signal } = new AbortController();
+  const contexts = [];
+  const workflow = async (ctx, messages, generate) => {
+    contexts.push(new WeakRef(ctx));
+    return (await generate({ messages, abortSignal: signal })).text;
+  };
+  const chat = chatOf({ tools: tools() }, [PAY], { workflow, approve: ["pay"], modelConcurrency: 1 });
+  await chat.turn();
+  await chat.sim.approve("pay");
+  const first = contexts.splice(0);
+
+  // The process may still refer to its latest step.
+  assert.equal(await chat.turn(), "done");
+  setFlagsFromString("--expose-gc");
+  await runInNewContext("gc")({ type: "major", execution: "async" });
+  assert.deepEqual([first.filter((ref) => ref.deref()).length, getEventListeners(signal, "abort").length], [0, 1]);
 });

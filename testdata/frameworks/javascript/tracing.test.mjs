@@ -53,15 +53,10 @@ testAll("each attempt and each call is one span in the run's trace", async (chat
 });
 
 test("a step that is taken twice before a long wait makes its spans once", async () => {
-  const workflow = async (ctx, messages, generate) => {
-    for (let i = 0; i < 3; i++) await ctx.run(() => i);
-    await generate({ messages });
-  };
-  const tools = { pay: payment(), look: payment() };
-  const replies = [{ look: PAY.pay }, { look: PAY.pay }, { look: PAY.pay, ...PAY }];
-  const chat = new Chat("agent.generate", { tools }, replies, { tracing: true, approve: ["pay"], workflow });
-  await chat.turn();
-  assert.deepEqual(names(), ["workflow turn", ...[1, 2, 3].flatMap(() => ["chat m", "execute_tool look"])]);
+  const tools = { pay: payment(), a: payment(), b: payment() };
+  const replies = [{ ...PAY, a: PAY.pay, b: PAY.pay }];
+  await new Chat("agent.generate", { tools }, replies, { tracing: true, approve: ["pay"] }).turn();
+  assert.deepEqual(names(), ["workflow turn", "chat m", "execute_tool a", "execute_tool b"]);
 });
 
 test("the library's settings choose the tracer, and keep content out", async () => {

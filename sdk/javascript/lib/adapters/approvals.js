@@ -96,7 +96,7 @@ export function withParsedInput(rule, tool) {
  * @param {any} rules
  * @param {(name: string) => Fields | undefined} toolOf
  */
-export function withParsedInputs(rules = {}, toolOf) {
+export function withParsedInputs(rules, toolOf) {
   if (typeof rules !== "function") {
     return Object.fromEntries(Object.entries(rules).map(([name, rule]) => [name, withParsedInput(rule, toolOf(name))]));
   }

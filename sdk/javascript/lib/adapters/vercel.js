@@ -293,7 +293,7 @@ class AgentRun {
     const checkedOnly = (/** @type {string} */ name) =>
       tools?.[name]?.execute && !this.#declaration.replayed?.includes(name) ? tools[name] : undefined;
     return {
-      toolApproval: withParsedInputs(toolApproval, checkedOnly),
+      toolApproval: withParsedInputs(toolApproval ?? {}, checkedOnly),
       experimental_toolApprovalSecret: undefined, // the ledger makes signatures needless, and they need I/O
       _internal: { ...this.#playback?.settings()._internal, generateId },
     };

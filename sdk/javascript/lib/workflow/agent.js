@@ -172,7 +172,8 @@ async function stepOrAbort(step, heartbeat) {
   journal.text.print(reply.state);
   if (journal.text.size <= MAX_STATE) return reply;
   if (step.lifecycle.ending) return { ...reply, state: { ...reply.state, inherited: undefined, journal: [] } };
-  const full = new Stuck("the state has reached its size limit");
+  const remedy = "that limit is fixed, so keep large data in a file, and pass a reference to it";
+  const full = new Stuck(`the state has reached its size limit; ${remedy}`);
   return abort(step, full, execution.leftover(), { effects: step.reply.fields, inputApplied: true });
 }
 
