@@ -104,6 +104,9 @@ def durable(
         tracing=tracing,
         model_concurrency=model_concurrency,
     )
+    if user_approvals and not hasattr(RunState, "_child_checkpoints"):
+        raise TypeError(f"user_approvals needs openai-agents 0.30, not {agents.__version__}")
+
     team = _reachable(agent, options)
     for member in team:
         vars(member).setdefault(_OPTIONS, options)  # a later run may start with result.last_agent

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from agents import FunctionTool, RunState, agent_tool_state
-from agents.util._approvals import evaluate_function_tool_approval
+from agents.util import _approvals
 
 from .approvals import ApprovalRequest, not_open, open_requests, take_decisions
 from .framework import AgentRun
@@ -60,9 +60,8 @@ class Approvals:
         """Records the verdict of needs_approval. The library also asks if validation would change the arguments."""
 
         async def evaluate() -> bool:
-            return (
-                await evaluate_function_tool_approval(tool, ctx, json.dumps(arguments), call_id)
-            ).outcome != "invoke"
+            verdict = await _approvals.evaluate_function_tool_approval(tool, ctx, json.dumps(arguments), call_id)
+            return verdict.outcome != "invoke"
 
         if not (is_needed := await self._run.callback("needs_approval", evaluate, ctx.context)):
             self._exempt.add(call_id)

@@ -33,7 +33,7 @@ def find_tracer(ctx: Workflow, is_wanted: bool, config: RunConfig) -> OpenAITrac
     provider = tracing.get_trace_provider()
     has_logfire = hasattr(provider, "logfire_instance")
     inner = getattr(provider, "wrapped", provider)
-    registered = inner.get_processors() if isinstance(inner, DefaultTraceProvider) else ()
+    registered = inner._multi_processor._processors if isinstance(inner, DefaultTraceProvider) else ()
     processors = [one for one in registered if getattr(one, "_exporter", None) is not default_exporter()]
 
     otel = sys.modules.get("opentelemetry.trace")

@@ -66,6 +66,7 @@ MAX_PROGRESS = 16 << 10
 
 ENTRIES = b',"journal":['
 _OPENING = f'{{"{VERSION_KEY}":{VERSION}'.encode()
+_MAX_COUNT = 10**9
 _STOPS = ("cancel", "abort")
 
 
@@ -156,8 +157,10 @@ class Journal:
         self.progress = text
 
     def add_usage(self, **counts: int) -> None:
-        for totals in (self.usage, self.new_usage):
-            for name, count in counts.items():
+        """The node refuses a count that is not a plausible whole number, and a server may report anything."""
+        for name, count in counts.items():
+            count = int(count) if isinstance(count, (int, float)) and 0 < count <= _MAX_COUNT else 0
+            for totals in (self.usage, self.new_usage):
                 totals[name] = totals.get(name, 0) + count
 
     def replace(self, entries: list[Object]) -> None:
