@@ -2,47 +2,34 @@
 
 from __future__ import annotations
 
-import contextlib
 import contextvars
 import functools
 import inspect
-import json
 import weakref
 from collections.abc import Collection
 from typing import Any, Callable, TypeVar, cast
 
 import agents
 from agents import Agent, FunctionTool, Handoff, Model, RunConfig, RunState
-from agents.function_schema import function_schema
 from agents.run import AgentRunner, set_default_agent_runner
-from agents.tool_context import ToolContext
-from pydantic import TypeAdapter
-from pydantic_core import to_jsonable_python
 
-from ._adapters.failures import raised_by_tool
-from ._adapters.framework import resolved
+from ._adapters import openai_tools as _tools
 from ._adapters.openai_approvals import WORKFLOW, forget_inner_runs
 from ._adapters.openai_events import Events
-from ._adapters.openai_files import with_references
 from ._adapters.openai_model import RecordedModel
 from ._adapters.openai_run import Run, current_run, recorded_approval, watch
 from ._adapters.streams import Chunk
-from ._adapters.tools import MODEL_RETRIES, RESULT, FrameworkTool, Options, Source, check_approval, refusal
-from ._agents.tool import Call
-from ._base.errors import Failure
+from ._adapters.tools import MODEL_RETRIES, Options, check_approval, refusal
 from ._base.files import Files
 from ._base.json import Object
 from ._base.time import Duration
 from ._host.app import App
-from ._values import notes as _notes
-from ._values.validators import is_plain
 from ._workflow.context import current
 
 __all__ = ["Chunk", "durable"]
 
 C = TypeVar("C")
 
-_NOTE = "postrider/note"  # beside a tool's result
 _HISTORY = "keep result.to_input_list() in the workflow instead"
 _USERS = "give durable user_approvals=True"
 
@@ -53,7 +40,6 @@ _DURABLE = "_postrider_durable"
 
 _is_restoring = contextvars.ContextVar("postrider.restoring_state", default=False)
 _default_provider = functools.cache(agents.MultiProvider)  # or each replay would build an HTTP client
-_to_json = functools.partial(to_jsonable_python, fallback=str, inf_nan_mode="strings", bytes_mode="base64")
 
 
 def durable(
@@ -110,7 +96,7 @@ def durable(
     team = _reachable(agent, options)
     for member in team:
         vars(member).setdefault(_OPTIONS, options)  # a later run may start with result.last_agent
-    tools = [_Tool(tool, options) for member in team for tool in member.tools if not tool._is_agent_tool]
+    tools = [_tools.Tool(tool, options) for member in team for tool in member.tools if not tool._is_agent_tool]
     options.declare(app, tools, [server for member in team for server in _servers(member, options)])
 
     _extend_clone()
@@ -231,71 +217,6 @@ def _check_plain(agent: Agent[Any]) -> None:
         team += [target for target in targets if target and not any(target is seen for seen in team)]
 
 
-@functools.lru_cache(maxsize=1024)
-def _schema(function: Any) -> Any:
-    return function_schema(function, name_override="arguments", use_docstring_info=False, strict_json_schema=False)
-
-
-@functools.lru_cache(maxsize=1024)
-def _result_type(function: Any) -> TypeAdapter[Any]:
-    with contextlib.suppress(Exception):
-        return TypeAdapter(_schema(function).return_annotation)
-    return TypeAdapter(Any)
-
-
-def _source(tool: FunctionTool) -> Source:
-    function = getattr(tool, "__wrapped__", tool.on_invoke_tool)
-    takes_context = function is tool.on_invoke_tool or _schema(function).takes_context
-    on_error = None if tool._use_default_failure_error_function else tool._failure_error_function
-    return Source(
-        tool.name,
-        function,
-        tool.description,
-        tool.params_json_schema,
-        bool(tool.needs_approval),
-        takes_context,
-        on_error,
-    )
-
-
-def _unwrapped(context: Any) -> Any:
-    return context.context if isinstance(context, agents.RunContextWrapper) else context
-
-
-def _validate(tool: FunctionTool, text: str) -> Any:
-    """Returns the function's arguments without the context, or raises ValueError."""
-    if not isinstance(json.loads(text), dict):
-        raise ValueError("expected an object")
-    if not hasattr(tool, "__wrapped__"):
-        return [text], {}
-    schema = _schema(tool.__wrapped__)
-    return schema.to_call_args(schema.params_pydantic_model.model_validate_json(text))
-
-
-class _Tool(FrameworkTool):
-    def __init__(self, tool: FunctionTool, options: Options) -> None:
-        super().__init__(_source(tool), options)
-        self._tool = tool
-
-    def prepare(self, arguments: Object, context: Any, call: Call, sent: Object) -> tuple[Any, list[Any], Object]:
-        args, kwargs = _validate(self._tool, text := json.dumps(arguments))
-        ctx = ToolContext(context, tool_name=self.name, tool_call_id=call.key, tool_arguments=text)
-        return ctx, [ctx, *args] if self.source.takes_context else args, kwargs
-
-    def dump(self, result: Any) -> Any:
-        return _to_json(with_references(result, self.files))
-
-    def dump_for_app(self, result: Any) -> Any:
-        """In a strict app, it adds the note with which the workflow restores instances without their validators."""
-        result = with_references(result, self.files)
-        with contextlib.suppress(Exception):  # the framework knows more types than the SDK
-            if not self.rules.reader.guess and not is_plain(hint := _schema(self.source.function).return_annotation):
-                data, note = self.rules.result(hint, result, self.name)
-                if _notes.has(note, "instance") or "instances" in note:
-                    return {RESULT: data, _NOTE: note}
-        return _to_json(result)
-
-
 class _Runner(AgentRunner):
     """Makes every run in a workflow durable, including that of an agent as a tool."""
 
@@ -375,7 +296,7 @@ def _prepare(starting_agent: Any, input: Any, kwargs: Object) -> tuple[Run, Agen
 
     tools = [tool for member in _reachable(starting_agent, run.options) for tool in member.tools]
     context = state._context if state is not None and kwargs.get("context") is None else kwargs.get("context")
-    run.check_context([_source(t) for t in tools if not t._is_agent_tool], _unwrapped(context))
+    run.check_context([_tools.source_of(t) for t in tools if not t._is_agent_tool], _tools.unwrapped(context))
 
     team = _Team(run.options)
     config = kwargs["run_config"] = team.config(kwargs.get("run_config") or {})
@@ -467,7 +388,9 @@ class _Team:
             async def check(*args: Any) -> Any:
                 function = functools.partial(guardrail.guardrail_function, *args)
                 return verdict(
-                    **await current_run().callback("guardrail", function, _unwrapped(args[0].context), _to_json)
+                    **await current_run().callback(
+                        "guardrail", function, _tools.unwrapped(args[0].context), _tools.to_json
+                    )
                 )
 
             return _changed(guardrail, guardrail_function=check, name=guardrail.get_name(), run_in_parallel=False)
@@ -482,8 +405,8 @@ class _Team:
             "timeout_seconds": None,
         }
         if not tool._is_agent_tool:
-            declared = options.find(self._ctx._tools, _source(tool))
-            fields["on_invoke_tool"], is_replayed = functools.partial(self._invoke, tool, declared), declared is None
+            declared = options.find(self._ctx._tools, _tools.source_of(tool))
+            fields["on_invoke_tool"], is_replayed = functools.partial(_tools.invoke, tool, declared), declared is None
         elif options.user_approvals:  # the library restores the inner state with this agent
             inner = _Team(vars(tool._agent_instance).get(_OPTIONS, options), self._copies)
             fields["_agent_instance"] = inner.agent(tool._agent_instance)
@@ -494,39 +417,3 @@ class _Team:
         for name in ("tool_input_guardrails", "tool_output_guardrails"):
             setattr(copied, name, self._guardrails(getattr(copied, name, None), agents.ToolGuardrailFunctionOutput))
         return copied
-
-    async def _invoke(self, tool: FunctionTool, declared: Any, ctx: ToolContext[Any], text: str) -> Any:
-        run, source, text = current_run(), _source(tool), text or "{}"
-        try:
-            args, kwargs = _validate(tool, text)
-        except ValueError as error:
-            return f"invalid arguments: {error}"
-
-        if declared is None:
-            args = [ctx, *args] if source.takes_context else args
-            try:
-                return await run.guard(lambda: resolved(source.function(*args, **kwargs)))
-            except Exception as error:  # the function may have made calls
-                run.stop(error)
-
-        is_typed = run.ctx._tools.strict and not is_plain(declared.result)  # a function with @app.tool
-        try:
-            how = {"typed": is_typed, "confirmed": run.options.confirms(source)}
-            result = await run.call(declared, json.loads(text), ctx.context, ctx.usage, None, **how)
-        except Failure as failure:
-            raised = raised_by_tool(failure)
-            if tool._use_default_failure_error_function:
-                return agents.default_tool_error_function(ctx, raised) if raised else f"error: {failure}"
-            if raised or tool._failure_error_function is None:  # that function has seen an exception already
-                run.stop(raised or failure)
-            return await resolved(tool._failure_error_function(ctx, failure))
-
-        if is_typed:
-            return result
-        with contextlib.suppress(ValueError):
-            if isinstance(result, dict) and result.keys() == {RESULT, _NOTE}:
-                result, note = result[RESULT], result[_NOTE]
-                return declared.rules.reader.read(_schema(source.function).return_annotation, result, "result", note)
-            if _to_json(typed := _result_type(source.function).validate_json(json.dumps(result))) == result:
-                return typed
-        return result
