@@ -156,6 +156,17 @@ testAll(
       assert.match(chat.sim.error(chat.run), /approval is not open/);
       assert.deepEqual(chat.sim.calls, approved ? ["pay"] : []);
     }
+
+    // The user denies and writes a message, which may be sent twice. Another tab then approves.
+    const chat = chatOf(guarded(), [PAY], { ...USER, workflow });
+    const asked = await chat.turn([say("pay")]);
+    const part = toolPart(asked);
+    Object.assign(part, { state: "approval-responded", approval: { ...part.approval, approved: false } });
+    for (let i = 0; i < 2; i++) assert.equal((await chat.turn([...asked, say("no, thanks")])).length, 4);
+
+    part.approval.approved = true;
+    await chat.turn(asked);
+    assert.deepEqual(chat.sim.calls, []);
   },
   ["agent.stream", "streamText"],
 );

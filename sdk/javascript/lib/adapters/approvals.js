@@ -58,6 +58,7 @@ export class Ledger {
    * @param {Fields[]} messages
    */
   async decide(ctx, messages) {
+    this.#closeEarlierDenials(ctx, messages);
     const decisions = decisionsIn(messages);
     if (decisions.size === 0) return;
 
@@ -70,6 +71,19 @@ export class Ledger {
       if (await ctx.ask(this.#name, this.#runOf(key), "decide", { key })) continue;
       throw new Failure(NOT_OPEN, { code: "approval_not_open", retry: false });
     }
+  }
+
+  /**
+   * A denial that a user's message follows is only history to the library. It may come again until the model has
+   * answered, so a closed request is no error here.
+   * @param {Workflow} ctx
+   * @param {Fields[]} messages
+   */
+  #closeEarlierDenials(ctx, messages) {
+    const earlier = messages.slice(0, messages.findLastIndex(({ role }) => role !== "user") + 1);
+    if (earlier.length === messages.length || unansweredCalls(earlier).length > 0) return;
+
+    for (const key of decisionsIn(earlier).values()) ctx.send(this.#name, this.#runOf(key), "decide", { key });
   }
 
   /**
@@ -121,7 +135,7 @@ function declare(app, name, agents) {
   };
 
   app
-    .agent(name, { state: { open: /** @type {Fields} By key, the expiry in Unix seconds. */ ({}) } })
+    .agent(name, { pure: true, state: { open: /** @type {Fields} By key, the expiry in Unix seconds. */ ({}) } })
     .on("request", (state, ctx, { key, seconds }) => {
       begin(state, ctx);
       state.open[key] = ctx.now.getTime() / 1000 + seconds;
