@@ -157,7 +157,8 @@ class WorkflowAgent:
             return reply
         if step.outcome is not None:
             return {**reply, "state": reply["state"]._replace(entries=b"")}
-        full = Stuck("the state has reached its size limit")
+        remedy = "that limit is fixed, so keep large data in a file, and pass a reference to it"
+        full = Stuck(f"the state has reached its size limit; {remedy}")
         return self._abort(step, full, _parse(execution.leftover()), step.reply.fields, input_applied=True)
 
     def _abort(
