@@ -185,9 +185,9 @@ test("an outage of an hour only delays the run", async () => {
 });
 
 test("a request without an answer is abandoned", { timeout: 20_000 }, async (t) => {
-  const limit = new AbortController();
-  t.mock.method(AbortSignal, "timeout", () => limit.signal, { times: 1 });
-  const sim = await run({}, [() => limit.abort()]);
+  const { mock } = t.mock.method(globalThis, "setTimeout");
+  const expire = () => mock.calls.find((call) => call.arguments[1] === 14 * 60_000).arguments[0]();
+  const sim = await run({}, [expire]);
   await sim.advance("1s");
   assert.deepEqual([sim.result("r"), requests.length], ["hello", 2]);
 });

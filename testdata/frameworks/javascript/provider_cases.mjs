@@ -28,7 +28,7 @@ const LASTING_REASONS = {
   anthropic: ["schema_enforcement_failed", "server_timeout"],
   google: ["MALFORMED_FUNCTION_CALL", "UNEXPECTED_TOOL_CALL", "MISSING_THOUGHT_SIGNATURE", "OTHER"],
 };
-const LASTING_CODES = ["bio_policy", "misalignment_policy_violation", "invalid_image", "image_too_large"];
+const LASTING_CODES = ["bio_policy", "misalignment_policy_violation", "failed_to_download_image", "image_too_large"];
 
 const times = (count, reply) => Array(count).fill(reply);
 const answered = (...replies) => ({ replies: [...replies, ANSWER], result: ANSWER.text });

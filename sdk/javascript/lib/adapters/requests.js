@@ -90,10 +90,12 @@ export function restoredPart(part) {
 
 /** @param {(signal: AbortSignal) => Promise<unknown>} send */
 export async function attemptRequest(send) {
-  const [timeout, interruption] = [AbortSignal.timeout(REQUEST_MS), currentScope()?.signal];
-  const controller = new AbortController();
-  const abort = () => controller.abort(interruption?.reason ?? timeout.reason);
-  for (const signal of [timeout, interruption]) signal?.addEventListener("abort", abort);
+  const [controller, interruption] = [new AbortController(), currentScope()?.signal];
+  const abort = () => controller.abort(interruption?.reason ?? new DOMException("no answer in time", "TimeoutError"));
+  interruption?.addEventListener("abort", abort);
+
+  // The timer of AbortSignal.timeout would outlive the request, and keep its workflow and its span in memory.
+  const timer = setTimeout(abort, REQUEST_MS).unref();
 
   try {
     return await send(controller.signal);
@@ -103,9 +105,10 @@ export async function attemptRequest(send) {
     const { statusCode, isRetryable, message } = Object(error);
     if (statusCode !== undefined || error instanceof BrokenStream) throw requestFailure(error);
     if (/invalid header value/.test(message)) throw invalidHeader();
-    throw timeout.aborted || isRetryable || isTransient(error) ? requestFailure(error) : error;
+    throw controller.signal.aborted || isRetryable || isTransient(error) ? requestFailure(error) : error;
   } finally {
-    timeout.removeEventListener("abort", abort);
+    clearTimeout(timer);
+    interruption?.removeEventListener("abort", abort);
   }
 }
 
