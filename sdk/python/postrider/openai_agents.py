@@ -14,6 +14,7 @@ from agents import Agent, FunctionTool, Handoff, Model, RunConfig, RunState
 from agents.run import AgentRunner, set_default_agent_runner
 
 from ._adapters import openai_tools as _tools
+from ._adapters.approvals import not_open
 from ._adapters.openai_approvals import WORKFLOW, forget_inner_runs
 from ._adapters.openai_events import Events
 from ._adapters.openai_model import RecordedModel
@@ -137,8 +138,20 @@ def _extend_states() -> None:
 
         return staticmethod(restore)
 
+    def checked(original: Any) -> Any:
+        @functools.wraps(original)
+        def decide(state: Any, *args: Any, **kwargs: Any) -> Any:
+            try:
+                return original(state, *args, **kwargs)
+            except agents.ModelBehaviorError as error:  # the call does not match its fingerprint in the state
+                raise error if current() is None else not_open() from None
+
+        return decide
+
     for name in ("from_json", "from_string"):
         setattr(RunState, name, extended(getattr(RunState, name)))
+    for name in ("approve", "reject"):
+        setattr(RunState, name, checked(getattr(RunState, name)))
 
 
 def _reachable(agent: Agent[Any], options: Options) -> list[Any]:
@@ -255,6 +268,7 @@ class _Runner(AgentRunner):
             if result._cancel_mode == "none":
                 await run.approvals.open(result)
             else:
+                run.approvals.withdraw()
                 result.interruptions = []
 
         async def complete(start: Any) -> None:

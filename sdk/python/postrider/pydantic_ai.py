@@ -25,7 +25,7 @@ from pydantic_ai.models import Model, infer_model
 
 from ._adapters import pydantic_mcp as _mcp, pydantic_tools as _tools
 from ._adapters.framework import AgentRun
-from ._adapters.pydantic_approvals import UserApprovals
+from ._adapters.pydantic_approvals import UserApprovals, withdrawing_at_stop
 from ._adapters.pydantic_model import RecordedModel, pass_other_events, refuse_native
 from ._adapters.pydantic_tracing import take_settings
 from ._adapters.streams import Chunk
@@ -181,7 +181,7 @@ class _Agent(WrapperAgent[D, T]):
         run, agent, durability = self._prepare(kwargs, takes_handler=True)
 
         async def start() -> Any:
-            with disable_threads(), durability.stamping_after_error():
+            with disable_threads(), durability.stamping_after_error(), withdrawing_at_stop(run, kwargs):
                 return await agent.run(*args, **kwargs)
 
         return await run.complete(start, _is_final)
@@ -215,7 +215,7 @@ class _Agent(WrapperAgent[D, T]):
     async def _block(self, method: str, args: tuple[Any, ...], kwargs: Object) -> AsyncIterator[Any]:
         run, agent, durability = self._prepare(kwargs, takes_handler=method == "run_stream")
         async with run.block(_is_final):
-            with disable_threads(), durability.stamping_after_error():
+            with disable_threads(), durability.stamping_after_error(), withdrawing_at_stop(run, kwargs):
                 async with getattr(agent, method)(*args, **kwargs) as result:
                     if method == "run_stream":
                         _set_timestamps_on_read(result, run)

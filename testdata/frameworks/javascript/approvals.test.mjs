@@ -24,6 +24,17 @@ testAll("a request takes one decision, also across runs", async (chatOf) => {
   }
 });
 
+testAll("only true approves", async (chatOf) => {
+  const chat = chatOf(guarded(), [PAY], USER);
+  const asked = await chat.turn();
+  for (const approved of ["false", "true", { approved: false }, 1, null])
+    assert.equal((await chat.turn(decided(asked, approved))).code, "approval_invalid");
+  assert.deepEqual(chat.sim.calls, []);
+
+  await chat.turn(decided(asked));
+  assert.deepEqual(chat.sim.calls, ["pay"]);
+});
+
 testAll("one workflow can ask and continue, and the model may repeat a call with its ID", async (chatOf) => {
   const workflow = async (ctx, messages, generate) => {
     for (;;) {

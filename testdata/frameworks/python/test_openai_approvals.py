@@ -195,6 +195,14 @@ def test_a_changed_state_approves_nothing(chat, nested, old, new):
     assert chat.resume(asked, pay=True)["output"] == "paid 500"
 
 
+@pytest.mark.parametrize("nested", [False, True])
+def test_a_change_that_the_library_notices_is_a_failure_too(chat, nested):
+    asked = chat.start(Agent("a", tools=[billing() if nested else pay]), *[BILL] * nested, PAY)
+    forged = chat.resume({"state": asked["state"].replace(": 500", ": 900")}, pay=True)
+    assert (forged, chat.sim.calls) == ({"output": NOT_OPEN}, [])
+    assert chat.resume(asked, pay=True)["output"] == "paid 500"
+
+
 def test_a_changed_call_opens_no_request(chat):
     asked = chat.start(Agent("a", tools=[pay]), PAY)
     again = chat.resume({"state": json.dumps(changed(asked, ": 500", ": 900"))})

@@ -132,6 +132,29 @@ def test_a_stop_in_a_resumed_run(scene, config):
     assert ("unknown" in early, late) == (True, {"look": "found", "pay": "paid", "refund": NOT_PERFORMED})
 
 
+@pytest.mark.parametrize("turns", range(0, 12, 2))
+def test_a_stop_just_after_a_decision_closes_its_requests(scene, turns):
+    async def body(ctx):
+        first = await Runner.run(agent, "hello")
+        state = first.to_state()
+        for item in first.interruptions:
+            state.approve(item)
+
+        result = Runner.run_streamed(agent, state)
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        result.cancel()
+        async for _ in result.stream_events():
+            pass
+        return outputs(result.to_input_list())
+
+    guarded = function_tool(look.__wrapped__, needs_approval=True)
+    agent = durable(scene.app, Agent("a", tools=[guarded, refund]), user_approvals=True)
+    sim = scene.run(body, {"look": {}, "refund": {}})
+    assert (sim.result("r"), sim.calls) == ({"look": NOT_PERFORMED, "refund": NOT_PERFORMED}, [])
+    assert [sim.state(run)["open"] for run in sim.runs("user-approvals")] in ([{}], [{}, {}])
+
+
 @pytest.mark.parametrize("on_stream", [None, repr])
 def test_a_stopped_agent_as_a_tool_names_its_calls(scene, on_stream):
     tool = Agent("billing", tools=[look, pay, refund]).as_tool("bill", "", on_stream=on_stream)

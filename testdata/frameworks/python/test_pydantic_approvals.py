@@ -1,5 +1,6 @@
 """Pydantic AI's own approval flow, with one workflow for each turn and a history that comes from a browser."""
 
+import asyncio
 import copy
 import json
 
@@ -7,10 +8,12 @@ import pytest
 from pydantic_ai import (
     Agent,
     ApprovalRequired,
+    CancellationToken,
     DeferredToolRequests,
     DeferredToolResults,
     FunctionToolset,
     ModelMessagesTypeAdapter,
+    RunCancelled,
     RunContext,
     Tool,
     ToolApproved,
@@ -195,6 +198,57 @@ def test_several_requests_of_one_reply(scene, method):
     chat.decide(asked, True)
     assert all(text in str(scene.requests[-1]) for text in ("paid 50", "shipped", "seen"))
     assert (chat.decide(asked, True), chat.paid) == ("approval_not_open", [50])
+
+
+@pytest.mark.parametrize("method", [by_run, by_run_stream, by_iter])
+def test_decisions_that_do_not_fit_the_history_close_no_request(scene, method):
+    chat = Chat(scene, method=method, tools=[Tool(lambda: "shipped", name="ship", requires_approval=True)])
+    asked = chat.ask({**PAY, "ship": {}})
+    assert chat.decide({**asked, "asks": asked["asks"][:1]}, True) == "approval_invalid"
+    assert chat.decide({**asked, "asks": [*asked["asks"], "invented"]}, True) == "approval_not_open"
+
+    later = chat.sim.result(chat.answer(asked, True))["history"]
+    for history in (later, later[:-1]):  # as a second tab gets it from a chat that has moved on
+        assert chat.decide({**asked, "history": history}, True) == "approval_not_open"
+    assert chat.paid == [50]
+
+
+@pytest.mark.parametrize("method", [by_run, by_run_stream, by_iter])
+@pytest.mark.parametrize("turns", [None, *range(0, 40, 8)])
+def test_a_stop_just_after_a_decision(scene, method, turns):
+    """Whenever the stop comes, the requests are closed, and the history can continue."""
+    chat = Chat(scene, tools=[Tool(lambda: "shipped", name="ship", requires_approval=True)])
+
+    @scene.app.workflow
+    async def stopped(ctx, asked: dict):
+        async def stop():
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            token.cancel()
+
+        token = CancellationToken()
+        stopper = token.cancel() if turns is None else asyncio.create_task(stop())
+        history = ModelMessagesTypeAdapter.validate_json(json.dumps(asked["history"]))
+        results = DeferredToolResults(approvals=dict.fromkeys(asked["asks"], True))
+        try:
+            await method(chat.agent, message_history=history, deferred_tool_results=results, cancellation_token=token)
+        except RunCancelled as error:
+            history = await ctx.run(lambda text: text, error.all_messages_json().decode())
+        if stopper:
+            await stopper
+
+        await ctx.sleep(1)
+        return (await chat.agent.run("go on", message_history=ModelMessagesTypeAdapter.validate_json(history))).output
+
+    chat.sim = Sim(scene.app)
+    asked = chat.ask({**PAY, "ship": {}})
+    chat.sim.send("stopped", "s", "start", asked)
+    chat.sim.advance(1)
+
+    roles = [message["role"] for message in scene.requests[-1]["messages"]]
+    assert (chat.sim.result("s"), roles) == ("go on", ["user", "assistant", "tool", "tool", "user"])
+    assert [chat.sim.state(run)["open"] for run in chat.sim.runs("user-approvals")] in ([{}], [{}, {}])
+    assert (chat.decide(asked, True), chat.paid) == ("approval_not_open", [])
 
 
 def test_chats_whose_model_repeats_an_id_stay_apart(scene):

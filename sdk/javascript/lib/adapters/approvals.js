@@ -165,6 +165,10 @@ function decisionsIn(messages) {
   const keys = new Map();
   for (const { type, approvalId, approved } of last) {
     if (type !== "tool-approval-response") continue;
+    if (typeof approved !== "boolean") {
+      // The library would take "false" for an approval.
+      throw new Failure("approved must be true or false in a decision", { code: "approval_invalid", retry: false });
+    }
     const { toolCallId, isAutomatic } = requests.get(approvalId) ?? {};
 
     // convertToModelMessages gives a user's new denial a result at once. Any other result has ended its request.

@@ -89,6 +89,12 @@ async def take_decisions(run: AgentRun, requests: Iterable[ApprovalRequest]) -> 
             run.stop(not_open())
 
 
+def withdraw(run: AgentRun, requests: Iterable[ApprovalRequest]) -> None:
+    """Closes the requests of a stopped run's decisions, because it may not have taken all of them."""
+    for key in (request.key() for request in requests):
+        run.ctx.send(*_address(run, key), "decide", {"key": key})
+
+
 def not_open() -> Failure:
     text = "the approval is not open: it is already decided or has expired, or the model has not made this call"
     return Failure(text, code="approval_not_open", retry=False)

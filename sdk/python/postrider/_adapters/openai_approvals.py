@@ -13,7 +13,7 @@ from typing import Any
 from agents import FunctionTool, RunState, agent_tool_state
 from agents.util import _approvals
 
-from .approvals import ApprovalRequest, not_open, open_requests, take_decisions
+from .approvals import ApprovalRequest, not_open, open_requests, take_decisions, withdraw
 from .framework import AgentRun
 
 WORKFLOW = "_postrider_workflow"  # an attribute of a copy whose states can be resumed: the execution that has made it
@@ -24,6 +24,7 @@ _ORIGIN = "postrider:"  # in the request_id of a reply with approval requests, b
 class Approvals:
     def __init__(self, run: AgentRun, state: RunState[Any] | None) -> None:
         self._run, self._state = run, state
+        self._given = [] if state is None else [*_all_decided(state)]
         self._has_reply = False  # until then, all calls come from the state
         self._exempt: set[str] = set()  # the IDs of the calls that need no approval, says their tool's function
         self._approved: set[str] = set()  # the keys of the calls that may start
@@ -35,7 +36,7 @@ class Approvals:
         if state is None:
             return
 
-        requests = {request.key(): request for request in _all_decided(state)}
+        requests = {request.key(): request for request in self._given}
         outer = getattr(self._run._outer, "approvals", None)
         taken = outer._inner & requests.keys() if outer else set()
         if outer:
@@ -52,6 +53,9 @@ class Approvals:
         for record in _context(state)._approvals.values():  # always_approve does not reach later calls
             if record.default_decision:
                 record.default_decision = None
+
+    def withdraw(self) -> None:
+        withdraw(self._run, self._given)
 
     def note_reply(self) -> None:
         self._has_reply, self._exempt, self._approved = True, set(), set()
