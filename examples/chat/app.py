@@ -231,6 +231,8 @@ class Answer:
 def explain(failure: Failure) -> str:
     if failure.code == "model_unavailable":
         return "The model is not available. Try again later."
+    if failure.code == "model_refused" and failure.data["status"] in (401, 402, 403, 404):
+        return "The model's server has refused this app. Its operator must check the key and the model's name."
     if failure.code == "model_refused":
         return "The model has refused the request. It may not accept PDFs, or this chat may be too long for it."
     return f"The answer has failed ({failure.code})."

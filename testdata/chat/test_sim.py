@@ -91,6 +91,11 @@ def test_a_model_that_is_down(chat):
     assert chat.texts() == [failed, ["Done."]]
 
 
+def test_a_wrong_key_is_not_blamed_on_the_chat(chat):
+    chat.send(ModelHTTPError(401, "model"))
+    assert "must check the key" in chat.texts()[0][0]
+
+
 def test_stop_while_the_model_is_down(chat):
     chat.send(ModelHTTPError(503, "model"))
     chat.client.send("turn", "t1", "stop")

@@ -9,7 +9,7 @@ const WAITS = {
   start: "Waiting for the answer to start…",
   model: "Waiting for the model…",
   tool: "Waiting for a tool…",
-  approval: "Waiting for your confirmation.",
+  approval: "Waiting for your confirmation. New messages wait until you decide.",
   stop: "Stopping. A tool that has started finishes first…",
   operator: "Waiting for an operator.",
 };

@@ -75,9 +75,10 @@ class Chat:
             history = ModelMessagesTypeAdapter.validate_json(json.dumps(data.get("history", [])))
             approvals = {id: ToolApproved(override_args=d) if type(d) is dict else d for id, d in data["say"].items()}
             results = DeferredToolResults(approvals=approvals) if approvals else None
+            prompt = data.get("prompt") if history else "hello"
             try:
                 output, result = await method(
-                    self.agent, None if history else "hello", message_history=history, deferred_tool_results=results
+                    self.agent, prompt, message_history=history, deferred_tool_results=results
                 )
             except Failure as failure:
                 return {"output": failure.code}
@@ -211,6 +212,18 @@ def test_decisions_that_do_not_fit_the_history_close_no_request(scene, method):
     for history in (later, later[:-1]):  # as a second tab gets it from a chat that has moved on
         assert chat.decide({**asked, "history": history}, True) == "approval_not_open"
     assert chat.paid == [50]
+
+
+@pytest.mark.parametrize("method", [by_run, by_run_stream, by_iter])
+@pytest.mark.parametrize("others", [{}, {"look": {}}])
+def test_a_new_message_needs_a_denial(scene, method, others):
+    chat = Chat(scene, method=method, tools=[Tool(lambda: "seen", name="look")])
+    asked = chat.ask({**PAY, **others})
+    turn = {"history": asked["history"], "prompt": "never mind"}
+    assert chat.sim.result(chat.start(turn))["output"] == "approval_invalid"
+
+    assert chat.sim.result(chat.start({**turn, "say": dict.fromkeys(asked["asks"], False)}))["output"] == "never mind"
+    assert (chat.decide(asked, True), chat.paid) == ("approval_not_open", [])
 
 
 @pytest.mark.parametrize("method", [by_run, by_run_stream, by_iter])

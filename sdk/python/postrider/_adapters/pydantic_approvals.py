@@ -41,13 +41,19 @@ class UserApprovals(AbstractCapability[Any]):
             _approvals.open_requests(self._run, _requests(response, dict.fromkeys(asked)))
         return result
 
+    async def on_node_run_error(self, ctx: RunContext[Any], *, node: Any, error: Exception) -> Any:
+        """A user may write a new message in place of a decision. That is no bug, so it must not pause the run."""
+        if isinstance(error, exceptions.UserError) and "contains unprocessed tool calls" in str(error):
+            self._run.stop(_invalid("approve or deny the open requests before a new prompt"))
+        raise error
+
     def _check_complete(self, history: Sequence[ModelMessage], results: Any) -> None:
         """The framework would take a mismatch for a bug, which pauses the run, and only after the requests are closed."""
         _, unanswered = _last_reply(history)
         if results.approvals.keys() - unanswered:
             self._run.stop(_approvals.not_open())
         if unanswered - results.approvals.keys() - results.calls.keys():
-            self._run.stop(Failure("decide all requests of a reply at once", code="approval_invalid", retry=False))
+            self._run.stop(_invalid("decide all requests of a reply at once"))
 
 
 @contextlib.contextmanager
@@ -74,6 +80,10 @@ def check_genuine(run: AgentRun, ctx: RunContext[Any], guarded: bool) -> None:
     """The framework performs the calls at the end of a given history, where a rule or a handler may let one through."""
     if run.options.user_approvals and (guarded or ctx.tool_call_approved) and ctx.tool_call_id not in run.genuine_calls:
         run.stop(_approvals.not_open())
+
+
+def _invalid(text: str) -> Failure:
+    return Failure(text, code="approval_invalid", retry=False)
 
 
 def _last_reply(history: Sequence[ModelMessage]) -> tuple[ModelResponse, set[str]]:
