@@ -15,7 +15,7 @@ import pydantic_ai
 import pytest
 from pydantic import BaseModel, Field, SecretStr, field_validator
 
-from postrider import Failure, Paused, Uncertain, openai_agents
+from postrider import Failure, Paused, Sim, Uncertain, openai_agents
 from postrider._adapters import framework as _framework
 from postrider._workflow import step as _step
 from postrider.pydantic_ai import durable
@@ -459,3 +459,41 @@ def test_read_only_applies_only_where_it_is_declared(scene, kind):
 
     sim = scene.run(agent.ask, PAY, unattended=True, pay=lambda euros: {}[euros])
     assert sim.error("r") == "the outcome of call pay is unknown"
+
+
+def test_one_option_limits_the_requests_of_all_runs(scene, kind, monkeypatch):
+    in_flight, seen, release = [], [], asyncio.Event()
+
+    async def request(*args, **kwargs):
+        in_flight.append(None)
+        seen.append(len(in_flight))
+        await release.wait()
+        try:
+            return await original(*args, **kwargs)
+        finally:
+            in_flight.pop()
+
+    original = openai.AsyncOpenAI.request
+    monkeypatch.setattr(openai.AsyncOpenAI, "request", request)
+    agent = kind(scene.app, model_concurrency=2)
+
+    @scene.app.workflow(concurrent=True)
+    async def child(ctx):
+        return await agent.ask(ctx)
+
+    @scene.app.workflow(concurrent=True)
+    async def parent(ctx):
+        async def open_gate():
+            while len(in_flight) < 2:
+                await asyncio.sleep(0)
+            release.set()
+
+        answers = ctx.gather(*(ctx.ask("child", f"c{i}", "start") for i in range(9)))
+        await ctx.sleep("1s")
+        await ctx.run(open_gate)
+        return await answers
+
+    sim = Sim(scene.app, function_wait="30s")
+    sim.send("parent", "r", "start")
+    sim.advance("1s")
+    assert (sim.result("r"), max(seen), len(seen)) == (["hello"] * 9, 2, 9)

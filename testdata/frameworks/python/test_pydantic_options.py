@@ -1,6 +1,5 @@
 """Files, spans, tokens and the limit on requests, with Pydantic AI."""
 
-import asyncio
 import base64
 import json
 
@@ -15,7 +14,7 @@ from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.models.instrumented import InstrumentedModel
 from test_pydantic_approvals import by_run, by_run_stream
 
-from postrider import Failure, Files, Paused, Sim
+from postrider import Failure, Files, Paused
 from postrider._adapters import tracing as _tracing
 from postrider.pydantic_ai import durable
 
@@ -178,40 +177,6 @@ def test_the_state_has_the_tokens_of_the_whole_run(scene, concurrent):
         "failed",
         {"turns": 4, "input_tokens": 400, "output_tokens": 28},
     )
-
-
-def test_one_option_limits_the_requests_of_all_runs(scene):
-    in_flight, seen, release = [], [], asyncio.Event()
-
-    async def model(messages, info):
-        in_flight.append(None)
-        seen.append(len(in_flight))
-        await release.wait()
-        in_flight.pop()
-        return ModelResponse([TextPart("ok")])
-
-    agent = durable(scene.app, Agent(FunctionModel(model)), model_concurrency=2)
-
-    @scene.app.workflow(concurrent=True)
-    async def child(ctx):
-        return (await agent.run("hello")).output
-
-    @scene.app.workflow(concurrent=True)
-    async def parent(ctx):
-        async def open_gate():
-            while len(in_flight) < 2:
-                await asyncio.sleep(0)
-            release.set()
-
-        answers = ctx.gather(*(ctx.ask("child", f"c{i}", "start") for i in range(9)))
-        await ctx.sleep("1s")
-        await ctx.run(open_gate)
-        return await answers
-
-    sim = Sim(scene.app, function_wait="30s")
-    sim.send("parent", "r", "start")
-    sim.advance("1s")
-    assert (sim.result("r"), max(seen), len(seen)) == (["ok"] * 9, 2, 9)
 
 
 def test_the_limit_needs_a_concurrent_workflow(scene):

@@ -289,7 +289,7 @@ class AgentRun:
     def _trace(self, tracer: _tracing.Tracer, call: Operation[Any], tool: str, arguments: Object) -> None:
         """Makes a call's span at its end, even if the framework no longer waits for it."""
         started = self.ctx.now
-        _tracing.traceparent(self.ctx, tracer)  # the step with the result may be taken twice, and would start two traces
+        _tracing.traceparent(self.ctx, tracer)  # the result's step may be taken twice, and would start two traces
 
         def export() -> None:
             result = call._value[RESULT] if isinstance(call._value, dict) and RESULT in call._value else call._value
