@@ -8,7 +8,7 @@ import functools
 from collections.abc import AsyncIterator, Awaitable, Iterator
 from typing import Any, Callable, cast
 
-from agents import Model, ModelResponse
+from agents import Model, ModelResponse, OpenAIChatCompletionsModel
 from agents.models._retry_runtime import provider_managed_retries_disabled
 from agents.models.chatcmpl_stream_handler import ChatCmplStreamHandler
 from openai._models import construct_type
@@ -17,7 +17,7 @@ from pydantic import TypeAdapter
 
 from .._base.json import Object
 from . import streams as _streams
-from .failures import BrokenStream, incomplete_reply
+from .failures import BrokenStream, check_reason, incomplete_reply
 from .openai_files import with_files
 from .openai_run import Run, current_run
 from .openai_tracing import OpenAITracer
@@ -33,7 +33,7 @@ _NO_USAGE = {
     "total_tokens": 0,
 }
 
-_reading = contextvars.ContextVar("postrider.reading_stream", default=False)
+_reading = contextvars.ContextVar("postrider.reading_reply", default=False)
 
 
 class RecordedModel(Model):
@@ -63,8 +63,6 @@ class RecordedModel(Model):
 
     async def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
         async def read(attempt: _streams.Attempt, arguments: Object) -> Object:
-            _check_chat_streams()
-            _reading.set(True)
             positional = [arguments.pop(name) for name in _PARAMETERS[: len(args)]]
             async with contextlib.aclosing(cast(Any, self._model.stream_response(*positional, **arguments))) as events:
                 return await _read(events, attempt)
@@ -82,6 +80,8 @@ class RecordedModel(Model):
 
     async def _send(self, run: Run, args: Any, kwargs: Object, send: Callable[[Object], Awaitable[Object]]) -> Object:
         async def with_data(arguments: Object) -> Object:
+            _check_chat_replies()
+            _reading.set(True)
             with provider_managed_retries_disabled(True):  # their delays would occupy the process
                 return await send({**arguments, "input": with_files(arguments["input"], run.options.files)})
 
@@ -117,14 +117,28 @@ def _dump(value: Any) -> Any:
 
 
 @functools.cache
-def _check_chat_streams() -> None:
-    """The library turns Chat Completions into events without the finish reason, so a cut reply looks complete."""
-    original = vars(ChatCmplStreamHandler)["handle_stream"].__func__
+def _check_chat_replies() -> None:
+    """The library drops the finish reason of Chat Completions, so a cut reply looks complete."""
+    fetch = cast(Any, OpenAIChatCompletionsModel)._fetch_response
+    handle = vars(ChatCmplStreamHandler)["handle_stream"].__func__
+
+    async def fetch_response(*args: Any, **kwargs: Any) -> Any:
+        response = await fetch(*args, **kwargs)
+        if _reading.get() and (choices := getattr(response, "choices", None)):  # a stream has none
+            _check_choice(choices[0])
+        return response
 
     def handle_stream(cls: Any, response: Any, stream: Any, *args: Any, **kwargs: Any) -> Any:
-        return original(cls, response, _complete_chunks(stream) if _reading.get() else stream, *args, **kwargs)
+        return handle(cls, response, _complete_chunks(stream) if _reading.get() else stream, *args, **kwargs)
 
+    cast(Any, OpenAIChatCompletionsModel)._fetch_response = fetch_response
     cast(Any, ChatCmplStreamHandler).handle_stream = classmethod(handle_stream)
+
+
+def _check_choice(choice: Any) -> None:
+    if choice.finish_reason == "error" and (error := _reported_error(choice)):
+        raise BrokenStream(error)
+    check_reason(choice.finish_reason or "", bool(choice.message and choice.message.tool_calls))
 
 
 async def _complete_chunks(chunks: AsyncIterator[Any]) -> AsyncIterator[Any]:
@@ -146,7 +160,7 @@ async def _complete_chunks(chunks: AsyncIterator[Any]) -> AsyncIterator[Any]:
 def _reported_error(choice: Any) -> Object:
     """Gateways such as OpenRouter add an error, or the provider's own finish reason, to the finish reason "error"."""
     error, native = getattr(choice, "error", None), getattr(choice, "native_finish_reason", None)
-    named = {"message": f"the stream has ended with the finish reason {native}", "status": native} if native else {}
+    named = {"message": f"the reply has ended with the finish reason {native}", "status": native} if native else {}
     return {**named, **(error if isinstance(error, dict) else {})}
 
 

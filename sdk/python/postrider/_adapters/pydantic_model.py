@@ -27,7 +27,7 @@ from pydantic_ai.models.wrapper import WrapperModel
 from . import streams as _streams
 from .framework import AgentRun
 from .pydantic_files import LoadingModel
-from .pydantic_replies import complete_reply
+from .pydantic_replies import checked_reply, complete_reply
 from .tools import refusal
 
 _RESPONSE = TypeAdapter(ModelResponse)
@@ -50,8 +50,8 @@ class RecordedModel(WrapperModel):
         refuse_native(model_request_parameters.native_tools)
 
         async def send() -> ModelResponse:
-            with _without_retries(self.wrapped):
-                return await self._sender.request(messages, model_settings, model_request_parameters)
+            with _without_retries(self.wrapped, model_settings) as settings:
+                return checked_reply(await self._sender.request(messages, settings, model_request_parameters))
 
         reply = await self._run.request("model_request", send, functools.partial(_RESPONSE.dump_python, mode="json"))
         return self._read(reply)
@@ -63,8 +63,8 @@ class RecordedModel(WrapperModel):
         refuse_native(model_request_parameters.native_tools)
 
         async def read(attempt: _streams.Attempt) -> Any:
-            request = self._sender.request_stream(messages, model_settings, model_request_parameters, run_context)
-            with _without_retries(self.wrapped):
+            with _without_retries(self.wrapped, model_settings) as settings:
+                request = self._sender.request_stream(messages, settings, model_request_parameters, run_context)
                 async with request as stream, _feeding(self._event_handler, run_context) as feed:
                     async for event in stream:
                         feed(event)
@@ -133,18 +133,33 @@ def refuse_native(tools: Collection[Any]) -> None:
 
 
 @contextlib.contextmanager
-def _without_retries(model: Model) -> Iterator[None]:
-    """The workflow retries with durable timers. Requests may overlap, so the last one restores a client's setting."""
+def _without_retries(model: Model, settings: Any) -> Iterator[Any]:
+    """Yields the settings for a single attempt, because the workflow retries with durable timers.
+
+    Requests may overlap, so the last one restores a client's own setting.
+    """
     members = getattr(model, "models", [model])
+    if _needs_retry_setting(members, settings):
+        settings = {**(settings or {}), "max_retries": 0}
+
     clients: list[Any] = [c for member in members if hasattr(c := getattr(member, "client", None), "max_retries")]
     for client in clients:
         _client_retries.setdefault(id(client), []).append(client.max_retries)
         client.max_retries = 0
 
     try:
-        yield
+        yield settings
     finally:
         for client in clients:
             client.max_retries = _client_retries[id(client)].pop()
             if not _client_retries[id(client)]:
                 del _client_retries[id(client)]
+
+
+def _needs_retry_setting(members: list[Model], settings: Any) -> bool:
+    """A request's max_retries overrides its client's, and is the only way to change that of Google's client."""
+    if any("max_retries" in getattr(member, "unsupported_settings", ()) for member in members):
+        return False  # the library would warn, or fall back to another model
+
+    is_set = any("max_retries" in (given or {}) for given in [settings, *(member.settings for member in members)])
+    return is_set or any(type(getattr(m, "client", None)).__module__.startswith("google.genai") for m in members)
