@@ -27,7 +27,7 @@ const chat = {
       object: "chat.completion",
       created: 1,
       model: "test",
-      choices: [{ index: 0, message, finish_reason: reason }],
+      choices: [{ index: 0, message, finish_reason: reason, native_finish_reason: reply.gatewayReason }],
       usage: { prompt_tokens: USAGE.input, completion_tokens: USAGE.output, total_tokens: USAGE.input + USAGE.output },
     };
   },

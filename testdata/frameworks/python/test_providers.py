@@ -183,6 +183,13 @@ def test_max_retries_of_pydantic_ai_hides_no_request(protocol):
     assert requests() == 1
 
 
+def test_a_gateways_lasting_reason_limits_the_retries_without_a_stream():
+    reply = {"text": "It costs", "reason": "error", "gatewayReason": "MALFORMED_FUNCTION_CALL"}
+    sim = start(with_openai, "chat", False, [reply] * 5)
+    sim.advance("6h")
+    assert (sim.result("r")["code"], requests()) == ("model_unavailable", 4)
+
+
 @each(lambda protocol, streamed: {"limit": protocol["plain"]["a call at the token limit"]["replies"][0]["reason"]})
 @pytest.mark.parametrize("text", [None, "It costs"])
 def test_the_token_limit_costs_one_request(mode, case, text):
