@@ -1,14 +1,13 @@
 // Runs an app as a process, with the SDK copied into a CommonJS project.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawn } from "node:child_process";
-import { on, once } from "node:events";
+import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import * as json from "../lib/base/json.js";
+import { start } from "./child.js";
 import { request } from "./support.js";
 
 const SOURCE = `
@@ -69,45 +68,9 @@ function project(t) {
   return directory;
 }
 
-/** Unlike node:readline, it does not end a line at U+2028. It reads on even if a failed test takes no more lines. */
-function linesOf(stream) {
-  const chunks = on(stream.setEncoding("utf8"), "data");
-  stream.on("end", () => stream.emit("data", null));
-
-  return (async function* () {
-    let rest = "";
-    for await (const [chunk] of chunks) {
-      if (chunk === null) return;
-      const lines = (rest + chunk).split("\n");
-      rest = lines.pop();
-      yield* lines;
-    }
-  })();
-}
-
 /** The shell gives the app pipes, as the node does. Without it, the app has sockets. */
 function launch(t, command = '{ cat | "$0" link.mjs 2>&1 >&3 | cat >&2; } 3>&1 | cat') {
-  const cwd = project(t);
-  const child = spawn("sh", ["-c", command, process.execPath], {
-    cwd,
-    env: { PATH: process.env.PATH, POSTRIDER_HOSTED: "1" },
-  });
-  const closed = once(child, "close");
-  const lines = linesOf(child.stdout);
-  let stderr = "";
-  child.stderr.on("data", (chunk) => (stderr += chunk));
-  t.after(() => child.stdin.end());
-
-  const app = {
-    cwd,
-    write: (message) => child.stdin.write(`${json.stringify(message)}\n`),
-    read: async () => json.parse((await lines.next()).value ?? "null"),
-    ask: (message) => (app.write(message), app.read()),
-    rpc: (method, params, id = 1) => app.ask({ jsonrpc: "2.0", id, method, params }),
-    call: async (name, args, _meta) => (await app.rpc("tools/call", { name, arguments: args, _meta }))?.result,
-    end: () => (child.stdin.end(), closed.then(() => stderr)),
-  };
-  return app;
+  return start(t, command, project(t));
 }
 
 test("the resident process reports a function's output and end, and exits without waiting", async (t) => {

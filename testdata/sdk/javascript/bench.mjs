@@ -27,6 +27,14 @@ app.workflow("calls", options, async (ctx, /** @type {number} */ count) => {
   return n;
 });
 
+const add = async (/** @type {number} */ n) => n + 1;
+
+app.workflow("runs", options, async (ctx, /** @type {number} */ count) => {
+  let n = 0;
+  for (let i = 0; i < count; i++) n = await ctx.run(add, n);
+  return n;
+});
+
 /** @param {object[]} messages */
 const ask = (messages) => ({ role: "assistant", content: `turn ${String(messages.length).padStart(4)} `.repeat(200) });
 

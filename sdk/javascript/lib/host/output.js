@@ -1,4 +1,4 @@
-// Collects what a function of ctx.run prints between steps, so that the node can log each line with its run.
+// Collects what a function of ctx.run or a batched step prints, so that the node can log each line with its run.
 
 import { StringDecoder } from "node:string_decoder";
 import { replace } from "../base/guard.js";
@@ -6,10 +6,13 @@ import { currentScope } from "../base/scope.js";
 
 const MAX_LINE = 4096; // the node logs no more
 
-/** Diverts the writes of each scope that has an output. takeOutput has already sent stdout to stderr. */
-export function divertOutput() {
+/**
+ * Diverts the writes of each scope that has an output. takeOutput has already sent stdout to stderr.
+ * @param {() => Lines | undefined} ofStep Returns the output for all other writes, if there is one.
+ */
+export function divertOutput(ofStep) {
   replace(process.stderr, "write", (write, self, args) => {
-    const output = currentScope()?.output;
+    const output = currentScope()?.output ?? ofStep();
     if (!output || output.ended) return write.apply(self, args);
 
     output.write(Buffer.from(args[0], typeof args[1] === "string" ? /** @type {BufferEncoding} */ (args[1]) : "utf8"));

@@ -99,7 +99,7 @@ export class Program {
    * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
    * @param {json.Fields} request
    * @param {() => void} [heartbeat]
-   * @param {Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+   * @param {Cache} [cache] It has parsed the request. Only with it or with revisions may the answer be bytes.
    * @param {import("../workflow/jobs.js").Jobs} [jobs] Needed for a resident request.
    * @returns {string | Promise<string | Buffer[]>}
    */
@@ -127,8 +127,12 @@ export class Program {
       const fields = within(scope, () => agent.step(request, heartbeat, slot, jobs));
       if (scope.misuse) throw scope.misuse;
       if (!(fields instanceof Promise)) return answer(fields);
-      if (!cache || !slot) return fields.then(answer).catch(fail);
-      return fields.then((reply) => cache.keep(request, slot, { id: request.id, ...reply })).catch(fail);
+
+      const print = (/** @type {json.Fields} */ reply) => {
+        const kept = slot && cache?.keep(request, slot, { id: request.id, ...reply });
+        return kept ?? jobs?.revisions?.print(request) ?? answer(reply);
+      };
+      return fields.then(print).catch(fail);
     } catch (error) {
       return fail(error);
     }

@@ -7,20 +7,25 @@ import { fileURLToPath } from "node:url";
 import { Failure, detail, isExhaustion, lastLine, log, readable, summary } from "../base/errors.js";
 import { replace } from "../base/guard.js";
 import * as json from "../base/json.js";
-import { currentScope } from "../base/scope.js";
+import { currentScope, within } from "../base/scope.js";
 import { inApplication } from "../base/stack.js";
 import { DeviceAgent } from "../devices/devices.js";
 import * as failure from "../values/failure.js";
 import { Cache } from "../workflow/cache/cache.js";
 import { Jobs } from "../workflow/jobs.js";
 import { VERSION } from "../workflow/journal.js";
+import { Revisions } from "../workflow/revisions.js";
 import { Lines, divertOutput } from "./output.js";
 import { beforeExit } from "./program.js";
 import { readLines, takeOutput } from "./stdio.js";
+import { Turns } from "./turns.js";
 
 /** @import { Program } from "./program.js" */
 
 const NEWLINE = Buffer.from("\n");
+
+/** The resident process turns these on if the node has them. */
+const RESIDENT_FEATURES = ["batches", "revisions"];
 
 /** @param {Program} program */
 export function serve(program) {
@@ -39,8 +44,8 @@ export function serve(program) {
 
   const server = new Server(program);
   readLines(
-    (line) => server.handle(line),
-    () => server.close(),
+    (line) => server.receive(line),
+    () => server.end(),
   );
 }
 
@@ -71,23 +76,34 @@ class Server {
   #turn = Promise.resolve();
   /** @type {Jobs | undefined} Only the resident process has them. */
   #jobs;
+  #lines = new Turns();
+  /** @type {Lines | undefined} Set during a batched step. The node cannot tell which step has written to stderr. */
+  #stepOutput;
 
   /** @param {Program} program */
   constructor(program) {
     this.#program = program;
   }
 
-  /** @param {Buffer} line */
-  handle(line) {
+  /** @param {Buffer} line Its bytes are valid only until this returns. */
+  receive(line) {
+    const kept = this.#lines.busy ? Buffer.from(line) : line;
+    this.#lines.take(() => this.#handle(kept));
+  }
+
+  end() {
+    this.#lines.take(() => this.#close());
+  }
+
+  /** @param {Buffer} line It is parsed only now, because an earlier step may have changed the cache. */
+  #handle(line) {
     const message = this.#cache ? this.#cache.parse(line) : json.parse(line.toString());
     const { id, method, params } = message;
     this.#program.ignored.closed = true;
     if ("interrupt" in message) {
       this.#jobs?.interrupt(message.interrupt, message.branch);
     } else if (!("jsonrpc" in message)) {
-      const heartbeat = () => this.#send(json.stringify({ id, heartbeat: true }));
-      const jobs = message.resident ? (this.#jobs ??= this.#becomeResident()) : undefined;
-      this.#send(this.#program.step(message, heartbeat, this.#cache, jobs), jobs && (() => jobs.replied()));
+      this.#step(message);
     } else if (id === undefined || method === undefined) {
       // Also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended.
     } else if (method === "tools/call") {
@@ -97,25 +113,57 @@ class Server {
     }
   }
 
-  #becomeResident() {
-    divertOutput();
+  /** @param {json.Fields} request */
+  #step(request) {
+    this.#lines.busy = true;
+    const jobs = request.resident ? (this.#jobs ??= this.#becomeResident(request.features ?? [])) : undefined;
+    jobs?.revisions?.close(keyOf(request));
+
+    // In a workflow's scope, a write that has to wait would count as the workflow's I/O.
+    if (request.batched) {
+      this.#stepOutput = new Lines((output) => within({}, () => this.#send(JSON.stringify({ output }))));
+    }
+
+    const reply = (/** @type {string | Buffer[]} */ line) => {
+      this.#stepOutput?.end();
+      this.#stepOutput = undefined;
+      this.#send(line, () => {
+        jobs?.replied();
+        this.#lines.release();
+      });
+    };
+
+    const heartbeat = () => this.#send(json.stringify({ id: request.id, heartbeat: true }));
+    const answer = this.#program.step(request, heartbeat, this.#cache, jobs);
+    if (answer instanceof Promise) answer.then(reply);
+    else reply(answer);
+  }
+
+  /** @param {string[]} offered The node's features. */
+  #becomeResident(offered) {
+    const features = RESIDENT_FEATURES.filter((feature) => offered.includes(feature));
+    if (features.length > 0) this.#send(JSON.stringify({ features }));
+
+    divertOutput(() => this.#stepOutput);
+    const revisions = features.includes("revisions") ? new Revisions(keyOf) : undefined;
     return new Jobs({
-      keyOf: ({ tenant, run }) => `${tenant}/${run}`,
-      wake: (run) => this.#send(JSON.stringify({ wake: run })),
+      keyOf,
+      revisions,
+      wake: (run, entry) => this.#send(wakeLine(run, revisions?.close(run, entry))),
       full: (full) => this.#send(JSON.stringify({ full })),
       output: (run, agent) => new Lines((output) => this.#send(JSON.stringify({ output, run, agent }))),
     });
   }
 
   /** Exits when all steps and tools have returned, even if the application has open connections or jobs in flight. */
-  async close() {
+  async #close() {
     await Promise.all(this.#running);
     await Promise.allSettled([...beforeExit].map(async (finish) => finish()));
     this.#output("", () => process.stderr.write("", () => process.exit()));
   }
 
   /**
-   * @param {string | Buffer[] | Promise<string | Buffer[]>} line
+   * @param {string | Buffer[] | Promise<string>} line
    * @param {() => void} [written]
    */
   #send(line, written) {
@@ -186,6 +234,21 @@ class Server {
       return resultOf({ status: "uncertain", text: lastLine(readable(error)) });
     }
   }
+}
+
+/** @param {json.Fields} request */
+function keyOf({ tenant, run }) {
+  return `${tenant}/${run}`;
+}
+
+/**
+ * The node needs the members in this order, and without spaces.
+ * @param {string} run
+ * @param {Buffer[]} [revision]
+ */
+function wakeLine(run, revision) {
+  if (!revision) return JSON.stringify({ wake: run });
+  return [Buffer.from(`{"wake":${JSON.stringify(run)},"revision":`), ...revision, Buffer.from("}")];
 }
 
 /**

@@ -119,8 +119,9 @@ export class WorkflowAgent {
  * @param {Step} step
  * @param {json.Fields} reply
  */
-function final({ execution }, reply) {
-  for (const action of execution.whenFinal.splice(0)) action();
+function final(step, reply) {
+  for (const action of step.execution.whenFinal.splice(0)) action();
+  step.jobs?.revisions?.offer(step, reply);
   return reply;
 }
 

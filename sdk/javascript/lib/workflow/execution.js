@@ -327,7 +327,6 @@ export class Execution {
       if (waiting.stop !== stop) continue;
       if (waiting.kind !== "call" || this.isNew(id)) this.#reject(id, error);
       else if (!fields.cancel_calls?.includes(id)) this.reply.add("cancel_calls", id);
-      if (this.journal.live && this.journal.next?.op === id) this.journal.next = undefined;
     }
     fields.calls &&= fields.calls.filter((/** @type {Fields} */ call) => this.open.has(call.id));
   }

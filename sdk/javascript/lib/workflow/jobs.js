@@ -11,7 +11,8 @@ import { Job, later } from "./job.js";
 
 /**
  * @typedef {object} Host
- * @property {(run: string) => void} wake
+ * @property {(run: string, entry?: Fields) => void} wake It gets the entry of a function that has just ended.
+ * @property {import("./revisions.js").Revisions} [revisions] Given if the node accepts them.
  * @property {(full: boolean) => void} [full] Runs have begun or ceased to wait for a place.
  * @property {(request: Fields) => string} keyOf Names a request's run.
  * @property {(run: string, agent: string) => import("../base/scope.js").Output} [output] Is called for each function.
@@ -59,6 +60,7 @@ export class Jobs {
    */
   constructor(host, limits) {
     this.#host = host;
+    this.revisions = host.revisions;
     this.#limits = { ...LIMITS, ...limits };
   }
 
@@ -193,7 +195,7 @@ export class Jobs {
       run.jobs.delete(id);
       run.jobs.set(id, job);
       job.cancelExpiry = later(this.#limits.outcomeMs, () => this.#forget(run, id));
-      this.#wake(run.key);
+      this.#wake(run.key, job.outcome?.entry);
     }
 
     this.#inFlight--;
@@ -247,10 +249,13 @@ export class Jobs {
     this.#full = full;
   }
 
-  /** @param {string} key */
-  #wake(key) {
-    if (this.#held) this.#held.push(() => this.#host.wake(key));
-    else this.#host.wake(key);
+  /**
+   * @param {string} key
+   * @param {Fields} [entry]
+   */
+  #wake(key, entry) {
+    if (this.#held) this.#held.push(() => this.#host.wake(key, entry));
+    else this.#host.wake(key, entry);
   }
 }
 

@@ -269,3 +269,13 @@ export class Journal {
     return Object.assign({ postrider_journal: VERSION }, ...optional, { journal: this.entries });
   }
 }
+
+/**
+ * Returns what Journal.state would have returned with a next entry.
+ * @param {Fields} state One without that member.
+ * @param {Fields} next
+ * @returns {Fields}
+ */
+export function withNext({ inherited, original_name, journal, ...earlier }, next) {
+  return { ...earlier, ...withoutEmpty({ next, inherited, original_name }), journal };
+}

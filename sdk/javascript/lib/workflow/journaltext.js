@@ -49,6 +49,23 @@ export class JournalText {
     return this.#parts;
   }
 
+  /**
+   * Is like print for a whole reply, which has members both before and after its state.
+   * @param {json.Fields} reply
+   */
+  printReply(reply) {
+    /** @type {json.Fields[]} */
+    const [before, after] = [{}, {}];
+    let side = before;
+    for (const name of Object.keys(reply)) {
+      if (name === "state") side = after;
+      else side[name] = reply[name];
+    }
+
+    const [head, tail] = [json.stringify(before).slice(0, -1), json.stringify(after).slice(1)];
+    return [Buffer.from(`${head},"state":`), ...this.print(reply.state), Buffer.from(`,${tail}`)];
+  }
+
   /** @param {json.Fields} entry One that has changed. */
   rewrite(entry) {
     this.#entries.forget(entry);

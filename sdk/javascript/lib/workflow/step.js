@@ -139,6 +139,7 @@ export class Step {
    */
   async take(heartbeat, refused = false) {
     this.#heartbeat = heartbeat;
+    const result = this.#setResultAside();
     await this.#traced(async (step) => {
       await step.#replay();
       await step.#applyInput(refused);
@@ -146,6 +147,7 @@ export class Step {
 
     const { execution, journal } = this;
     if (journal.live) await execution.gathers.afterInput(this);
+    if (result && execution.open.has(result.op)) journal.next ??= result;
 
     // A step with an input could become a dead letter if a function fails, and effects should not wait for one.
     this.mayExecute = this.request.input === null && Object.keys(this.reply.fields).length === 0;
@@ -153,6 +155,19 @@ export class Step {
 
     execution.gathers.afterStep();
     return this.#conclude();
+  }
+
+  /**
+   * Removes and returns a function's result that an input has overtaken. The input was due first, so it must have the
+   * effect that it would have without that result.
+   */
+  #setResultAside() {
+    const { input, cancelled } = this.request;
+    const { next } = this.journal;
+    if (input === null || cancelled || next?.kind !== "result") return undefined;
+
+    this.journal.next = undefined;
+    return next;
   }
 
   /**

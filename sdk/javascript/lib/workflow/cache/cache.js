@@ -200,20 +200,20 @@ export class Cache {
   }
 
   /**
-   * Prints the reply of a successful step, and keeps its workflow if that is safe and worthwhile.
+   * Keeps the workflow of a successful step if that is safe and worthwhile. It returns the reply if it has printed it.
    * @param {json.Fields} request
    * @param {Slot} slot
    * @param {json.Fields} reply
-   * @returns {string | Buffer[]}
+   * @returns {Buffer[] | undefined}
    */
   keep(request, slot, reply) {
     const { step } = slot;
-    if (!step?.isSuspended || reply.state.journal !== step.journal.entries) return json.stringify(reply);
+    if (!step?.isSuspended || reply.state.journal !== step.journal.entries) return undefined;
 
     const { entries, text } = step.journal;
-    if (entries.length < SHORT_JOURNAL && step.waitsLong) return json.stringify(reply);
+    if (entries.length < SHORT_JOURNAL && step.waitsLong) return undefined;
 
-    const parts = printAround(reply, text.print(reply.state));
+    const parts = text.printReply(reply);
     if (step.functions?.size) {
       this.#pinned.set(keyOf(request), slot);
       return parts;
@@ -312,22 +312,4 @@ function estimate({ scheduler, execution, journal }) {
 /** @param {json.Fields} request */
 function keyOf({ tenant, agent, run, branch }) {
   return JSON.stringify([tenant, agent, run, branch]);
-}
-
-/**
- * Prints a reply whose state is already printed. A workflow's reply has members both before and after that.
- * @param {json.Fields} reply
- * @param {Buffer[]} state
- */
-function printAround(reply, state) {
-  /** @type {json.Fields[]} */
-  const [before, after] = [{}, {}];
-  let side = before;
-  for (const name of Object.keys(reply)) {
-    if (name === "state") side = after;
-    else side[name] = reply[name];
-  }
-
-  const [head, tail] = [json.stringify(before).slice(0, -1), json.stringify(after).slice(1)];
-  return [Buffer.from(`${head},"state":`), ...state, Buffer.from(`,${tail}`)];
 }

@@ -36,7 +36,7 @@ export class Program {
      * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
      * @param {json.Fields} request
      * @param {() => void} [heartbeat]
-     * @param {Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+     * @param {Cache} [cache] It has parsed the request. Only with it or with revisions may the answer be bytes.
      * @param {import("../workflow/jobs.js").Jobs} [jobs] Needed for a resident request.
      * @returns {string | Promise<string | Buffer[]>}
      */

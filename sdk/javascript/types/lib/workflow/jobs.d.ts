@@ -6,6 +6,7 @@ export class Jobs {
     constructor(host: Host, limits?: Partial<Limits>);
     /** @type {Map<string, RunJobs>} */
     runs: Map<string, RunJobs>;
+    revisions: import("./revisions.js").Revisions | undefined;
     get isIdle(): boolean;
     /**
      * Brings a run's jobs in line with its open operations at the end of a step. The host must then call replied.
@@ -29,7 +30,14 @@ export class Jobs {
     #private;
 }
 export type Host = {
-    wake: (run: string) => void;
+    /**
+     * It gets the entry of a function that has just ended.
+     */
+    wake: (run: string, entry?: Fields) => void;
+    /**
+     * Given if the node accepts them.
+     */
+    revisions?: import("./revisions.js").Revisions | undefined;
     /**
      * Runs have begun or ceased to wait for a place.
      */

@@ -1,3 +1,10 @@
+/**
+ * Returns what Journal.state would have returned with a next entry.
+ * @param {Fields} state One without that member.
+ * @param {Fields} next
+ * @returns {Fields}
+ */
+export function withNext({ inherited, original_name, journal, ...earlier }: Fields, next: Fields): Fields;
 /** @import { Fields } from "../base/json.js" */
 export const VERSION: 4;
 /**

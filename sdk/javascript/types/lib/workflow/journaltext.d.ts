@@ -18,6 +18,11 @@ export class JournalText {
      * @param {json.Fields} state
      */
     print(state: json.Fields): Buffer<ArrayBufferLike>[];
+    /**
+     * Is like print for a whole reply, which has members both before and after its state.
+     * @param {json.Fields} reply
+     */
+    printReply(reply: json.Fields): Buffer<ArrayBufferLike>[];
     /** @param {json.Fields} entry One that has changed. */
     rewrite(entry: json.Fields): void;
     /**

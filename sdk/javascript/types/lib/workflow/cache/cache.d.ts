@@ -53,13 +53,13 @@ export class Cache {
         concurrent: boolean;
     }): Slot | undefined;
     /**
-     * Prints the reply of a successful step, and keeps its workflow if that is safe and worthwhile.
+     * Keeps the workflow of a successful step if that is safe and worthwhile. It returns the reply if it has printed it.
      * @param {json.Fields} request
      * @param {Slot} slot
      * @param {json.Fields} reply
-     * @returns {string | Buffer[]}
+     * @returns {Buffer[] | undefined}
      */
-    keep(request: json.Fields, slot: Slot, reply: json.Fields): string | Buffer[];
+    keep(request: json.Fields, slot: Slot, reply: json.Fields): Buffer[] | undefined;
     /**
      * Charges the kept workflows for the memory that their estimates miss, such as large local variables. V8 cannot
      * measure one function's variables, so any growth of the process counts until at most one workflow is left.
