@@ -19,6 +19,9 @@ const (
 // every scan. If such an agent has 0 slots, it gets its share of the workers.
 type elastic interface{ ExtraSlots() int }
 
+// batching is an elastic agent that can at times take many steps in one process.
+type batching interface{ BatchSlots() int }
+
 // resizable is an agent whose number of slots can change, for example when it is reloaded. The scheduler calls
 // CurrentSlots in every scan.
 type resizable interface{ CurrentSlots() int }
@@ -30,6 +33,7 @@ type resizable interface{ CurrentSlots() int }
 type pool struct {
 	elastic    elastic // if this and resizable are nil, the number of slots is fixed
 	resizable  resizable
+	batching   batching // may be nil
 	baseSlots  int64
 	guaranteed int64 // the smaller of baseSlots and the agent's share of the workers; other pools leave it free
 	allowance  int64 // the larger of them; further runs get only workers that no other pool is guaranteed
@@ -56,6 +60,7 @@ func newPool(a agent.Agent, workers, agents int) *pool {
 	p := &pool{free: make(chan struct{}, workers), slow: &slowLane{}}
 	p.elastic, _ = a.(elastic)
 	p.resizable, _ = a.(resizable)
+	p.batching, _ = a.(batching)
 
 	slots := workers
 	share := workers / agents
@@ -81,8 +86,18 @@ const claimedInputBytes = 4 << 20
 // capacity returns the maximum number of runs in flight.
 func (p *pool) capacity() int64 {
 	slots := p.slots.Load()
-	fitting := claimedInputBytes / max(p.inputSize.Load(), 1)
-	return max(slots, min(slots*p.perSlot.Load(), int64(cap(p.free)), fitting))
+	return max(slots, min(slots*p.perSlot.Load(), int64(cap(p.free)), p.fittingInputs()))
+}
+
+func (p *pool) fittingInputs() int64 { return claimedInputBytes / max(p.inputSize.Load(), 1) }
+
+// batchSlots returns the slots for batches. The steps of a batch wait for each other, so there are none while steps time
+// out: the slow lane would fill them.
+func (p *pool) batchSlots() int64 {
+	if p.batching == nil || p.slow.stalled.isOpen() {
+		return 0
+	}
+	return min(int64(p.batching.BatchSlots()), p.fittingInputs())
 }
 
 // adapt updates the number of slots of an elastic or resizable agent.
@@ -91,7 +106,8 @@ func (p *pool) adapt() {
 	case p.resizable != nil:
 		p.resize(int64(min(max(p.resizable.CurrentSlots(), 1), cap(p.free))))
 	case p.elastic != nil:
-		p.resize(p.baseSlots + min(max(int64(p.elastic.ExtraSlots()), 0), int64(cap(p.free))-p.baseSlots))
+		slots := p.baseSlots + max(int64(p.elastic.ExtraSlots()), 0)
+		p.resize(min(max(slots, p.batchSlots()), int64(cap(p.free))))
 	}
 }
 

@@ -66,6 +66,28 @@ func TestLargeInputsDoNotWaitForASlotInMemory(t *testing.T) {
 	})
 }
 
+// batched is an agent that takes 32 steps at once in one process.
+type batched struct{ growing }
+
+func (*batched) BatchSlots() int { return 32 }
+
+func TestBatchSlotsYieldToLargeInputsAndTimeouts(t *testing.T) {
+	t.Parallel()
+	p := newPool(&batched{growing{slots: 2}}, 64, 1)
+	want := func(when string, slots int64) {
+		t.Helper()
+		if p.adapt(); p.slots.Load() != slots {
+			t.Errorf("%s, the pool has %d slots, want %d", when, p.slots.Load(), slots)
+		}
+	}
+
+	want("at first", 32)
+	p.inputSize.Store(claimedInputBytes / 4)
+	want("after a large input", 4)
+	p.slow.noteTimeout(time.Hour, true)
+	want("after a timeout", 2)
+}
+
 func TestPoolFollowsTheAgentsExtraSlots(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

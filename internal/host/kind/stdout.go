@@ -59,6 +59,10 @@ func (p *process) handleLine(b []byte) error {
 		return nil
 	}
 
+	if p.resident.Load() && p.handleWake(b) {
+		return nil
+	}
+
 	var previous []byte
 	if step := p.stepInFlight(); step != nil {
 		previous = step.State
@@ -97,7 +101,7 @@ func (p *process) handleLine(b []byte) error {
 		r.Error.Exhausted = r.Error.Exhausted && p.confirmsExhaustion(c.step)
 		p.deliver(result{err: r.Error})
 	case p.resident.Load() && c.step.Replay == "":
-		p.deliver(result{effects: r.Effects, until: p.noteReply(c.step.Tenant+"/"+c.step.Run, r.Defer)})
+		p.deliver(p.noteReply(c.step, r))
 	default:
 		p.deliver(result{effects: r.Effects})
 	}
