@@ -47,18 +47,25 @@ async def flow(ctx, function):
 
 class Resident:
     def __init__(self, popen):
-        self.popen, self.notices = popen, []
+        self.popen, self.notices, self.features = popen, [], sorted(FEATURES)
 
-    def step(self, state, input=None, run="r", number=2, branch="b", **fields):
+    def request(self, state, input=None, run="r", number=2, branch="b", **fields):
         request = {"id": f"t/{run}/{branch}/{number}", "tenant": "t", "run": run, "branch": branch, "agent": "flow"}
-        request.update(step=number, now="2030-01-01T00:00:00.000000Z", features=sorted(FEATURES), resident=True)
-        self.write({**request, "state": state, "input": input, **fields})
-        while "id" not in (line := json.loads(self.popen.stdout.readline())):
+        request.update(step=number, now="2030-01-01T00:00:00.000000Z", features=self.features, resident=True)
+        return {**request, "state": state, "input": input, **fields}
+
+    def step(self, *args, **fields):
+        self.write(self.request(*args, **fields))
+        return self.read("id")
+
+    def read(self, member):
+        """Returns the next line that has a member, and keeps the others."""
+        while member not in (line := json.loads(self.popen.stdout.readline())):
             self.notices.append(line)
         return line
 
-    def write(self, message):
-        self.popen.stdin.write(frame(message))
+    def write(self, *messages):
+        self.popen.stdin.write(b"".join(map(frame, messages)))
         self.popen.stdin.flush()
 
     def begin(self, function, run="r"):
@@ -170,10 +177,8 @@ def test_the_log_names_the_line_that_blocks_the_loop(start):
     assert process.popen.stderr.readline().startswith(b"workflow.blocked: app.py:")
 
 
-# The loop then reads the requests until it has a reason to stop.
 OTHERS = """
-from postrider._host import server
-server._LOOP_READS_SECONDS = tool._DELAY_SECONDS = 3600
+tool._DELAY_SECONDS = 3600
 starts = []
 
 @app.workflow
@@ -193,14 +198,15 @@ async def block_later():
     print("began")
     block()
 """
+ENDLESS_LEASE = "from postrider._host import reader; reader.LEASE_SECONDS = 3600"
 START = {"type": "start", "data": None, "source": "cli"}
 
 
-@pytest.mark.parametrize("blocked", [False, True])
-def test_another_agents_step_does_not_depend_on_the_loop(start, blocked):
-    process = start(OTHERS)
-    state = process.begin("block_later")
-    if blocked:
+@pytest.mark.parametrize("function", [None, "block_loop", "block_later"])
+def test_another_agents_step_does_not_depend_on_the_loop(start, function):
+    process = start(OTHERS + ("" if function else ENDLESS_LEASE))
+    state = process.begin(function or "quick")
+    if function:
         process.step(state)
         process.prints("began")
     assert process.step(None, START, "o", 1, agent="other", resident=False)["state"]["outcome"] == {"result": True}
@@ -208,7 +214,7 @@ def test_another_agents_step_does_not_depend_on_the_loop(start, blocked):
 
 @pytest.mark.parametrize("rest, status", [(b"", 0), (b"{\n", 1)])
 def test_the_process_exits_while_the_loop_reads(start, rest, status):
-    process = start(OTHERS)
+    process = start(OTHERS + ENDLESS_LEASE)
     state = process.begin("quick")
     assert "state" in process.step(state, {"type": "note", "data": "in several reads " * 10_000})
     process.popen.stdin.write(rest)
@@ -236,3 +242,137 @@ def test_only_memory_limits_the_short_runs_that_take_turns(start):
     process = start(OTHERS)
     before = starts_after_calls(process, ["first"])
     assert starts_after_calls(process, [f"r{i}" for i in range(200)]) - before == 200
+
+
+QUICK = """
+from postrider import Failure
+jobs.REVISION_SECONDS = 3600
+starts = []
+
+async def answer():
+    print("executed")
+    return 42
+
+async def refuse():
+    raise Failure("no")
+
+async def invalid():
+    return object()
+
+async def large():
+    return "x" * jobs.MAX_STATE
+
+@app.workflow(concurrent=True)
+async def timed(ctx):
+    starts.append(None)
+    try:
+        return [await asyncio.wait_for(ctx.run(answer), 1), len(starts)]
+    except asyncio.TimeoutError:
+        return await ctx.receive("go")
+
+@app.workflow(concurrent=True)
+async def speaks(ctx, hangs):
+    print("printed", ctx.run_name)
+    logging.warning("logged")
+    print("unfinished", end="")
+    if hangs:
+        block()
+"""
+
+
+@pytest.fixture
+def start_with_features(start):
+    def start_with_features(settings=""):
+        process = start(QUICK + settings)
+        process.features = sorted({*FEATURES, "batches", "revisions"})
+        return process
+
+    return start_with_features
+
+
+def revised(process):
+    """Returns the timer of a run of timed, the reply that starts its function, and the revision of that."""
+    started = process.step(None, START, number=1, agent="timed")
+    first = process.step(started["state"], agent="timed")
+    return {**started["commands"][0], "source": "timer"}, first, process.read("wake")["revision"]
+
+
+def test_only_a_node_with_the_features_gets_their_lines(start, start_with_features):
+    new, old = start_with_features(), start(QUICK)
+    for process in (new, old):
+        process.step(process.begin("answer"))
+    assert "revision" in new.read("wake") and new.notices[0] == {"features": ["batches", "revisions"]}
+    assert old.read("wake") == {"wake": "t/r"} and all("output" in notice for notice in old.notices)
+
+
+@pytest.mark.parametrize("function", ["answer", "refuse"])
+def test_a_revision_has_the_state_of_the_step_that_it_saves(start_with_features, function):
+    process = start_with_features()
+    first = process.step(process.begin(function))
+    revision = process.read("wake")["revision"]
+    assert revision == {**first, "state": process.step(first["state"], number=3)["state"]}
+    assert first["defer"] and "next" in revision["state"]
+
+
+@pytest.mark.parametrize("function, settings", [("invalid", ""), ("large", ""), ("answer", "jobs.REVISION_SECONDS = 0")])
+def test_an_error_a_large_result_or_a_late_one_revises_nothing(start_with_features, function, settings):
+    process = start_with_features(settings)
+    process.step(process.begin(function))
+    assert process.read("wake") == {"wake": "t/r"}
+
+
+def test_a_revised_workflow_is_resumed_without_a_replay(start_with_features):
+    process, starts = start_with_features(), []
+    for _ in range(3):  # the first run is replayed to check its call sites
+        state = revised(process)[2]["state"]
+        starts.append(process.step(state, number=3, agent="timed")["state"]["outcome"]["result"][1])
+    assert starts[2] == starts[1] + 1
+
+
+@pytest.mark.parametrize("input", ["timer", "cancel"])
+def test_an_earlier_input_discards_a_revised_result(start_with_features, input):
+    process = start_with_features()
+    timer, first, revision = revised(process)
+    cancel = {"input": {"type": "postrider.run.cancel", "data": {"reason": ""}}, "cancelled": True}
+    fields = {"number": 3, "agent": "timed", **({"input": timer} if input == "timer" else cancel)}
+
+    reply = process.step(revision["state"], **fields)
+    assert reply == process.step(first["state"], **fields) and "next" not in reply["state"]
+
+
+def test_a_revised_result_outlasts_another_input_and_its_process(start_with_features):
+    state = revised(start_with_features())[2]["state"]
+
+    process = start_with_features()
+    reply = process.step(state, {"type": "note", "data": None}, number=3, agent="timed")
+    assert reply["next"] == "continue" and "defer" not in reply
+    assert process.step(reply["state"], number=4, agent="timed")["state"]["outcome"]["result"][0] == 42
+    assert not any("output" in notice for notice in process.notices)
+
+
+def test_a_batched_step_sends_its_output_and_reply_before_the_next_begins(start_with_features):
+    process = start_with_features()
+    inputs = {run: {**START, "data": run == "hangs"} for run in ("a", "b", "hangs")}
+    process.write(*(process.request(None, inputs[run], run, 1, agent="speaks", batched=True) for run in inputs))
+
+    process.read("features")
+    for run in "ab":
+        assert process.read("id")["id"] == f"t/{run}/b/1"
+        assert process.notices == [{"output": text} for text in (f"printed {run}", "logged", "unfinished")]
+        process.notices.clear()
+
+
+def test_quick_functions_end_during_a_batch(start_with_features):
+    process = start_with_features("from postrider._host import reader; reader.LEASE_SECONDS = 3600")
+    states = {f"r{i}": process.begin("answer", f"r{i}") for i in range(8)}
+    hangs = process.request(None, {**START, "data": True}, "hangs", 1, agent="speaks", batched=True)
+    process.write(*(process.request(state, run=run, batched=True) for run, state in states.items()), hangs)
+    assert process.read("revision")["wake"] == "t/r0"
+
+
+def test_the_log_names_a_step_that_blocks_within_a_batch(start_with_features):
+    process = start_with_features("tool._DELAY_SECONDS = 0.01")
+    state = process.begin("hang")
+    hangs = process.request(None, {**START, "data": True}, "hangs", 1, agent="speaks", batched=True)
+    process.write(process.request(state, batched=True), hangs)
+    assert any(line.startswith(b"workflow.blocked: app.py:") for line in process.popen.stderr)

@@ -81,6 +81,10 @@ class Encoded(NamedTuple):
     def parse(self) -> Any:
         return _json.loads(b"".join(self).decode())
 
+    def with_next(self, entry: Object) -> Encoded:
+        """Adds the member next to a state that has none."""
+        return self._replace(head=b'%s,"next":%s%s' % (self.head.removesuffix(ENTRIES), member(entry), ENTRIES))
+
 
 class Journal:
     """The entries of a run, and the position within the entry that is being replayed or written."""

@@ -216,6 +216,7 @@ class Step:
             raise Refused("the workflow has ended; rewind the run, or start another")
 
         self.reply.enabled = True
+        overtaken = self._set_result_aside()
         if (entry := self._read_input(refused)) is not None:
             self._check_limits(self._append(self._without_data(entry) if self.journal.aborted else entry))
             self.execution.gathers.after_input(self)
@@ -226,7 +227,17 @@ class Step:
             self._execute_run()
 
         self.execution.gathers.after_step()
+        if overtaken and overtaken["op"] in self.execution.open:
+            self.journal.next = self.journal.next or overtaken
         return self._conclude(may_execute)
+
+    def _set_result_aside(self) -> Object | None:
+        """An input that was due first, such as a timeout, goes before the result that a revision has stored."""
+        result = self.journal.next
+        if result is None or result["kind"] != "result" or self.request["input"] is None:
+            return None
+        self.journal.next = None
+        return None if self.request.get("cancelled") else result
 
     def abort(self, entry: Object, result_handled: bool) -> Object:
         """Takes the step without the code. result_handled says that the code has registered an undo for the input."""
@@ -501,7 +512,10 @@ class Step:
         deferral = {} if self.jobs is None else self.jobs.advance(self, may_execute)
         usage = self.journal.new_usage if "usage" in self.execution.features else None
         counted = {"usage": usage} if usage else {}
-        return {**self.reply.fields, **self._next(), **deferral, **counted, "cancellable": True}
+        reply = {**self.reply.fields, **self._next(), **deferral, **counted, "cancellable": True}
+        if self.jobs is not None and may_execute and "defer" in reply:
+            self.jobs.offer_revision(self.request, reply)
+        return reply
 
     def _next(self) -> Object:
         """Returns the reply's state and next."""

@@ -1,0 +1,88 @@
+"""Lets the event loop of a resident process read the requests, because changing threads costs as much as a short step."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import sys
+import threading
+import traceback
+from collections.abc import Iterator
+from types import FrameType
+from typing import Callable
+
+from .._agents import tool as _tool
+from .._base import stack as _stack
+from .._base.json import Object
+
+# The main thread takes the pipe back after this time. A function could block the loop, and so hold up other agents' steps.
+LEASE_SECONDS = 0.05
+
+
+class LoopReader:
+    """Reads for one lease. messages yields None before each read of the pipe."""
+
+    def __init__(
+        self,
+        messages: Iterator[Object | None],
+        pipe: int,
+        accepts: Callable[[Object], bool],
+        handle: Callable[[Object], bool],
+    ) -> None:
+        """handle reports whether the loop should run its other callbacks before the next message."""
+        self._messages, self._pipe, self._accepts, self._handle = messages, pipe, accepts, handle
+        self._reading = threading.Lock()
+        self._ended = threading.Event()
+        self._resumes = False  # a call of _read is scheduled, and will need no data from the pipe
+        self._refused: Object | None = None
+        self._error: BaseException | None = None
+
+    def run(self, first: Object) -> Object | None:
+        """Handles messages on the loop. It returns the next one if it has read that, but does not accept it."""
+        self._messages = itertools.chain([first], self._messages)
+        loop, thread = _tool.on_loop(self._begin, _report_blocked)
+
+        self._ended.wait(LEASE_SECONDS)
+        self._ended.set()
+        if not self._reading.acquire(timeout=_tool._DELAY_SECONDS):
+            _report_blocked(sys._current_frames()[thread])
+            self._reading.acquire()
+        self._reading.release()
+        loop.call_soon_threadsafe(loop.remove_reader, self._pipe)
+
+        if self._error is not None:
+            raise self._error
+        return self._refused
+
+    def _begin(self) -> tuple[asyncio.AbstractEventLoop, int]:
+        loop = asyncio.get_running_loop()
+        loop.add_reader(self._pipe, lambda: self._resumes or self._read())
+        self._read()
+        return loop, threading.get_ident()
+
+    def _read(self) -> None:
+        with self._reading:
+            self._resumes = False
+            try:
+                while not (self._resumes or self._ended.is_set()) and (message := next(self._messages)) is not None:
+                    self._take(message)
+            except StopIteration:
+                self._ended.set()
+            except BaseException as error:  # the loop would only log it
+                self._error = error
+                self._ended.set()
+
+    def _take(self, message: Object) -> None:
+        if not self._accepts(message):
+            self._refused = message
+            self._ended.set()
+        elif self._handle(message):
+            self._resumes = True
+            asyncio.get_running_loop().call_soon(self._read)
+
+
+def _report_blocked(frame: FrameType) -> None:
+    own = [caller for caller, _ in traceback.walk_stack(frame) if _stack.in_application(caller.f_code.co_filename)]
+    if where := _stack.location(own[0] if own else frame):
+        advice = "if a function of ctx.run must block, define it without async"
+        print(f"workflow.blocked: {where} is holding up all concurrent workflows; {advice}", file=sys.stderr)
