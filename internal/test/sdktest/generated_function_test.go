@@ -21,7 +21,7 @@ func (g *generator) functions() *statement {
 		return g.function(false)
 	case "timeout":
 		s := g.function(g.oneIn(2))
-		s.Time = g.duration(300)
+		s.Time = g.duration(min(2*s.Takes, 300))
 		return s
 	case "race":
 		return g.add(kind, g.function(false), g.function(g.oneIn(2)), g.timer("sleep"))
@@ -30,10 +30,16 @@ func (g *generator) functions() *statement {
 	}
 }
 
+// function returns one that is as likely as not to end near the 5 ms for which the node waits for a revision.
 func (g *generator) function(endless bool) *statement {
 	s := g.add("run")
-	if s.Takes = 1 + g.IntN(300); endless {
+	switch {
+	case endless:
 		s.Takes = 3_600_000
+	case g.oneIn(2):
+		s.Takes = 1 + g.IntN(8)
+	default:
+		s.Takes = 1 + g.IntN(300)
 	}
 	return s
 }
