@@ -1,12 +1,11 @@
 """A Restate workflow of ten steps, for BenchmarkReportEngines in internal/test/sdktest.
 
-The argument is the address to listen on.
+The arguments are the server, hypercorn or granian, and the address to listen on.
 """
 
 import asyncio
 import sys
 
-import hypercorn.asyncio
 import restate
 
 ten = restate.Workflow("ten")
@@ -24,15 +23,29 @@ async def run(ctx: restate.WorkflowContext) -> int:
     return n
 
 
-def main() -> None:
+app = restate.app([ten])
+
+
+# Each function imports its own server, so that the other one takes no memory.
+def on_hypercorn(address: str) -> None:
+    import hypercorn.asyncio
+
     config = hypercorn.Config()
-    config.bind = [sys.argv[1]]
+    config.bind = [address]
 
     # A closed connection would make Restate retry after a delay.
     config.keep_alive_max_requests = sys.maxsize
     config.keep_alive_timeout = 3600
-    asyncio.run(hypercorn.asyncio.serve(restate.app([ten]), config))
+    asyncio.run(hypercorn.asyncio.serve(app, config))
+
+
+def on_granian(address: str) -> None:
+    import granian
+    import granian.constants
+
+    host, _, port = address.partition(":")
+    granian.Granian("restate_app:app", address=host, port=int(port), interface=granian.constants.Interfaces.ASGI).serve()
 
 
 if __name__ == "__main__":
-    main()
+    {"hypercorn": on_hypercorn, "granian": on_granian}[sys.argv[1]](sys.argv[2])

@@ -4,9 +4,9 @@ package sdktest
 
 import (
 	"crypto/rand"
-	"database/sql"
-	"errors"
+	"encoding/json"
 	"fmt"
+	"io"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"postrider/internal/test/mqtttest"
-	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -29,7 +28,7 @@ var restatePackage = "@restatedev/restate-server-linux-" + strings.Replace(runti
 type engine struct {
 	commands []*exec.Cmd // the first one writes to the disk
 
-	// run starts a workflow, and returns when one more has ended. Any goroutine may call it.
+	// run starts a workflow, and returns when one has ended. Any goroutine may call it.
 	run  func() error
 	stop func()
 }
@@ -40,53 +39,35 @@ type starter func(b *testing.B, prepare func(*exec.Cmd)) engine
 func (s stack) engine(workflow string, env ...string) starter {
 	return func(b *testing.B, prepare func(*exec.Cmd)) engine {
 		p := s.newProject(b, python)
-		n := p.newNode("serve", "--no-relay", "--app", p.program("bench"))
+		n := p.newNode("serve", "--no-relay", "--share-results", workflow, "--app", p.program("bench"))
 		n.prepare, n.env = prepare, env
 		n.start()
 
-		db := released.Open(b, n.db())
-		count, err := db.Prepare("SELECT done_runs FROM meta")
-		must(b, err)
-
-		client, ends := newClient(b), &endCounter{count: count}
-		run := func() error {
-			if err := n.startWorkflow(client, workflow, "10"); err != nil {
-				return err
-			}
-			return ends.next()
-		}
-		stop := func() {
-			db.Close()
-			n.wantResult(n.runs()[0].Run, "10")
-			n.stop(syscall.SIGTERM)
-		}
-		return engine{[]*exec.Cmd{n.cmd}, run, stop}
+		client := newClient(b)
+		run := func() error { return n.completeWorkflow(client, workflow) }
+		return engine{[]*exec.Cmd{n.cmd}, run, func() { n.stop(syscall.SIGTERM) }}
 	}
 }
 
-// endCounter sees the end of a workflow once it is synced. A run's own timestamp would leave out the last fsync.
-type endCounter struct {
-	count *sql.Stmt
-
-	mu             sync.Mutex
-	done, reported int
-}
-
-func (c *endCounter) next() error {
-	deadline := time.Now().Add(testkit.Timeout)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
-	for c.done == c.reported {
-		if now := <-time.After(time.Millisecond); now.After(deadline) {
-			return errors.New("no workflow ends")
-		}
-		if err := c.count.QueryRow().Scan(&c.done); err != nil {
-			return err
-		}
+// completeWorkflow starts a workflow of ten operations, and waits for its result.
+func (n *node) completeWorkflow(c *client, workflow string) error {
+	url := "http://" + n.addr + "/v1" + runPath(workflow, rand.Text())
+	if _, err := c.post(url+"/inputs?type=start", "10"); err != nil {
+		return err
 	}
-	c.reported++
-	return nil
+
+	response, err := c.Get(url + "/result?wait=1m")
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+
+	var outcome struct{ Result int }
+	text, err := io.ReadAll(response.Body)
+	if err == nil && (json.Unmarshal(text, &outcome) != nil || outcome.Result != 10) {
+		return fmt.Errorf("the workflow has the outcome %s, want the result 10", text)
+	}
+	return err
 }
 
 // peers is the directory in which DBOS and Restate are installed.
@@ -129,7 +110,12 @@ func (p peers) dbos(b *testing.B, prepare func(*exec.Cmd)) engine {
 	}, cmd)
 }
 
-func (p peers) restate(b *testing.B, prepare func(*exec.Cmd)) engine {
+// restate runs Restate with its app on a server, which is hypercorn or granian.
+func (p peers) restate(appServer string) starter {
+	return func(b *testing.B, prepare func(*exec.Cmd)) engine { return p.startRestate(b, appServer, prepare) }
+}
+
+func (p peers) startRestate(b *testing.B, appServer string, prepare func(*exec.Cmd)) engine {
 	ingress, admin, service := mqtttest.Port(b), mqtttest.Port(b), mqtttest.Port(b)
 	host, port, _ := strings.Cut(mqtttest.Port(b), ":")
 
@@ -142,7 +128,8 @@ func (p peers) restate(b *testing.B, prepare func(*exec.Cmd)) engine {
 
 	client := newClient(b)
 	run := func() (string, error) { return client.post("http://"+ingress+"/ten/"+rand.Text()+"/run", "") }
-	e := startPeer(b, run, server, peerCommand(b, p.path("bin/python"), peerFile("restate_app.py"), service))
+	app := peerCommand(b, p.path("bin/python"), "-B", peerFile("restate_app.py"), appServer, service)
+	e := startPeer(b, run, server, app)
 
 	testkit.Eventually(b, "Restate registers the app", func() bool {
 		_, err := client.post("http://"+admin+"/deployments", `{"uri":"http://`+service+`"}`)
@@ -172,7 +159,9 @@ func startPeer(b *testing.B, run func() (result string, err error), commands ...
 	}
 	e.stop = sync.OnceFunc(func() {
 		for _, cmd := range e.commands {
-			_ = cmd.Process.Kill() // fails if it has ended
+			for _, pid := range withDescendants(b, cmd.Process.Pid) { // Granian has a worker process
+				_ = syscall.Kill(pid, syscall.SIGKILL) // fails if it has ended
+			}
 			_ = cmd.Wait()
 		}
 		if b.Failed() {

@@ -12,30 +12,18 @@ import (
 
 // BenchmarkReportEngines compares a Python workflow of ten operations with the same on DBOS and Restate. The operations
 // are either ctx.call, which is performed at most once, or ctx.run, which a crash may repeat as it does on the peers.
+// docs/internals/benchmarks.md says where the time goes.
 //
 // It installs pinned versions of the peers, whose apps are in internal/test/peerbench. The engines take turns in each
-// round, and HTTP connections stay open. A round has 15 workflows in "fsyncs" and "fast", 3 in "slow", 192 in "rate"
-// and 128 in "grouped". The profiles below are those of the concurrent workflow.
-//
-// In "fast", a call makes three round trips: the step, the ping and the function. ctx.run makes one. The node takes 66%
-// of the CPU time, the step 23% and the tool process 11%. Within the node, SQL takes 33%, the commit 11% and Go's
-// scheduler 21%. Leaving out the ping would save 8%, but a dead process could then make a call uncertain.
-//
-// In "slow", Postrider has 11 commits and DBOS 12. In "grouped", a call has three writes, and ctx.run has one. The rate
-// depends on how many of the three share a transaction; see sqlite.Hold.
-//
-// In "rate", two cores are 85% busy. Within the node, SQL takes 44%, commits 10%, the exchanges with the tool process
-// 13%, those with the step 13%, and Go's scheduler and stack growth 13%. No statement takes more than 5%. The resident
-// process is busy for half of the time, because it gets one request at a time. Sending the next request ahead would
-// add 20% to the rate, but its stderr, timeouts and crashes would no longer belong to one step. Holding each
-// transaction for the whole MaxHold would add 9%, but would delay a lamp's message by that time.
+// round, and HTTP connections stay open.
 func BenchmarkReportEngines(b *testing.B) {
 	// At each start, Restate looks for a newer release on the internet, even with its telemetry off.
 	installed := peers(offline(b, installPeers))
-	postrider := currentStack().engine
-	starters := []starter{
-		postrider("calls", "CONCURRENT=1"), postrider("calls"), postrider("runs"), installed.dbos, installed.restate,
+	var starters []starter
+	for _, kind := range workflowKinds {
+		starters = append(starters, currentStack().engine(kind.workflow, "CONCURRENT="+kind.concurrent))
 	}
+	starters = append(starters, installed.dbos, installed.restate("hypercorn"), installed.restate("granian"))
 	onFastDisk := func(*exec.Cmd) {}
 
 	for _, c := range []struct {
@@ -48,6 +36,7 @@ func BenchmarkReportEngines(b *testing.B) {
 		{"slow", "ms", onSlowDisk, 5, 3, engine.latency},
 		{"fast", "ms", onFastDisk, 7, 15, engine.latency},
 		{"rate", "workflows/s", onFastDisk, 5, 6 * inFlight, engine.rate},
+		{"cpu", "CPU-ms", onFastDisk, 3, 6 * inFlight, engine.cpuPerWorkflow},
 		{"grouped", "workflows/s", onSlowDisk, 3, 4 * inFlight, engine.rate},
 	} {
 		b.Run(c.name, func(b *testing.B) {
@@ -70,18 +59,28 @@ func BenchmarkReportEngines(b *testing.B) {
 		for _, start := range starters {
 			e := start(b, onFastDisk)
 			e.rate(b, 10*inFlight)
-			results = append(results, []float64{e.memory(b)})
+			results = append(results, []float64{memoryMiB(b, "Pss", e.processes(b))})
 			e.stop()
 		}
 		reportPairs(b, "MiB", results)
 	})
 }
 
-// reportPairs reports each kind of workflow against each peer. The results are in the order of these names.
+// workflowKinds are workflows of the app bench. The function of runs is not async, so a concurrent one needs a thread.
+var workflowKinds = []struct{ name, workflow, concurrent string }{
+	{"concurrent", "calls", "1"},
+	{"call", "calls", ""},
+	{"async", "async_runs", "1"},
+	{"thread", "runs", "1"},
+	{"run", "runs", ""},
+}
+
+// reportPairs reports each kind of workflow against each peer. The results of the peers come last, in this order.
 func reportPairs(b *testing.B, unit string, results [][]float64) {
-	for i, kind := range []string{"concurrent", "call", "run"} {
-		for j, peer := range []string{"dbos", "restate"} {
-			b.Run(kind+"/"+peer, func(b *testing.B) { benchtest.Report(b, unit, results[i], results[3+j]) })
+	for i, kind := range workflowKinds {
+		for j, peer := range []string{"dbos", "restate", "granian"} {
+			against := results[len(workflowKinds)+j]
+			b.Run(kind.name+"/"+peer, func(b *testing.B) { benchtest.Report(b, unit, results[i], against) })
 		}
 	}
 }
@@ -114,9 +113,15 @@ func (e engine) rate(b *testing.B, workflows int) float64 {
 	return float64(workflows) / time.Since(begin).Seconds()
 }
 
-func (e engine) memory(b *testing.B) (mib float64) {
+func (e engine) cpuPerWorkflow(b *testing.B, workflows int) float64 {
+	before := cpuSeconds(b, e.processes(b))
+	e.rate(b, workflows)
+	return 1000 * (cpuSeconds(b, e.processes(b)) - before) / float64(workflows)
+}
+
+func (e engine) processes(b *testing.B) (pids []int) {
 	for _, cmd := range e.commands {
-		mib += memoryMiB(b, "Pss", withDescendants(b, cmd.Process.Pid))
+		pids = append(pids, withDescendants(b, cmd.Process.Pid)...)
 	}
-	return mib
+	return pids
 }

@@ -57,7 +57,19 @@ async def calls(ctx: Workflow, count: int) -> int:
     return n
 
 
-@app.workflow
+async def successor(n: int) -> int:  # as on Restate; a synchronous function would need a thread
+    return n + 1
+
+
+@app.workflow(**options)
+async def async_runs(ctx: Workflow, count: int) -> int:
+    n = 0
+    for _ in range(count):
+        n = await ctx.run(successor, n)
+    return n
+
+
+@app.workflow(**options)
 async def runs(ctx: Workflow, count: int) -> int:
     n = 0
     for _ in range(count):
