@@ -1,7 +1,9 @@
 """Polls holding registers over Modbus TCP, and publishes the readings."""
 
 import math
+import sys
 from datetime import timedelta
+from importlib.util import find_spec
 
 from house import app
 from postrider import Context, Failure, Result, on
@@ -16,12 +18,17 @@ SENTINELS: dict[str, list[float]] = {  # what devices send in place of a reading
     "float32": [-3.4028234663852886e38, 3.4028234663852886e38],
 }
 
-if SENSORS:
-    from pymodbus.client import ModbusTcpClient
+if SENSORS and not find_spec("pymodbus"):
+    sys.exit("the Modbus sensors need pymodbus; run: pip install -r requirements.txt")
 
 
 @app.tool(concurrency=1)  # many devices accept only one connection
 def read_sensor(sensor: Modbus) -> float | None:
+    try:
+        from pymodbus.client import ModbusTcpClient  # here, so that only the tools' process holds it in memory
+    except ImportError as error:
+        raise Failure(f"{sensor.name}: cannot import pymodbus: {error}") from None
+
     count = 2 if sensor.type.endswith("32") else 1
     with ModbusTcpClient(sensor.host, port=sensor.port, timeout=2, retries=0) as client:
         reply = client.read_holding_registers(sensor.address, count=count, device_id=sensor.device_id)

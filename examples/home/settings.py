@@ -1,16 +1,17 @@
 """Reads settings.toml, and gives each of its tables a run. To check the file, run: python3 settings.py"""
 
+import math
 import re
 import struct
 import sys
 import tomllib
 from collections.abc import Callable, Mapping
+from dataclasses import MISSING, dataclass, fields
 from datetime import time, timedelta
 from pathlib import Path
-from typing import Annotated, Any, Literal, Self, TypeVar
+from types import UnionType
+from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
 from zoneinfo import ZoneInfo
-
-from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, ValidationError, model_validator
 
 from postrider import App, on
 
@@ -46,6 +47,12 @@ def parse_duration(value: object) -> timedelta:
     return timedelta(days=days, hours=hours, minutes=minutes, seconds=seconds)
 
 
+def check_positive(duration: timedelta) -> timedelta:
+    if not duration:
+        raise ValueError("must be greater than 0")
+    return duration
+
+
 def parse_time(value: object) -> time:
     match = re.fullmatch(r"(\d\d?):(\d\d)(:00)?", str(value))
     if not match:
@@ -53,16 +60,44 @@ def parse_time(value: object) -> time:
     return time(int(match[1]), int(match[2]))
 
 
-Name = Annotated[str, AfterValidator(check_name)]
-Device = Annotated[Name, AfterValidator(device_topic)]  # a name in the file, and a topic in the recipes
-Actuator = Annotated[Name, AfterValidator(device_name)]  # a name in both
-Duration = Annotated[timedelta, Field(gt=timedelta(0)), BeforeValidator(parse_duration)]
+def parse_zone(value: object) -> ZoneInfo:
+    try:
+        return ZoneInfo(str(value))
+    except (KeyError, OSError, ValueError):
+        raise ValueError(f'{value!r} is not a time zone of this machine, such as "Europe/Berlin"') from None
 
 
-class Table(BaseModel, extra="forbid", strict=True, allow_inf_nan=False):
+def between(low: float, high: float) -> Callable[[float], float]:
+    def check(number: float) -> float:
+        if not low <= number <= high:
+            raise ValueError(f"{number} must be at least {low}" if number < low else f"{number} must be at most {high}")
+        return number
+
+    return check
+
+
+def made_of(characters: str) -> Callable[[str], str]:
+    def check(text: str) -> str:
+        if not re.fullmatch(f"[{characters}]+", text):
+            raise ValueError(f"{text!r} must consist of the characters {characters}")
+        return text
+
+    return check
+
+
+# The functions after a type check or convert its value, in their order.
+Name = Annotated[str, check_name]
+Device = Annotated[Name, device_topic]  # a name in the file, and a topic in the recipes
+Actuator = Annotated[Name, device_name]  # a name in both
+Duration = Annotated[timedelta, check_positive]
+
+
+@dataclass(kw_only=True)
+class Table:
     name: Name
 
 
+@dataclass(kw_only=True)
 class Motion(Table):
     sensor: Device
     button: Device | None = None
@@ -72,38 +107,45 @@ class Motion(Table):
     limit: Duration = timedelta(hours=1)
 
 
+@dataclass(kw_only=True)
 class Window(Table):
-    sensors: list[Device] = Field(min_length=1)
+    sensors: list[Device]
     valve: Actuator
     limit: Duration
 
+    def __post_init__(self) -> None:
+        if not self.sensors:
+            raise ValueError("sensors must not be empty")
 
+
+@dataclass(kw_only=True)
 class Washer(Table):
     plug: Device
     start_watts: float
-    idle_watts: float = Field(ge=0)
+    idle_watts: Annotated[float, between(0, math.inf)]
     quiet: Duration
 
-    @model_validator(mode="after")
-    def check_watts(self) -> Self:
+    def __post_init__(self) -> None:
         if self.start_watts < self.idle_watts:
             raise ValueError("start_watts must not be below idle_watts")
-        return self
 
 
+@dataclass(kw_only=True)
 class Sunset(Table):
     lamp: Actuator
-    latitude: float = Field(ge=-90, le=90)
-    longitude: float = Field(ge=-180, le=180)
+    latitude: Annotated[float, between(-90, 90)]
+    longitude: Annotated[float, between(-180, 180)]
     zone: ZoneInfo
-    off: Annotated[time, BeforeValidator(parse_time)]
+    off: time
 
 
+@dataclass(kw_only=True)
 class Watchdog(Table):
     device: Device
     silence: Duration
 
 
+@dataclass(kw_only=True)
 class Confirm(Table):
     switch: Actuator
     requests: Name
@@ -111,22 +153,22 @@ class Confirm(Table):
     limit: Duration = timedelta(hours=1)
 
 
+@dataclass(kw_only=True)
 class Modbus(Table):
-    id: str = Field(pattern=r"^[a-zA-Z0-9_-]+$")  # what Home Assistant allows in a discovery topic
+    id: Annotated[str, made_of("a-zA-Z0-9_-")]  # what Home Assistant allows in a discovery topic
     host: Name
-    port: int = Field(ge=1, le=65535)
-    device_id: int = Field(ge=0, le=255)
-    address: int = Field(ge=0, le=65535)
+    port: Annotated[int, between(1, 65535)]
+    device_id: Annotated[int, between(0, 255)]
+    address: Annotated[int, between(0, 65535)]
     type: Literal["int16", "uint16", "int32", "uint32", "float32"]
     scale: float
     sentinels: list[int | float] | None = None
     unit: str | None = None
-    device_class: str | None = Field(None, pattern=r"^[a-z0-9_]+$")
+    device_class: Annotated[str, made_of("a-z0-9_")] | None = None
     state_class: Literal["measurement", "total", "total_increasing"] | None = None
 
-    @model_validator(mode="after")
-    def check_sentinels(self) -> Self:
-        """Refuses a value that could never match, and rounds a float as the registers do."""
+    def __post_init__(self) -> None:
+        """Refuses a sentinel that could never match, and rounds a float as the registers do."""
         code = {"int16": ">h", "uint16": ">H", "int32": ">i", "uint32": ">I", "float32": ">f"}[self.type]
         values = self.sentinels or []
         for i, value in enumerate(values):
@@ -134,7 +176,6 @@ class Modbus(Table):
                 values[i] = struct.unpack(code, struct.pack(code, value))[0]
             except (struct.error, OverflowError):
                 raise ValueError(f"sentinels: {value} is out of range for {self.type}") from None
-        return self
 
     @property
     def topic(self) -> str:
@@ -146,6 +187,55 @@ EXCLUSIVE = {"lamp", "valve", "switch", "id"}  # two tables with the same value 
 
 T = TypeVar("T", bound=Table)
 F = TypeVar("F", bound=Callable[..., Any])
+
+PARSERS: dict[type, Callable[[object], Any]] = {timedelta: parse_duration, time: parse_time, ZoneInfo: parse_zone}
+TYPE_NAMES = {str: "text in quotes", int: "an integer", float: "a finite number", bool: "true or false", list: "a list"}
+
+
+def convert(hint: Any, value: Any) -> Any:
+    """Returns a value of the file as the annotated type, or raises ValueError."""
+    origin, arguments = get_origin(hint), get_args(hint)
+    if origin is Annotated:
+        value = convert(arguments[0], value)
+        for function in arguments[1:]:
+            value = function(value)
+        return value
+
+    if origin in (Union, UnionType):  # TOML has no None
+        members = [member for member in arguments if member is not type(None)]
+        return convert(type(value) if type(value) in members else members[-1], value)
+
+    if origin is Literal:
+        if value not in arguments:
+            raise ValueError(f"{value!r} is not one of {', '.join(map(str, arguments))}")
+        return value
+
+    if hint in PARSERS:
+        return PARSERS[hint](value)
+    if hint is float and type(value) in (int, float) and abs(value) <= sys.float_info.max:  # not NaN either
+        return float(value)
+    if hint is float or type(value) is not (origin or hint):
+        raise ValueError(f"{value!r} is not {TYPE_NAMES[origin or hint]}")
+    return [convert(arguments[0], item) for item in value] if origin is list else value
+
+
+def read_table(kind: type[T], run: str, keys: Mapping[str, Any]) -> T:
+    """Exits with all the mistakes of a table, if it has any."""
+    hints = get_type_hints(kind, include_extras=True)
+    problems = [f"{run}.{f.name}: is missing" for f in fields(kind) if f.name not in keys and f.default is MISSING]
+
+    values = {}
+    for key, value in keys.items():
+        try:
+            if key not in hints:
+                raise ValueError(f"is not one of {', '.join(hints)}")
+            values[key] = convert(hints[key], value)
+        except ValueError as error:
+            problems.append(f"{run}.{key}: {error}")
+
+    if problems:
+        sys.exit(f"{FILE}: {'; '.join(problems)}")
+    return kind(**values)
 
 
 def read() -> dict[str, Table]:
@@ -167,11 +257,8 @@ def read() -> dict[str, Table]:
         for name, keys in group.items():
             run = f"{recipe}.{name}"
             try:
-                tables[run] = RECIPES[recipe].model_validate({"name": check_name(name), **keys})
-            except ValidationError as error:
-                problems = (f"{'.'.join(map(str, (run, *e['loc'])))}: {e['msg']}" for e in error.errors())
-                sys.exit(f"{FILE}: {'; '.join(problems)}")
-            except (OSError, ValueError) as error:
+                tables[run] = read_table(RECIPES[recipe], run, {"name": check_name(name), **keys})
+            except ValueError as error:
                 sys.exit(f"{FILE}: {run}: {error}")
 
     check_exclusive(tables)
@@ -181,7 +268,7 @@ def read() -> dict[str, Table]:
 def check_exclusive(tables: Mapping[str, Table]) -> None:
     owners: dict[tuple[bool, str], str] = {}  # an ID may equal a device's name
     for run, table in tables.items():
-        for key, value in table:
+        for key, value in vars(table).items():
             if key in EXCLUSIVE and (owner := owners.setdefault((key == "id", value), run)) != run:
                 sys.exit(f"{FILE}: {run}.{key}: {owner} already uses {value}")
 

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 import settings
-from postrider import App, Sim
+from postrider import App, Failure, Sim
 
 MOTION, BUTTON, LAMP = "zigbee2mqtt/Hall/Motion", "zigbee2mqtt/Hall/Button", "zigbee2mqtt/Hall/Lamp"
 LEFT, RIGHT, VALVE = "zigbee2mqtt/Left Window", "zigbee2mqtt/Right Window", "zigbee2mqtt/Living Room Radiator"
@@ -697,6 +697,18 @@ class TestModbus:
         with self.meter(port):
             assert sent(start("modbus"), READINGS) == readings
 
+    def test_missing_library_stops_the_start(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setitem(sys.modules, "pymodbus", None)
+        with pytest.raises(SystemExit, match="need pymodbus"):
+            recipe("modbus")
+
+    def test_broken_library_is_a_plain_failure(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setitem(sys.modules, "pymodbus.client", None)
+        recipe("modbus")
+        modbus = sys.modules["modbus"]
+        with pytest.raises(Failure, match="cannot import pymodbus"):
+            modbus.read_sensor(modbus.SENSORS["modbus.Grid power"])
+
     def test_poll_outlasts_a_dead_and_a_hanging_server(self, port: int) -> None:
         sim = start("modbus")
         with self.meter(port) as server:
@@ -711,7 +723,7 @@ class TestModbus:
 
 class TestHome:
     def test_recipes_without_settings_are_off(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        for library in ("astral", "pymodbus.client"):
+        for library in ("astral", "pymodbus"):
             monkeypatch.setitem(sys.modules, library, None)
         settings.FILE.write_text("")
         sim = start("home")
@@ -797,7 +809,7 @@ class TestSettings:
     @pytest.mark.parametrize(
         ("old", "new", "error"),
         [
-            ("lamp =", "lmap =", "motion.Hall.lamp: Field required; motion.Hall.lmap: Extra"),
+            ("lamp =", "lmap =", "motion.Hall.lamp: is missing; motion.Hall.lmap: is not one of name, sensor, "),
             ("[motion.", "[moton.", "'moton' is not one of motion, "),
             ("[motion.Hall]", "[motion]", "write each table of motion as"),
             ("[motion.Hall]", '[motion."{1}"]', "must not contain"),
@@ -814,6 +826,18 @@ class TestSettings:
             ('"grid_power"', '"grid power"', "Grid power.id"),
             ("scale =", "sentinels = [0x80000000]\nscale =", "sentinels: 2147483648 is out of range"),
             ('"power"', '"Power"', "Grid power.device_class"),
+            ('"grid_power"', r'"grid_power\n"', "Grid power.id: .* must consist of"),
+            ("port = 5020", 'port = "5020"', "Grid power.port: '5020' is not an integer"),
+            ("port = 5020", "port = 0", "Grid power.port: 0 must be at least 1"),
+            ("device_id = 1", "device_id = true", "Grid power.device_id: True is not an integer"),
+            ("scale = 0.1", "scale = nan", "Grid power.scale: nan is not a finite number"),
+            ("scale =", "sentinels = [true]\nscale =", "Grid power.sentinels: True is not a finite number"),
+            ('"int32"', '"int64"', "Grid power.type: 'int64' is not one of int16, "),
+            ("52.52", "90.5", "sunset.Porch.latitude: 90.5 must be at most 90"),
+            ('"Hall/Button"', "5", "motion.Hall.button: 5 is not text"),
+            ('["Left Window", "Right Window"]', '"Left Window"', "Living Room.sensors: 'Left Window' is not a list"),
+            ('["Left Window", "Right Window"]', "[]", "Living Room: sensors must not be empty"),
+            ("Right Window", "Right/#", "Living Room.sensors: 'Right/#' must not contain"),
         ],
     )
     def test_mistake_is_named(self, old: str, new: str, error: str) -> None:
