@@ -5,19 +5,14 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
-	hostapp "postrider/internal/host/app"
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/ops"
 	"postrider/node"
@@ -99,7 +94,6 @@ without a restart. Only dev opens the API and the console without a token, and o
 
 // serve runs a node until ctx is canceled.
 func (a *app) serve(ctx context.Context, s config.Settings) (err error) {
-	defer holdHeapBallast()()
 	a.warnAboutUnreadableScripts(slices.Concat(s.AgentSpecs, s.ToolOptions.Specs))
 
 	// The tools' directory is beside the database, because the temporary directory may be in memory, and may not outlast
@@ -163,35 +157,4 @@ func (a *app) watchWAL(ctx context.Context, store *node.Store) (stop func()) {
 		}
 	})
 	return func() { cancel(); watching.Wait() }
-}
-
-// heapBallast is the size of an allocation that only makes the garbage collector run less often. A node's live heap is a few
-// megabytes, so a busy node would otherwise collect dozens of times a second, for a sixth of its CPU time. A higher GOGC would
-// also multiply the memory that large states need. The ballast is never written, so it is not resident itself.
-const heapBallast = 10 << 20
-
-// holdHeapBallast keeps the ballast until release is called, unless the user has configured the garbage collector.
-func holdHeapBallast() (release func()) {
-	if isGCConfigured() {
-		return func() {}
-	}
-	ballast := make([]byte, heapBallast)
-	return func() { runtime.KeepAlive(ballast) }
-}
-
-func isGCConfigured() bool { return os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" }
-
-// checkGCPercent offsets the ballast while a built-in app replays its unfinished runs at the start. That makes much
-// garbage, which would otherwise double the memory of a node that only waits.
-const checkGCPercent = 15
-
-// collectDuringCheck applies checkGCPercent until the runs are checked, or stop is called.
-func collectDuringCheck(ctx context.Context, apps *hostapp.Set) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var waiting sync.WaitGroup
-	waiting.Go(func() {
-		defer debug.SetGCPercent(debug.SetGCPercent(checkGCPercent))
-		apps.AwaitCheck(ctx, time.Minute)
-	})
-	return func() { cancel(); waiting.Wait() }
 }

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Holder describes who has an admin token. The zero value has full access and no name.
@@ -25,8 +26,11 @@ const fullAccess, readOnlyAccess = "full", "read-only"
 // ErrTokenLine marks the errors that name a line of an admin token file.
 var ErrTokenLine = errors.New("line")
 
+// maxHolderName is in characters. As a repeat count in holderName, it would cost every process over a megabyte.
+const maxHolderName = 64
+
 var (
-	holderName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN._@+-]{0,63}$`)
+	holderName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN._@+-]*$`)
 	lineBreak  = regexp.MustCompile(`\r\n?|\n`)
 )
 
@@ -99,7 +103,7 @@ func parseTokenLine(words []string, first bool, input *Token) (*tokenEntry, erro
 		return nil, errors.New("the second word must be a name, not an access")
 	case len(name) >= max(len(token), minToken) && !strings.Contains(name, "@"): // the audit log would show the token
 		return nil, errors.New("the token must follow the name, and be longer than it")
-	case name != "" && !holderName.MatchString(name):
+	case name != "" && (!holderName.MatchString(name) || utf8.RuneCountInString(name) > maxHolderName):
 		return nil, errors.New("the name must start with a letter or digit, and have at most 64 letters, digits or . _ @ + -")
 	}
 

@@ -38,6 +38,7 @@ func TestAdminTokenLines(t *testing.T) {
 	t.Parallel()
 	alice := tokenEntry{Holder{Name: "alice"}, hashToken(aliceSecret)}
 	bob := tokenEntry{Holder{Name: "bob", ReadOnly: true}, hashToken(bobSecret)}
+	longestName := strings.Repeat("ë", maxHolderName-1) + "@"
 	for _, c := range []struct {
 		text string
 		want []tokenEntry
@@ -64,6 +65,8 @@ func TestAdminTokenLines(t *testing.T) {
 		{"####################\n" + aliceLine, []tokenEntry{alice}, "line 1: put a space after #"},
 		{"full " + bobSecret + " bob.smith@example.com", nil, "line 1: the token must follow the name"},
 		{"full b\x1bob " + bobSecret, nil, "line 1: the name must"},
+		{"full " + longestName + " " + aliceSecret, []tokenEntry{{Holder{Name: longestName}, alice.token}}, ""},
+		{"full " + longestName + "x " + aliceSecret, nil, "line 1: the name must"},
 		{"full bob short", nil, "line 1: token must be 16 to"},
 		{aliceLine + "full bob " + inputSecret, []tokenEntry{alice}, "line 2: " + ErrSameToken.Error()},
 		{bobLine + aliceLine + "full Bob " + adminSecret, []tokenEntry{alice}, "line 3: has the same name as line 1"},

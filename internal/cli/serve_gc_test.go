@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"postrider/internal/test/testkit"
+)
+
+func TestHeapHeadroomFollowsTheLoad(t *testing.T) {
+	const mib = 1 << 20
+	var tuner gcTuner
+	var allocated uint64
+	now := time.Now()
+
+	for _, phase := range []struct {
+		name        string
+		collections int
+		interval    time.Duration
+		bytes, live uint64
+		percent     int
+	}{
+		{"start", 1, 0, 6 * mib, 3 * mib, 50},
+		{"light traffic", 10, 4 * time.Second, 2 * mib, 3 * mib, 50},
+		{"burst", 10, 20 * time.Millisecond, 2 * mib, 3 * mib, 350},
+		{"large states", 3, time.Second, 500 * mib, 500 * mib, 102},
+		{"large states at rest", 2, 2 * time.Minute, mib, 500 * mib, 100},
+		{"load", 100, 100 * time.Millisecond, 10 * mib, 3 * mib, 350},
+		{"idle again", 2, 2 * time.Minute, mib, 3 * mib, 50},
+	} {
+		var percent int
+		for range phase.collections {
+			now, allocated = now.Add(phase.interval), allocated+phase.bytes
+			percent = tuner.next(now, allocated, phase.live)
+		}
+		if percent != phase.percent {
+			t.Errorf("%s: the percentage is %d, want %d", phase.name, percent, phase.percent)
+		}
+	}
+}
+
+// The collector belongs to the process, so this test cannot be parallel.
+func TestTuningTheGarbageCollector(t *testing.T) {
+	percent := func() uint64 { return readMetric("/gc/gogc:percent") }
+	t.Setenv("GOGC", "")
+	t.Setenv("GOMEMLIMIT", "")
+	defer debug.SetGCPercent(debug.SetGCPercent(defaultGCPercent))
+	node := &appNode{app: &app{}}
+
+	t.Run("load raises the percentage", func(t *testing.T) {
+		stop := node.tuneGC(t.Context())
+		testkit.Eventually(t, "the percentage rises", func() bool {
+			runtime.KeepAlive(make([]byte, 2*busyHeadroom))
+			runtime.GC()
+			return percent() > defaultGCPercent
+		})
+
+		stop()
+		if percent() != defaultGCPercent {
+			t.Errorf("the percentage is %d after the stop", percent())
+		}
+	})
+
+	t.Run("a program's own percentage stays", func(t *testing.T) {
+		defer debug.SetGCPercent(debug.SetGCPercent(77))
+		node.tuneGC(t.Context())()
+		if percent() != 77 {
+			t.Errorf("the percentage is %d, want 77", percent())
+		}
+	})
+}
