@@ -39,8 +39,8 @@ def test_the_guide(tmp_path, monkeypatch):
     assert asyncio.run(sys.modules["web"].order("18", 0)).status_code == 422
 
 
-def test_an_app_does_not_import_the_client():
-    code = "import sys, postrider; assert not {'postrider._client', 'http.client'} & set(sys.modules)"
+def test_an_app_imports_neither_the_client_nor_openssl():
+    code = "import sys, postrider; assert not {'postrider._client', 'http.client', 'hashlib'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], cwd=ROOT / "sdk/python", check=True)
 
 

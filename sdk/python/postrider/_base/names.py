@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import hashlib
 import re
 
 from . import json as _json
@@ -35,5 +34,5 @@ def run_name(text: str) -> str:
             readable += "-"
 
     readable = readable.lstrip("-")[: 63 - HASH_LENGTH].rstrip("-")
-    digest = base64.b32encode(hashlib.sha256(_json.utf8(text)).digest()).decode().lower()
+    digest = base64.b32encode(bytes.fromhex(_json.sha256(_json.utf8(text)))).decode().lower()
     return f"{readable or 'run'}-{digest[:HASH_LENGTH]}"
