@@ -28,7 +28,8 @@ func (s *Settings) agentSettings() []setting {
 			help: "send a header to the http agents that match NAME, as `NAME=HEADER:VALUE`; " +
 				"VALUE may contain ${VAR} and ${file:PATH}"},
 		{name: "agent-procs", in: nodes, env: true, value: &s.Exec.Procs,
-			help: "run at most `N` processes per app or exec agent, and N requests at once per http agent " +
+			help: "run at most `N` processes per app or exec agent, and N requests at once per http agent; " +
+				"N slow steps then delay all others " +
 				"(default: one process per CPU core, or up to 16 while they wait; requests up to --workers)"},
 		{name: "schedule", in: nodes, env: true, value: new([]string), parse: s.parseSchedule,
 			help: "send an input at fixed times, as `SPEC=AGENT/RUN`; SPEC is a cron expression, " +

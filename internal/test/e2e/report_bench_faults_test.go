@@ -15,6 +15,7 @@ import (
 	"postrider/internal/cli/bench"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/benchtest"
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/mqtttest"
 	"postrider/outbox"
 )
@@ -107,7 +108,7 @@ func BenchmarkReportProgram(b *testing.B) {
 }
 
 func reportIdleMemory(b *testing.B, db, broker string, flags ...string) {
-	p := startProgram(b, binary(b), db, broker, flags...)
+	p := startProgram(b, bintest.Uncached(b, binary(b)), db, broker, flags...)
 	defer stopProgram(b, p)
 
 	<-time.After(10 * time.Second)
@@ -126,7 +127,7 @@ func reportDrainingMemory(b *testing.B, db, broker string, inputs int, flags ...
 	benchtest.Must(b, store.Get(b.Context(), "SELECT count(*) + ? FROM outbox", []any{inputs}, &records)) // an input adds one
 	benchtest.Must(b, n.Feed(b.Context(), 1, inputs))
 
-	p := startProgram(b, binary(b), db, broker, flags...)
+	p := startProgram(b, bintest.Uncached(b, binary(b)), db, broker, flags...)
 	defer stopProgram(b, p)
 
 	for shipped, deadline := int64(0), time.Now().Add(10*time.Minute); shipped < records; time.Sleep(200 * time.Millisecond) {
