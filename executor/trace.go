@@ -31,24 +31,27 @@ func (e *Executor) settleTrace(ctx context.Context, c *claim) {
 	// A workflow is one piece of work, so an input without a trace continues that of the start. The latest trace would be
 	// wrong, because it may be that of another order which the workflow has received.
 	settled := c.cause.traceSettled || c.input != nil && c.input.Source == inbox.SourceCall
-	if !settled && record.Traceparent(c.cause.trace) == "" && e.IsWorkflow(c.agent) {
-		trace, err := e.traceOfStart(context.WithoutCancel(ctx), c)
-		if err != nil {
-			e.stepLog(c).Warn("cannot read the trace of a workflow's start; the step has none", "err", err)
-		}
-		if record.Traceparent(trace) != "" {
-			c.cause.trace = trace
-		}
+	if !settled && !c.untracedStart && record.Traceparent(c.cause.trace) == "" && e.IsWorkflow(c.agent) {
+		e.continueStartTrace(ctx, c)
 	}
 	c.cause.traceSettled = true
 }
 
-// traceOfStart returns the trace of the input that has started a workflow. It returns "" after ctx.restart, whose start has
-// no input, and after retention has deleted the step. Even in an early step, the run's previous steps are committed.
-func (e *Executor) traceOfStart(ctx context.Context, c *claim) (string, error) {
+// continueStartTrace gives a claim the trace of the input that has started its workflow, or notes that there is none.
+// There is none after ctx.restart, whose start has no input, and after retention has deleted the step. Even in an early
+// step, the run's previous steps are committed.
+func (e *Executor) continueStartTrace(ctx context.Context, c *claim) {
 	start, started := journal.StartOf(c.state)
 	if !started {
-		return "", nil
+		return
 	}
-	return history.TraceOfStep(ctx, e.store, c.head.Branch, start.Step)
+
+	switch trace, err := history.TraceOfStep(context.WithoutCancel(ctx), e.store, c.head.Branch, start.Step); {
+	case err != nil:
+		e.stepLog(c).Warn("cannot read the trace of a workflow's start; the step has none", "err", err)
+	case record.Traceparent(trace) == "":
+		c.untracedStart = true
+	default:
+		c.cause.trace = trace
+	}
 }
