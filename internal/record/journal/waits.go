@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
+	"postrider/internal/rawjson"
 	"postrider/internal/record"
 )
 
@@ -20,37 +22,74 @@ type Waits struct {
 
 // ReadWaits reads only the start of a state, so its cost does not grow with the journal. The SDKs write pending_failure
 // before waiting. It returns the zero value for any other state.
+//
+// The writer calls it twice for each step of a workflow, so it avoids a json.Decoder.
 func ReadWaits(state []byte) (w Waits) {
 	if !bytes.HasPrefix(state, []byte(`{"`+key+`"`)) {
 		return w
 	}
 
-	d := json.NewDecoder(bytes.NewReader(state))
-	for _, err := d.Token(); err == nil; {
-		switch name, _ := d.Token(); name {
+	for i, more := 1, true; more; {
+		name, start, err := memberAt(state, i)
+		if err != nil {
+			return w
+		}
+
+		switch string(name) {
 		case key, "progress", "usage":
-			err = d.Decode(new(json.RawMessage))
 		case "pending_failure":
-			err = d.Decode(&w.PendingFailure)
+			w.PendingFailure, _, _ = textAt(state, start)
 		case "waiting":
-			w.Waiting = firstStrings(d, maxWaits)
+			w.Waiting = firstStrings(state, start, maxWaits)
 			return w
 		default:
 			return w
 		}
+
+		end, err := rawjson.SkipValue(state, start)
+		if err != nil {
+			return w
+		}
+		i, more, _ = rawjson.NextMember(state, end) // more is false after an error
 	}
 	return w
 }
 
-// firstStrings reads the start of an array.
-func firstStrings(d *json.Decoder, limit int) (list []string) {
-	if open, _ := d.Token(); open != json.Delim('[') {
-		return nil
+// memberAt returns the name of the member at b[i], and the index after its colon.
+func memberAt(b []byte, i int) (name []byte, start int, err error) {
+	if name, start, err = rawjson.StringAt(b, i); err == nil {
+		start, err = rawjson.SkipColon(b, start)
 	}
-	for item := ""; len(list) < limit && d.More() && d.Decode(&item) == nil; {
-		list = append(list, item)
+	return name, start, err
+}
+
+// firstStrings reads the start of the array at b[i].
+func firstStrings(b []byte, i, limit int) (list []string) {
+	for separator := byte('['); len(list) < limit; separator = ',' {
+		if i = rawjson.SkipSpace(b, i); i == len(b) || b[i] != separator {
+			break
+		}
+		item, end, ok := textAt(b, i+1)
+		if !ok {
+			break
+		}
+		list, i = append(list, item), end
 	}
 	return list
+}
+
+// textAt reads the string at b[i], which white space may precede. It repairs invalid text as encoding/json does.
+func textAt(b []byte, i int) (text string, end int, ok bool) {
+	i = rawjson.SkipSpace(b, i)
+	plain, end, err := rawjson.StringAt(b, i)
+	if err == nil && utf8.Valid(plain) {
+		return string(plain), end, true
+	}
+
+	var repaired string
+	end, err = rawjson.SkipValue(b, i)
+	ok = err == nil && b[i] == '"' && json.Unmarshal(b[i:end], &repaired) == nil
+	return repaired, end, ok
 }
 
 // OnlyActions reports whether the workflow waits only for calls and functions, which need no input to end.
