@@ -14,7 +14,7 @@ function increment(name, n) {
 
 const block = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
 
-const act = app.tool("act", increment);
+const act = app.tool("act", (/** @type {string} */ name, /** @type {number} */ n) => increment(name, n));
 
 app.workflow("counts", options, async (ctx, /** @type {number} */ limit) => {
   let n = 0;
