@@ -89,6 +89,7 @@ type Store struct {
 	wal      walSizeCache
 	priority writePriority
 	changes  changes
+	signals  signals
 	disk     func(dir string) (left, size float64, err error)
 
 	beforeRead func(query string) error // may be nil

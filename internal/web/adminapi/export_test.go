@@ -35,3 +35,6 @@ func (a *API) Waiting() int {
 	defer a.watcher.mu.Unlock()
 	return len(a.watcher.waiting)
 }
+
+// StopScans keeps the waiting requests from running their queries. Call it before the first request.
+func (a *API) StopScans() { a.watcher.turn <- struct{}{} }

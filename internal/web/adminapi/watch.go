@@ -16,6 +16,8 @@ import (
 // All requests that wait for results share two queries, which run only after a commit. A scan of the new steps finds the
 // runs that have ended, and costs the same for any number of requests. A sweep over the awaited runs finds all other
 // changes, and is spaced by its own duration. One of the requests runs both, so no goroutine outlives them.
+//
+// A step that ends a run also signals the requests that already wait for it, so that they need not wait for a scan.
 
 const (
 	minScanPause = 2 * time.Millisecond
@@ -45,11 +47,13 @@ func newWatcher() *watcher {
 
 // AwaitChange returns when ctx ends, or when the family may differ from what was read.
 func (a *API) AwaitChange(ctx context.Context, f query.Family) {
-	// Without a pause, the end of each child would cause a read of all others.
-	retry.Sleep(ctx, min(time.Duration(len(f.Runs)-1)*minScanPause, maxSweepPause))
-
-	ctx, wake := context.WithCancel(ctx)
+	unchanged, wake := context.WithCancel(ctx)
 	defer wake()
+	stop := sqlite.Listen(a.store, f.Runs[0].Row, wake)
+	defer stop()
+
+	// Without a pause, the end of each child would cause a read of all others.
+	retry.Sleep(unchanged, min(time.Duration(len(f.Runs)-1)*minScanPause, maxSweepPause))
 
 	w := a.watcher
 	w.mu.Lock()
@@ -67,17 +71,18 @@ func (a *API) AwaitChange(ctx context.Context, f query.Family) {
 	}
 
 	select {
-	case <-ctx.Done():
+	case <-unchanged.Done():
 	case w.turn <- struct{}{}:
 		defer func() { <-w.turn }()
-		a.watch(ctx)
+		a.watch(ctx, unchanged)
 	}
 }
 
-// watch runs the queries for all requests, until ctx ends.
-func (a *API) watch(ctx context.Context) {
+// watch runs the queries for all requests, until unchanged ends. That interrupts no query, because the driver would
+// then close the connection.
+func (a *API) watch(ctx, unchanged context.Context) {
 	w, pause := a.watcher, minScanPause
-	for retry.Sleep(ctx, time.Until(w.nextScan)) {
+	for unchanged.Err() == nil && retry.Sleep(unchanged, time.Until(w.nextScan)) {
 		committed, sweep := sqlite.NextCommit(a.store), !time.Now().Before(w.nextSweep)
 		w.mu.Lock()
 		waiting := maps.Clone(w.waiting)
@@ -98,7 +103,7 @@ func (a *API) watch(ctx context.Context) {
 			due = time.After(max(time.Until(w.nextSweep), minSweepPause))
 		}
 		select {
-		case <-ctx.Done():
+		case <-unchanged.Done():
 		case <-committed:
 		case <-w.joined:
 			pause = minScanPause
