@@ -20,8 +20,8 @@ import (
 // A step that ends a run also signals the requests that already wait for it, so that they need not wait for a scan.
 
 const (
-	minScanPause = 2 * time.Millisecond
-	maxScanPause = 10 * time.Millisecond // while no request joins, the pause grows to this
+	scanPause  = 10 * time.Millisecond
+	childPause = 2 * time.Millisecond // for each child of an awaited run
 
 	minSweepPause    = 25 * time.Millisecond
 	maxSweepPause    = time.Second
@@ -53,7 +53,7 @@ func (a *API) AwaitChange(ctx context.Context, f query.Family) {
 	defer stop()
 
 	// Without a pause, the end of each child would cause a read of all others.
-	retry.Sleep(unchanged, min(time.Duration(len(f.Runs)-1)*minScanPause, maxSweepPause))
+	retry.Sleep(unchanged, min(time.Duration(len(f.Runs)-1)*childPause, maxSweepPause))
 
 	w := a.watcher
 	w.mu.Lock()
@@ -81,7 +81,7 @@ func (a *API) AwaitChange(ctx context.Context, f query.Family) {
 // watch runs the queries for all requests, until unchanged ends. That interrupts no query, because the driver would
 // then close the connection.
 func (a *API) watch(ctx, unchanged context.Context) {
-	w, pause := a.watcher, minScanPause
+	w := a.watcher
 	for unchanged.Err() == nil && retry.Sleep(unchanged, time.Until(w.nextScan)) {
 		committed, sweep := sqlite.NextCommit(a.store), !time.Now().Before(w.nextSweep)
 		w.mu.Lock()
@@ -96,7 +96,7 @@ func (a *API) watch(ctx, unchanged context.Context) {
 			}
 			return a.scan(ctx, waiting)
 		})
-		w.nextScan, pause = time.Now().Add(pause), min(pause+pause/8, maxScanPause)
+		w.nextScan = time.Now().Add(scanPause)
 
 		var due <-chan time.Time
 		if !sweep || p != nil {
@@ -106,7 +106,6 @@ func (a *API) watch(ctx, unchanged context.Context) {
 		case <-unchanged.Done():
 		case <-committed:
 		case <-w.joined:
-			pause = minScanPause
 		case <-due:
 		}
 	}
