@@ -34,8 +34,8 @@ func BenchmarkReportEngines(b *testing.B) {
 	}{
 		{"fsyncs", "fsyncs/call", onSlowDisk, 1, 15, engine.fsyncsPerCall},
 		{"slow", "ms", onSlowDisk, 5, 3, engine.latency},
-		{"fast", "ms", onFastDisk, 7, 15, engine.latency},
-		{"rate", "workflows/s", onFastDisk, 5, 6 * inFlight, engine.rate},
+		{"fast", "ms", onFastDisk, 21, 15, engine.latency},
+		{"rate", "workflows/s", onFastDisk, 11, 6 * inFlight, engine.rate},
 		{"cpu", "CPU-ms", onFastDisk, 3, 6 * inFlight, engine.cpuPerWorkflow},
 		{"grouped", "workflows/s", onSlowDisk, 3, 4 * inFlight, engine.rate},
 	} {
@@ -75,12 +75,12 @@ var workflowKinds = []struct{ name, workflow, concurrent string }{
 	{"run", "runs", ""},
 }
 
-// reportPairs reports each kind of workflow against each peer. The results of the peers come last, in this order.
+// reportPairs reports each kind of workflow against the last kind and each peer. The results are in that order.
 func reportPairs(b *testing.B, unit string, results [][]float64) {
+	baselines := results[len(workflowKinds)-1:]
 	for i, kind := range workflowKinds {
-		for j, peer := range []string{"dbos", "restate", "granian"} {
-			against := results[len(workflowKinds)+j]
-			b.Run(kind.name+"/"+peer, func(b *testing.B) { benchtest.Report(b, unit, results[i], against) })
+		for j, baseline := range []string{"run", "dbos", "restate", "granian"} {
+			b.Run(kind.name+"/"+baseline, func(b *testing.B) { benchtest.Report(b, unit, results[i], baselines[j]) })
 		}
 	}
 }

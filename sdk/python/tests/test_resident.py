@@ -362,12 +362,12 @@ def test_a_batched_step_sends_its_output_and_reply_before_the_next_begins(start_
         process.notices.clear()
 
 
-def test_quick_functions_end_during_a_batch(start_with_features):
-    process = start_with_features("from postrider._host import reader; reader.LEASE_SECONDS = 3600")
-    states = {f"r{i}": process.begin("answer", f"r{i}") for i in range(8)}
+def test_a_quick_function_ends_between_the_slices_of_a_slow_batch(start_with_features):
+    process = start_with_features(f"{ENDLESS_LEASE}; reader._SLICE_SECONDS = -1")
+    state = process.begin("answer")
     hangs = process.request(None, {**START, "data": True}, "hangs", 1, agent="speaks", batched=True)
-    process.write(*(process.request(state, run=run, batched=True) for run, state in states.items()), hangs)
-    assert process.read("revision")["wake"] == "t/r0"
+    process.write(process.request(state, batched=True), hangs)
+    assert process.read("revision")["wake"] == "t/r"
 
 
 def test_the_log_names_a_step_that_blocks_within_a_batch(start_with_features):

@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Iterator
 from types import FrameType
@@ -18,6 +19,10 @@ from .._base.json import Object
 # The main thread takes the pipe back after this time. A function could block the loop, and so hold up other agents' steps.
 LEASE_SECONDS = 0.05
 
+# After a batch, or a slice of a slow one, the reader pauses. Quick functions then end while the node still waits for them.
+_SLICE_SECONDS = 0.01
+_PAUSE_ITERATIONS = 5  # of the loop, from the start of a function that does not wait until its wake is written
+
 
 class LoopReader:
     """Reads for one lease. messages yields None before each read of the pipe."""
@@ -29,11 +34,11 @@ class LoopReader:
         accepts: Callable[[Object], bool],
         handle: Callable[[Object], bool],
     ) -> None:
-        """handle reports whether the loop should run its other callbacks before the next message."""
+        """handle reports whether functions are in flight."""
         self._messages, self._pipe, self._accepts, self._handle = messages, pipe, accepts, handle
         self._reading = threading.Lock()
         self._ended = threading.Event()
-        self._resumes = False  # a call of _read is scheduled, and will need no data from the pipe
+        self._paused = False
         self._refused: Object | None = None
         self._error: BaseException | None = None
 
@@ -56,29 +61,42 @@ class LoopReader:
 
     def _begin(self) -> tuple[asyncio.AbstractEventLoop, int]:
         loop = asyncio.get_running_loop()
-        loop.add_reader(self._pipe, lambda: self._resumes or self._read())
+        loop.add_reader(self._pipe, lambda: self._paused or self._read())
         self._read()
         return loop, threading.get_ident()
 
     def _read(self) -> None:
+        """Handles the messages of one read, or the rest of them."""
         with self._reading:
-            self._resumes = False
+            deadline, has_functions = time.monotonic() + _SLICE_SECONDS, False
             try:
-                while not (self._resumes or self._ended.is_set()) and (message := next(self._messages)) is not None:
-                    self._take(message)
+                while not self._ended.is_set() and (message := next(self._messages)) is not None:
+                    has_functions = self._take(message)
+                    if has_functions and time.monotonic() > deadline:
+                        return self._pause(_PAUSE_ITERATIONS, then_read=True)
             except StopIteration:
                 self._ended.set()
             except BaseException as error:  # the loop would only log it
                 self._error = error
                 self._ended.set()
 
-    def _take(self, message: Object) -> None:
-        if not self._accepts(message):
-            self._refused = message
-            self._ended.set()
-        elif self._handle(message):
-            self._resumes = True
-            asyncio.get_running_loop().call_soon(self._read)
+        if has_functions:
+            self._pause(_PAUSE_ITERATIONS, then_read=False)
+
+    def _take(self, message: Object) -> bool:
+        if self._accepts(message):
+            return self._handle(message)
+
+        self._refused = message
+        self._ended.set()
+        return False
+
+    def _pause(self, iterations: int, then_read: bool) -> None:
+        self._paused = iterations > 0
+        if self._paused:
+            asyncio.get_running_loop().call_soon(self._pause, iterations - 1, then_read)
+        elif then_read:
+            self._read()
 
 
 def _report_blocked(frame: FrameType) -> None:

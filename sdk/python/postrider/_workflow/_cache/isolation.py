@@ -129,6 +129,9 @@ class Outer:
 
 def watch_captured(function: Any, outer: dict[int, Any]) -> Callable[[], bool]:
     """Returns a test for changes in the workflow's own variables that a function of ctx.run can reach."""
+    if not captured(function):
+        return lambda: False
+
     before = _snapshot_captured(function, outer)
     return lambda: before != _snapshot_captured(function, outer)
 
