@@ -42,7 +42,7 @@ func busyLatency(b *testing.B, s stack, workflow string, flags []string) func() 
 	n := p.newNode(append(args, flags...)...)
 	n.env = []string{"CONCURRENT=1"}
 	n.start()
-	load, lamp := newClient(b), newClient(b)
+	load := newClient(b)
 
 	return func() float64 {
 		var clients errgroup.Group
@@ -63,8 +63,7 @@ func busyLatency(b *testing.B, s stack, workflow string, flags []string) func() 
 		milliseconds := make([]float64, 101)
 		for i := range milliseconds {
 			begin := <-time.After(7 * time.Millisecond)
-			_, err := lamp.post("http://"+n.addr+"/v1"+runPath("counter", "lamp")+"/inputs?type=reading&wait=1m", `{"celsius":1}`)
-			must(b, err)
+			fetch[object](n, runPath("counter", "lamp")+"/inputs?type=reading&wait=1m", object{"celsius": 1})
 			milliseconds[i] = 1000 * time.Since(begin).Seconds()
 		}
 		return benchtest.Median(milliseconds)
