@@ -37,6 +37,9 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 	if c.input != nil {
 		w.pool.inputSize.Store(int64(len(c.input.Data)))
 	}
+	if b := w.pool.batching; b == nil || !b.Concurrent() {
+		e.othersActive.extend(batchPause)
+	}
 
 	inAgent := false
 	defer func() {
@@ -60,9 +63,15 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 		w.pool.quick.Store(!a.begin.IsZero() && time.Since(a.begin) < sqlite.MaxHold)
 	}
 
-	if !a.begin.IsZero() && a.err == nil {
-		a.plan, a.err = e.planStep(ctx, a, effects)
+	if a.begin.IsZero() || a.err != nil {
+		return
 	}
+	if r, ok := a.until.(revisable); ok { // without a slot, or slow functions would start one at a time
+		if state := r.AwaitRevision(); state != nil {
+			effects.State = state
+		}
+	}
+	a.plan, a.err = e.planStep(ctx, a, effects)
 }
 
 // planStep validates the effects of a step, and encodes its state.

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"sync"
@@ -23,6 +24,13 @@ type deferring interface {
 	StepOrDefer(ctx context.Context, s agent.Step) (_ agent.Effects, until context.Context, _ error)
 	// Interrupt ends the work for a branch that will take no further step. It must not block.
 	Interrupt(tenant, run, branch string)
+}
+
+// revisable is the context of a deferral whose work may end before the commit. It then saves the step that would collect
+// the result.
+type revisable interface {
+	// AwaitRevision waits briefly, and returns the state that replaces that of the step, or nil.
+	AwaitRevision() json.RawMessage
 }
 
 type deferral struct {

@@ -12,6 +12,7 @@ import (
 const (
 	targetSlotWait = 100 * time.Millisecond // how long a claimed run should wait for an agent slot
 	maxSlotWait    = 5 * targetSlotWait
+	batchPause     = time.Minute           // after a step of an agent that is not concurrent; see batchSlots
 	growthPoll     = 50 * time.Millisecond // scan interval while runs wait for a pool that may grow
 )
 
@@ -19,8 +20,11 @@ const (
 // every scan. If such an agent has 0 slots, it gets its share of the workers.
 type elastic interface{ ExtraSlots() int }
 
-// batching is an elastic agent that can at times take many steps in one process.
-type batching interface{ BatchSlots() int }
+// batching is an elastic agent that may be a concurrent workflow, whose one process can take many steps at once.
+type batching interface {
+	Concurrent() bool
+	BatchSlots() int
+}
 
 // resizable is an agent whose number of slots can change, for example when it is reloaded. The scheduler calls
 // CurrentSlots in every scan.
@@ -92,22 +96,23 @@ func (p *pool) capacity() int64 {
 func (p *pool) fittingInputs() int64 { return claimedInputBytes / max(p.inputSize.Load(), 1) }
 
 // batchSlots returns the slots for batches. The steps of a batch wait for each other, so there are none while steps time
-// out: the slow lane would fill them.
-func (p *pool) batchSlots() int64 {
-	if p.batching == nil || p.slow.stalled.isOpen() {
+// out: the slow lane would fill them. Batches also make each transaction longer, which would delay a lamp by half. So
+// there are none while other kinds of agents are active.
+func (p *pool) batchSlots(othersActive bool) int64 {
+	if p.batching == nil || !p.batching.Concurrent() || p.slow.stalled.isOpen() || othersActive {
 		return 0
 	}
 	return min(int64(p.batching.BatchSlots()), p.fittingInputs())
 }
 
 // adapt updates the number of slots of an elastic or resizable agent.
-func (p *pool) adapt() {
+func (p *pool) adapt(othersActive bool) {
 	switch {
 	case p.resizable != nil:
 		p.resize(int64(min(max(p.resizable.CurrentSlots(), 1), cap(p.free))))
 	case p.elastic != nil:
 		slots := p.baseSlots + max(int64(p.elastic.ExtraSlots()), 0)
-		p.resize(min(max(slots, p.batchSlots()), int64(cap(p.free))))
+		p.resize(min(max(slots, p.batchSlots(othersActive)), int64(cap(p.free))))
 	}
 }
 

@@ -69,14 +69,15 @@ func TestLargeInputsDoNotWaitForASlotInMemory(t *testing.T) {
 // batched is an agent that takes 32 steps at once in one process.
 type batched struct{ growing }
 
-func (*batched) BatchSlots() int { return 32 }
+func (*batched) Concurrent() bool { return true }
+func (*batched) BatchSlots() int  { return 32 }
 
 func TestBatchSlotsYieldToLargeInputsAndTimeouts(t *testing.T) {
 	t.Parallel()
 	p := newPool(&batched{growing{slots: 2}}, 64, 1)
 	want := func(when string, slots int64) {
 		t.Helper()
-		if p.adapt(); p.slots.Load() != slots {
+		if p.adapt(false); p.slots.Load() != slots {
 			t.Errorf("%s, the pool has %d slots, want %d", when, p.slots.Load(), slots)
 		}
 	}
@@ -86,6 +87,27 @@ func TestBatchSlotsYieldToLargeInputsAndTimeouts(t *testing.T) {
 	want("after a large input", 4)
 	p.slow.noteTimeout(time.Hour, true)
 	want("after a timeout", 2)
+}
+
+func TestBatchSlotsYieldToOtherAgentsForAWhile(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := &batched{growing{slots: 2}}
+		n := newNode(t, map[string]agent.Agent{"a": a, "lamp": &stalling{}}, Options{})
+		n.sendMany(40, 2000)
+		n.start(t)
+		want := func(when string, after time.Duration, steps int64) {
+			t.Helper()
+			if advance(after); a.inFlight.Load() != steps {
+				t.Errorf("%s, %d steps are in flight, want %d", when, a.inFlight.Load(), steps)
+			}
+		}
+
+		want("at first", time.Second, 32)
+		n.send("lamp", "hall", "1", "null")
+		want("after the lamp's step", 4*time.Second, 2)
+		want("a minute later", batchPause, 32)
+	})
 }
 
 func TestPoolFollowsTheAgentsExtraSlots(t *testing.T) {

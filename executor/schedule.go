@@ -79,7 +79,7 @@ func (e *Executor) scheduleAgent(
 	ctx, steps context.Context, a knownAgent, p *pool, wg *sync.WaitGroup,
 ) (time.Duration, error) {
 	name := a.name
-	p.adapt()
+	p.adapt(e.othersActive.isOpen())
 	if err := e.startNewest(ctx, steps, name, p, wg); err != nil {
 		return 0, err
 	}

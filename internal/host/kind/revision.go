@@ -2,6 +2,7 @@ package kind
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"sync/atomic"
 	"time"
@@ -23,8 +24,9 @@ const (
 	maxRevisionWait = 50 * time.Millisecond
 )
 
-// revision receives the state that replaces that of a reply.
-type revision struct {
+// revisable is a deferral whose reply may still be revised.
+type revisable struct {
+	context.Context
 	from  *process
 	id    string
 	state atomic.Pointer[json.RawMessage]
@@ -32,30 +34,27 @@ type revision struct {
 
 // expectRevision returns nil unless a reply that defers should wait. Effects must not be delayed. A later attempt does not
 // wait either, because the node may have refused the revised state, and each refusal would repeat the function.
-func (p *process) expectRevision(step *agent.Step, e *agent.Effects) *revision {
+func (p *process) expectRevision(until context.Context, step *agent.Step, e *agent.Effects) *revisable {
 	effects := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
 		len(e.CancelUnapproved)
 	if !p.revises.Load() || step.Input != nil || step.Attempt > 1 || effects > 0 || e.Withdraw != "" {
 		return nil
 	}
-	return &revision{from: p, id: step.ID()}
+	return &revisable{Context: until, from: p, id: step.ID()}
 }
 
-// await returns the effects of a, with the revised state if that comes in time. r may be nil.
-func (r *revision) await(a result) agent.Effects {
-	if r == nil {
-		return a.effects
-	}
-
+// AwaitRevision returns the state that replaces that of the reply, or nil if none comes in time.
+func (r *revisable) AwaitRevision() json.RawMessage {
 	for range maxRevisionWait / revisionWait {
-		if !retry.Sleep(a.until, r.from.revisionWait) || !r.from.isBusy() {
+		if !retry.Sleep(r, r.from.revisionWait) || !r.from.isBusy() {
 			break
 		}
 	}
-	if state := r.state.Load(); state != nil {
-		a.effects.State = *state
+
+	if state := r.state.Swap(nil); state != nil {
+		return *state
 	}
-	return a.effects
+	return nil
 }
 
 // isBusy reports whether the process has a step, or output that has yet to be handled.

@@ -1,6 +1,8 @@
 package kind
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -23,6 +25,14 @@ func stepWithoutInput() agent.Step {
 	s := step("")
 	s.Input = nil
 	return s
+}
+
+// finalState returns the state that the executor would commit.
+func finalState(effects agent.Effects, until context.Context) string {
+	if r, ok := until.(*revisable); ok {
+		return cmp.Or(string(r.AwaitRevision()), string(effects.State))
+	}
+	return string(effects.State)
 }
 
 func TestRevisionReplacesTheState(t *testing.T) {
@@ -50,8 +60,8 @@ func TestRevisionReplacesTheState(t *testing.T) {
 		effects, until, err := replyOnce(t, 2*testkit.Timeout, c.lines...).ResidentStep(t.Context(), s)
 		testkit.Must(t, err)
 
-		if string(effects.State) != c.want {
-			t.Errorf("%s: the state is %s, want %s", name, effects.State, c.want)
+		if got := finalState(effects, until); got != c.want {
+			t.Errorf("%s: the state is %s, want %s", name, got, c.want)
 		}
 		testkit.Receive(t, name+": the deferral ends", until.Done())
 	}
@@ -63,7 +73,7 @@ func TestSlowFunctionLeavesTheFirstReply(t *testing.T) {
 	effects, until, err := s.ResidentStep(t.Context(), stepWithoutInput())
 	testkit.Must(t, err)
 
-	if string(effects.State) != "1" || until.Err() != nil {
-		t.Errorf("the state is %s, and the deferral has the error %v; want 1 and none", effects.State, until.Err())
+	if got := finalState(effects, until); got != "1" || until.Err() != nil {
+		t.Errorf("the state is %s, and the deferral has the error %v; want 1 and none", got, until.Err())
 	}
 }
