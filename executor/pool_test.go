@@ -94,7 +94,7 @@ func TestBatchSlotsYieldToOtherAgentsForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &batched{growing{slots: 2}}
 		n := newNode(t, map[string]agent.Agent{"a": a, "lamp": &stalling{}}, Options{})
-		n.sendMany(40, 2000)
+		n.sendMany(400, 40)
 		n.start(t)
 		want := func(when string, after time.Duration, steps int64) {
 			t.Helper()
