@@ -116,8 +116,8 @@ func TestFaultInABatchCountsAgainstOneStep(t *testing.T) {
 		}
 
 		// As without batches, the culprit ends the process that has functions, and then a new one.
-		if n := h.log.Count("agent process started"); n != 3 {
-			t.Errorf("%s: %d processes have started, want 3", culprit, n)
+		if n := h.log.Count("its functions start again"); n != 1 {
+			t.Errorf("%s: the functions have been lost %d times, want once", culprit, n)
 		}
 	}
 }
