@@ -44,7 +44,8 @@ def on_granian(address: str) -> None:
     import granian.constants
 
     host, _, port = address.partition(":")
-    granian.Granian("restate_app:app", address=host, port=int(port), interface=granian.constants.Interfaces.ASGI).serve()
+    asgi = granian.constants.Interfaces.ASGI
+    granian.Granian("restate_app:app", address=host, port=int(port), interface=asgi).serve()
 
 
 if __name__ == "__main__":

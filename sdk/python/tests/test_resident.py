@@ -314,7 +314,9 @@ def test_a_revision_has_the_state_of_the_step_that_it_saves(start_with_features,
     assert first["defer"] and "next" in revision["state"]
 
 
-@pytest.mark.parametrize("function, settings", [("invalid", ""), ("large", ""), ("answer", "jobs.REVISION_SECONDS = 0")])
+@pytest.mark.parametrize(
+    "function, settings", [("invalid", ""), ("large", ""), ("answer", "jobs.REVISION_SECONDS = 0")]
+)
 def test_an_error_a_large_result_or_a_late_one_revises_nothing(start_with_features, function, settings):
     process = start_with_features(settings)
     process.step(process.begin(function))
