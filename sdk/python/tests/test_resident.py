@@ -177,6 +177,12 @@ def test_the_log_names_the_line_that_blocks_the_loop(start):
     assert process.popen.stderr.readline().startswith(b"workflow.blocked: app.py:")
 
 
+def test_the_log_names_that_line_without_a_further_request(start):
+    process = start("tool._DELAY_SECONDS = 1; from postrider._host import reader; reader.LEASE_SECONDS = 1")
+    process.step(process.begin("block_loop"))
+    assert process.popen.stderr.readline().startswith(b"workflow.blocked: app.py:")
+
+
 OTHERS = """
 tool._DELAY_SECONDS = 3600
 starts = []

@@ -53,15 +53,28 @@ class LoopReader:
             _report_blocked(sys._current_frames()[thread])
             self._reading.acquire()
         self._reading.release()
-        loop.call_soon_threadsafe(loop.remove_reader, self._pipe)
+        self._unregister(loop, thread)
 
         if self._error is not None:
             raise self._error
         return self._refused
 
+    def _unregister(self, loop: asyncio.AbstractEventLoop, thread: int) -> None:
+        """Also finds a function that blocks the loop, even if no further request comes."""
+        done = threading.Event()
+        loop.call_soon_threadsafe(loop.remove_reader, self._pipe)
+        loop.call_soon_threadsafe(done.set)
+
+        def watch() -> None:
+            if not done.wait(_tool._DELAY_SECONDS):
+                _report_blocked(sys._current_frames()[thread])
+
+        if not done.wait(_SLICE_SECONDS):
+            threading.Thread(target=watch, daemon=True).start()
+
     def _begin(self) -> tuple[asyncio.AbstractEventLoop, int]:
         loop = asyncio.get_running_loop()
-        loop.add_reader(self._pipe, lambda: self._paused or self._read())
+        loop.add_reader(self._pipe, lambda: None if self._paused else self._read())
         self._read()
         return loop, threading.get_ident()
 
