@@ -111,8 +111,8 @@ func (p *pool) adapt(othersActive bool) {
 	case p.resizable != nil:
 		p.resize(int64(min(max(p.resizable.CurrentSlots(), 1), cap(p.free))))
 	case p.elastic != nil:
-		slots := p.baseSlots + max(int64(p.elastic.ExtraSlots()), 0)
-		p.resize(min(max(slots, p.batchSlots(othersActive)), int64(cap(p.free))))
+		extra := max(int64(p.elastic.ExtraSlots()), p.batchSlots(othersActive)-p.baseSlots, 0)
+		p.resize(p.baseSlots + min(extra, int64(cap(p.free))-p.baseSlots))
 	}
 }
 
