@@ -22,6 +22,7 @@ const (
 
 	// allocationWindow is also the usual time between collections, while the headroom is between its limits.
 	allocationWindow = time.Second
+	maxTuningPause   = 30 * time.Second
 
 	// checkGCPercent applies while a built-in app replays its unfinished runs at the start. That makes much garbage,
 	// which would otherwise double the memory of a node that only waits.
@@ -57,8 +58,8 @@ type gcTuner struct {
 	recent    float64 // a moving average of the bytes per allocationWindow
 }
 
-// follow adjusts the percentage after each collection, so it never wakes an idle node. The runtime collects at least
-// every two minutes, which ends the headroom after a burst.
+// follow adjusts the percentage after each collection, and at least every maxTuningPause, because the runtime does not
+// promise to run a cleanup.
 func (t *gcTuner) follow(ctx context.Context) {
 	for {
 		t.set(t.next(time.Now(), readMetric("/gc/heap/allocs:bytes"), readMetric("/gc/heap/live:bytes")))
@@ -68,6 +69,7 @@ func (t *gcTuner) follow(ctx context.Context) {
 		runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected)
 		select {
 		case <-collected:
+		case <-time.After(maxTuningPause):
 		case <-ctx.Done():
 			return
 		}

@@ -52,7 +52,7 @@ func TestTuningTheGarbageCollector(t *testing.T) {
 	t.Run("load raises the percentage", func(t *testing.T) {
 		stop := node.tuneGC(t.Context())
 		testkit.Eventually(t, "the percentage rises", func() bool {
-			runtime.KeepAlive(make([]byte, 2*busyHeadroom))
+			runtime.KeepAlive(make([]byte, 10*busyHeadroom)) // a high rate, even on a slow machine
 			runtime.GC()
 			return percent() > defaultGCPercent
 		})
