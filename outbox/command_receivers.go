@@ -101,7 +101,7 @@ func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *control.Birth) (again
 }
 
 func identifyReceipts(ctx context.Context, tx *sqlite.Tx, b *control.Birth) (err error) {
-	if b.DB == "" {
+	if control.IsLegacy(b.DB) {
 		_, _, err = tx.Exec(ctx,
 			"UPDATE receipt SET instance = ? WHERE receiver = ? AND epoch = ? AND db = '' AND instance = ''",
 			b.Instance, b.Node, b.Epoch)

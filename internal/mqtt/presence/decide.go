@@ -104,7 +104,7 @@ func (s Self) Decide(r Report) Decision {
 // IsCopy reports whether a state comes from this database or from a copy of it. The state of a 0.1.0 node has no
 // database ID, but its instance or its epoch may show that it is from before this database was upgraded.
 func (s Self) IsCopy(b control.Birth) bool {
-	if b.DB != "" {
+	if !control.IsLegacy(b.DB) {
 		return b.DB == s.DB
 	}
 
@@ -127,7 +127,7 @@ func (s Self) nameInUse(other State) error {
 	switch {
 	case other.Assumed:
 		who = "the retained state of an earlier version, which the broker's access rules do not allow to verify"
-	case other.DB == "":
+	case control.IsLegacy(other.DB):
 		who = "a database of an earlier version"
 	}
 
@@ -149,7 +149,7 @@ func older(a, b control.Birth) bool {
 }
 
 // hasShipped assumes that a 0.1.0 node has shipped, because its state can be a minute old.
-func hasShipped(b control.Birth) bool { return b.ShipSeq > 0 || b.DB == "" }
+func hasShipped(b control.Birth) bool { return b.ShipSeq > 0 || control.IsLegacy(b.DB) }
 
 // firstEpoch falls back to the current epoch for a 0.1.0 node, which announces no other.
 func firstEpoch(b control.Birth) int64 { return cmp.Or(b.FirstEpoch, b.Epoch) }

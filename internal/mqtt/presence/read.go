@@ -111,7 +111,7 @@ func (l *lookup) run(ctx context.Context) (err error) {
 		return fmt.Errorf("read %s: %w", l.state, err)
 	}
 
-	i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == "" && l.unconfirmed(s) })
+	i := slices.IndexFunc(l.States, func(s State) bool { return control.IsLegacy(s.DB) && l.unconfirmed(s) })
 	if i >= 0 && !l.RetainedOnly {
 		l.confirmLegacyNode(ctx, &l.States[i])
 	}
@@ -267,7 +267,8 @@ func (l *lookup) complete() bool {
 
 	switch {
 	case l.RetainedOnly, slices.ContainsFunc(l.States, func(s State) bool { return s.Live }):
-	case l.Contested, slices.ContainsFunc(l.States, func(s State) bool { return s.DB != "" && l.unconfirmed(s) }):
+	case l.Contested,
+		slices.ContainsFunc(l.States, func(s State) bool { return !control.IsLegacy(s.DB) && l.unconfirmed(s) }):
 		wait = answerTimeout + 4*l.roundTrip
 	case slices.ContainsFunc(l.States, func(s State) bool { return !l.Self.IsCopy(s.Birth) }):
 		wait = lateRetained // the state may be a will that arrived after its node had reconnected

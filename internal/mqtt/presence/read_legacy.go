@@ -53,7 +53,7 @@ func (l *lookup) confirmLegacyNode(ctx context.Context, s *State) {
 	for {
 		select {
 		case m := <-l.conn.C():
-			if hole, err := control.ParseHole(m.Payload); err == nil && m.Topic == resend && hole.DB == "" {
+			if hole, err := control.ParseHole(m.Payload); err == nil && m.Topic == resend && control.IsLegacy(hole.DB) {
 				s.Assumed = false
 				return
 			}

@@ -32,8 +32,8 @@ func (m *Sync) Split(tenant string, part int) (parts []Sync) {
 	if m.Nodes != nil {
 		span = *m.Nodes
 	} else {
-		old := slices.DeleteFunc(slices.Clone(m.After), func(c Cursor) bool { return c.DB != "" })
-		cursors = slices.DeleteFunc(cursors, func(c Cursor) bool { return c.DB == "" })
+		old := slices.DeleteFunc(slices.Clone(m.After), func(c Cursor) bool { return !IsLegacy(c.DB) })
+		cursors = slices.DeleteFunc(cursors, func(c Cursor) bool { return IsLegacy(c.DB) })
 		p := *m
 		p.After = old
 		parts = append(parts, *p.OnlyForLegacy())

@@ -80,7 +80,7 @@ type shipState struct {
 
 // position returns seq if it refers to this database's current epoch, and otherwise 0.
 func (s *shipState) position(db string, epoch, seq int64) int64 {
-	if db != "" && db != s.db || epoch != s.epoch || seq > s.seq {
+	if !control.IsLegacy(db) && db != s.db || epoch != s.epoch || seq > s.seq {
 		return 0
 	}
 	return seq
