@@ -51,7 +51,7 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 
 	var effects agent.Effects
 	w.pool.withSlot(ctx, func(waited bool) {
-		if waited && e.holdsSteps(w.pool) {
+		if waited && e.blocksSteps(w.pool) {
 			return
 		}
 		a.begin, inAgent = time.Now(), true

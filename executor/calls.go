@@ -178,7 +178,7 @@ func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (
 		Trace:        c.cause.trace,
 		RestoreMark:  c.cause.restoreMark,
 		RestoreRules: plan.restoreRules,
-		Unblocked:    !c.hasCalls && !c.cancelled, // a held run takes no other step than its cancellation
+		Unblocked:    !c.hasCalls && !c.cancelled, // an operator's pause allows no other step
 	}, plan.calls)
 }
 

@@ -51,7 +51,7 @@ func (e *Executor) inputDelay(ctx context.Context, tx *sqlite.Tx, c *claim, in *
 		e.wakeMaintenance.Signal()
 		return tickWait, err
 	}
-	return e.catchUp.Load().Hold(ctx, tx, c.run, in.row)
+	return e.catchUp.Load().Delay(ctx, tx, c.run, in.row)
 }
 
 // forwardsQueued reports whether the commands of a step may be the result of a message that a broker had queued.

@@ -10,10 +10,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A step starts early if it starts before its claim is committed. The writer holds that transaction open, so a chain
+// A step starts early if it starts before its claim is committed. The writer keeps that transaction open, so a chain
 // of writes costs one fsync:
 //
-//	input or result, and claim ──hold──▶ step ──hold──▶ start of the next call ──▶ COMMIT ──▶ tool, relay, PUBACK
+//	input or result, and claim ──open──▶ step ──open──▶ start of the next call ──▶ COMMIT ──▶ tool, relay, PUBACK
 //
 // The transaction may be rolled back, and the claim's row IDs and token may then mean something else. So a worker
 // writes only through Executor.write, and calls Settle before it relies on a read or reports a failure.
@@ -45,8 +45,8 @@ func (e *Executor) noteClaim(w *worker, c *claim) {
 	}
 }
 
-// holdFor keeps the transaction of w's claim open for its step if it can, and then sets w.early.
-func (e *Executor) holdFor(ctx context.Context, tx *sqlite.Tx, w *worker) error {
+// keepTxOpen keeps the transaction of w's claim open for its step if it can, and then sets w.early.
+func (e *Executor) keepTxOpen(ctx context.Context, tx *sqlite.Tx, w *worker) error {
 	// A crash of this step would leave no trace, and would count against a step that the database shows alone.
 	if other := e.alone.Load(); other != nil {
 		tx.AfterCommit(func() { e.alone.CompareAndSwap(other, nil) })

@@ -48,8 +48,8 @@ type stepPlan struct {
 	cancellable bool
 	usage       agent.Usage
 
-	setbacks []setback // see planSetbacks
-	untyped  string    // the type of a command that is sent without its types
+	reported []reportedFailure // see planReportedFailures
+	untyped  string            // the type of a command that is sent without its types
 
 	resends, aborts bool // see planStop
 
@@ -105,7 +105,7 @@ func (e *Executor) warnOfEffects(c *claim, p *stepPlan) {
 		if !record.HasHashOf(topic, c.name) {
 			continue
 		}
-		if _, warned := e.misnaming.LoadOrStore(c.agent, true); !warned {
+		if _, warned := e.warnedOfRunName.LoadOrStore(c.agent, true); !warned {
 			e.stepLog(c).Warn("a published topic contains a derived run name, which the device does not know",
 				"topic", topic, "original_name", c.originalName,
 				"hint", "build the topic from ctx.original_name, ctx.originalName or the request's original_name")

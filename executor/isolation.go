@@ -41,12 +41,12 @@ type isolation struct {
 
 	barred map[string]bool // by agent; nil unless the crash is unexplained
 
-	held    map[int64]time.Time // when the queue of each run was last found not to be urgent
-	waiting int64               // the due runs that the current scan has passed over
+	notUrgentAt map[int64]time.Time // when the queue of each run was last found not to be urgent
+	waiting     int64               // the due runs that the current scan has passed over
 }
 
-// holdsAll reports whether nothing may run beside the retries yet.
-func (i *isolation) holdsAll() bool { return i.active && time.Since(i.started) < isolationGrace }
+// blocksAll reports whether nothing may run beside the retries yet.
+func (i *isolation) blocksAll() bool { return i.active && time.Since(i.started) < isolationGrace }
 
 // interruptedStep is a step that a previous process of this boot has left claimed.
 type interruptedStep struct {
@@ -129,7 +129,7 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 	}
 
 	delay := min(e.o.Poll, i.deadline.Sub(now))
-	if i.holdsAll() {
+	if i.blocksAll() {
 		return min(delay, isolationGrace-now.Sub(i.started)), nil
 	}
 
@@ -159,11 +159,11 @@ func (e *Executor) mayRunBesideRetry(ctx context.Context, run int64, agentName s
 		return false
 	}
 
-	if time.Since(i.held[run]) >= isolationGrace { // each commit causes a scan, and a queue may be long
+	if time.Since(i.notUrgentAt[run]) >= isolationGrace { // each commit causes a scan, and a queue may be long
 		if e.isUrgent(ctx, run, agentName, awaitsRetry) {
 			return true
 		}
-		i.held[run] = time.Now()
+		i.notUrgentAt[run] = time.Now()
 	}
 	i.waiting++
 	return false

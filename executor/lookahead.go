@@ -88,7 +88,7 @@ func (l *lookahead) run(ctx context.Context, c *claim) {
 
 // assumeNext returns the claim that the commit of a is expected to make, or nil if the lookahead ends with a.
 func (l *lookahead) assumeNext(ctx context.Context, a *attempt) *claim {
-	if a.plan == nil || l.e.holdsSteps(l.w.pool) || l.e.reserve.low() || l.turnIsOver(a) {
+	if a.plan == nil || l.e.blocksSteps(l.w.pool) || l.e.reserve.low() || l.turnIsOver(a) {
 		return nil
 	}
 

@@ -18,7 +18,7 @@ const (
 	maxOutageDelay = 5 * time.Minute // limit of OutageError.RetryAfter
 
 	// probeTimeout is how long a probe must go without an outage error to end the outage. Otherwise one slow step would
-	// hold all other runs after the service is back. It exceeds the time that an HTTP agent may take to connect.
+	// block all other runs after the service is back. It exceeds the time that an HTTP agent may take to connect.
 	probeTimeout = 12 * time.Second
 
 	// outageExpiry is how long an outage is remembered if no run is left to probe it.
@@ -27,7 +27,7 @@ const (
 
 var outageBackoff = retry.Backoff{Min: 250 * time.Millisecond, Max: 5 * time.Second}
 
-// outage holds the runs of an agent that has returned an *agent.OutageError. They stay in the queue, untouched, while
+// outage blocks the runs of an agent that has returned an *agent.OutageError. They stay in the queue, untouched, while
 // one worker at a time probes the agent with a real step. A failed probe moves its run to the end of the queue, so that
 // one input cannot keep the outage going.
 type outage struct {

@@ -143,7 +143,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		e.recoveredAt = time.Now()
 	}
 	e.suspects.set(retries)
-	e.isolation = isolation{active: len(retries) > 0, started: time.Now(), barred: barred, held: map[int64]time.Time{}}
+	e.isolation = isolation{active: len(retries) > 0, started: time.Now(), barred: barred, notUrgentAt: map[int64]time.Time{}}
 	if suspect != nil {
 		e.m.steps.WithLabelValues(suspect.agent, string(f.status)).Inc()
 		e.announceFailure(ctx, suspect, errCrashed, f)

@@ -36,25 +36,25 @@ type diskReserve struct {
 	unmeasured atomic.Int64               // bytes that steps have stored since
 
 	mu        sync.Mutex
-	uses      map[spender]*reserveUse
+	uses      map[account]*reserveUse
 	leastUsed int64 // size of the data since the disk is low; 0: it is not
 	drains    bool  // outside inputs continue
 }
 
-// spender is a run, or an agent for the first steps of all its runs. Otherwise a loop could escape by starting runs.
-type spender struct {
+// account is a run, or an agent for the first steps of all its runs. Otherwise a loop could escape by starting runs.
+type account struct {
 	run   int64
 	agent string
 }
 
-// reserveUse describes the steps of a spender since its last rest.
+// reserveUse describes the steps of an account since its last rest.
 type reserveUse struct {
 	steps, bytes int64
 	drained      bool      // they began with an outside input, which is no sign of a loop
 	extraSteps   int       // left of stepsPerTimer
 	ownDueUS     int64     // of the input that the run was admitted for; the inputs ahead of it are not charged
 	waitsUntil   time.Time // the run is not examined before this time
-	expires      time.Time // when the spender counts as rested
+	expires      time.Time // when the account counts as rested
 }
 
 func (r *diskReserve) level() inbox.DiskLevel {
@@ -66,15 +66,15 @@ func (r *diskReserve) level() inbox.DiskLevel {
 
 func (r *diskReserve) low() bool { return r.level() >= inbox.DiskLow }
 
-// use returns the entry of a spender. The caller holds r.mu.
-func (r *diskReserve) use(s spender) *reserveUse {
+// use returns the entry of an account. The caller holds r.mu.
+func (r *diskReserve) use(a account) *reserveUse {
 	if r.uses == nil {
-		r.uses = map[spender]*reserveUse{}
+		r.uses = map[account]*reserveUse{}
 	}
-	if r.uses[s] == nil {
-		r.uses[s] = &reserveUse{}
+	if r.uses[a] == nil {
+		r.uses[a] = &reserveUse{}
 	}
-	return r.uses[s]
+	return r.uses[a]
 }
 
 func (u *reserveUse) isAhead(c *claim) bool { return c.input != nil && c.input.dueUS < u.ownDueUS }
@@ -87,7 +87,7 @@ func (r *diskReserve) endsTurn(c *claim) bool {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.use(spender{run: c.run}).isAhead(c)
+	return !r.use(account{run: c.run}).isAhead(c)
 }
 
 // checkDisk measures the disk and forgets the runs that have rested. A disk that cannot be measured stops no step.
@@ -108,7 +108,7 @@ func (e *Executor) checkDisk(ctx context.Context) inbox.DiskLevel {
 	r.drains = used > 0 && disk.Level == inbox.DiskLow && float64(used-r.leastUsed) < reserveShare*disk.Room
 
 	now := time.Now()
-	maps.DeleteFunc(r.uses, func(_ spender, u *reserveUse) bool { return now.After(u.expires) })
+	maps.DeleteFunc(r.uses, func(_ account, u *reserveUse) bool { return now.After(u.expires) })
 	return disk.Level
 }
 
@@ -129,14 +129,14 @@ func (e *Executor) chargeDisk(ctx context.Context, c *claim, plan *stepPlan) {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	u := r.use(spender{run: c.run})
+	u := r.use(account{run: c.run})
 	if u.expires = time.Now().Add(restTime); u.isAhead(c) {
 		return
 	}
 
 	u.extraSteps = max(0, u.extraSteps-1)
 	if c.step == 1 && !u.drained {
-		u = r.use(spender{agent: c.agent})
+		u = r.use(account{agent: c.agent})
 		u.expires = time.Now().Add(restTime)
 	}
 	u.steps++
@@ -198,19 +198,19 @@ func (e *Executor) mayUseReserve(ctx context.Context, run int64, agent string) b
 func (r *diskReserve) waits(run int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Now().Before(r.use(spender{run: run}).waitsUntil)
+	return time.Now().Before(r.use(account{run: run}).waitsUntil)
 }
 
 func (r *diskReserve) admit(run int64, agent string, w dueWork) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	u := r.use(spender{run: run})
-	payer := u
+	u := r.use(account{run: run})
+	charged := u
 	if w.first {
-		payer = r.use(spender{agent: agent})
+		charged = r.use(account{agent: agent})
 	}
-	hasShare := u.extraSteps > 0 || payer.steps < minShareSteps || float64(payer.bytes) <= reserveShare*r.disk.Load().Room
+	hasShare := u.extraSteps > 0 || charged.steps < minShareSteps || float64(charged.bytes) <= reserveShare*r.disk.Load().Room
 	hasOwnWork := w.continues || w.retries || w.ownDueUS != 0
 
 	now := time.Now()
@@ -227,7 +227,7 @@ func (r *diskReserve) admit(run int64, agent string, w dueWork) bool {
 		u.waitsUntil = now.Add(restTime)
 		u.expires = u.waitsUntil
 		if hasOwnWork { // waiting for a share is no rest
-			u.expires, payer.expires = now.Add(time.Minute), now.Add(time.Minute)
+			u.expires, charged.expires = now.Add(time.Minute), now.Add(time.Minute)
 		}
 		return false
 	}

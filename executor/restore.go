@@ -26,7 +26,7 @@ func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) error
 	if err := forkRestored(ctx, tx, r); err != nil {
 		return err
 	}
-	if err := distrustHistory(ctx, tx); err != nil {
+	if err := preventRepeatedCalls(ctx, tx); err != nil {
 		return err
 	}
 	return runstate.ReleaseAll(ctx, tx)
@@ -58,13 +58,13 @@ func (e *Executor) forkCopy(ctx context.Context) error {
 		if err := history.ForkAll(ctx, tx, "copy"); err != nil {
 			return err
 		}
-		return distrustHistory(ctx, tx)
+		return preventRepeatedCalls(ctx, tx)
 	})
 }
 
-// distrustHistory keeps a restored or copied database from repeating the calls that its original may have performed
+// preventRepeatedCalls keeps a restored or copied database from repeating the calls that its original may have performed
 // since.
-func distrustHistory(ctx context.Context, tx *sqlite.Tx) error {
+func preventRepeatedCalls(ctx context.Context, tx *sqlite.Tx) error {
 	if err := restored.Note(ctx, tx); err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (e *Executor) applyRestore(ctx context.Context, a *attempt, effects *agent.
 		Grouped:    c.grouped,
 		Unattended: a.traits.unattended,
 		Workflow:   a.traits.workflow,
-		Hold:       a.worker.early,
+		OpenTx:     a.worker.early,
 
 		RestsDevice: c.stop().Kind != "",
 	}

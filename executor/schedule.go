@@ -36,7 +36,7 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	delay := sqlite.Forever
 	if e.isolation.active {
 		next, err := e.scheduleIsolated(ctx, steps, wg)
-		if err != nil || e.isolation.holdsAll() {
+		if err != nil || e.isolation.blocksAll() {
 			return next, err
 		}
 		delay = next
@@ -60,7 +60,7 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 		delay = min(delay, next)
 	}
 
-	e.heldByIsolation.Store(e.isolation.waiting)
+	e.blockedByIsolation.Store(e.isolation.waiting)
 	return delay, nil
 }
 

@@ -123,8 +123,8 @@ func (e *Executor) startNewest(ctx, steps context.Context, name string, p *pool,
 // returns "" if there are none.
 func (e *Executor) Stalls() string {
 	var all []string
-	if held := e.heldByIsolation.Load(); held > 0 {
-		all = append(all, fmt.Sprintf("crash isolation is retrying the interrupted steps; due runs waiting: %d", held))
+	if blocked := e.blockedByIsolation.Load(); blocked > 0 {
+		all = append(all, fmt.Sprintf("crash isolation is retrying the interrupted steps; due runs waiting: %d", blocked))
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.pools)) {
 		if p := e.pools[name]; p.slow.stalled.isOpen() && p.waitingUS.Load() != 0 {

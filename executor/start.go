@@ -13,7 +13,7 @@ type workerGroup struct {
 }
 
 // start starts a new worker, unless its run has one. It returns false if there is no capacity, or if an outage
-// holds the agent's runs. It never holds an isolated retry, because all other agents wait for that.
+// blocks the agent's runs. It never blocks an isolated retry, because all other agents wait for that.
 func (e *Executor) start(steps context.Context, w *worker, wg *sync.WaitGroup) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

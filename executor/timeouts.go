@@ -146,18 +146,18 @@ func failedSlowly(a *attempt, took time.Duration) bool {
 	return a.traits.unattended && took >= slowAttempt
 }
 
-// outlook is what the scheduler expects of a due run's next step.
-type outlook int
+// prediction is what the scheduler expects of a due run's next step.
+type prediction int
 
 const (
-	ordinaryStep outlook = iota
+	ordinaryStep prediction = iota
 	mayTimeOut
 	precedesTimer // may time out too, but goes first because the run has a due timer
 	undecided     // the run's worker or queue is changing, and another scan follows
 )
 
-// assess returns the outlook of a due run, after refusing the messages that would hold up its timer.
-func (e *Executor) assess(ctx context.Context, run int64, agentName string) (outlook, error) {
+// assess returns the prediction for a due run, after refusing the messages that would hold up its timer.
+func (e *Executor) assess(ctx context.Context, run int64, agentName string) (prediction, error) {
 	r := e.timeouts.of(run)
 	if r == nil {
 		return ordinaryStep, nil
@@ -208,7 +208,7 @@ func (e *Executor) assess(ctx context.Context, run int64, agentName string) (out
 }
 
 // refuseStalled makes dead letters of messages that are ahead of a timer, and reports that as a failure.
-func (e *Executor) refuseStalled(ctx context.Context, agentName string, stalled inbox.Stalled) (outlook, error) {
+func (e *Executor) refuseStalled(ctx context.Context, agentName string, stalled inbox.Stalled) (prediction, error) {
 	run, reason := stalled.Run, stalledReason
 	if stalled.Only != 0 {
 		reason = hangingReason

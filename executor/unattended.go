@@ -112,7 +112,7 @@ func (e *Executor) planUnattended(a *attempt, plan *stepPlan) error {
 		c.continues = -1 // its compensation may need such steps too, and is finite
 	}
 
-	e.planSetbacks(a, plan)
+	e.planReportedFailures(a, plan)
 	return nil
 }
 

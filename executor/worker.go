@@ -175,14 +175,14 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 	return e.finishStep(ctx, a)
 }
 
-// holdsSteps reports whether a shutdown, a full disk or an outage keeps the pool's workers from taking another step.
-func (e *Executor) holdsSteps(p *pool) bool {
+// blocksSteps reports whether a shutdown, a full disk or an outage keeps the pool's workers from taking another step.
+func (e *Executor) blocksSteps(p *pool) bool {
 	return e.stopping.Load() || e.reserve.level() == inbox.DiskFull || p.outage.current() != ""
 }
 
 // mustYield reports whether a worker must release its run instead of claiming the step after c.
 func (e *Executor) mustYield(w *worker, c *claim) bool {
-	return w.isolated || w.slow || e.timeouts.of(w.run) != nil || w.pool.saturated.Load() || e.holdsSteps(w.pool) ||
+	return w.isolated || w.slow || e.timeouts.of(w.run) != nil || w.pool.saturated.Load() || e.blocksSteps(w.pool) ||
 		e.reserve.endsTurn(c)
 }
 
@@ -296,7 +296,7 @@ func (e *Executor) announceCommit(ctx context.Context, c *claim, plan *stepPlan,
 	e.chargeDisk(ctx, c, plan)
 	e.warnOfLoop(c, plan)
 	e.warnOfEffects(c, plan)
-	e.announceSetbacks(c, plan)
+	e.announceReportedFailures(c, plan)
 	if plan.usage != (agent.Usage{}) {
 		e.m.countTokens(c.agent, plan.usage)
 	}

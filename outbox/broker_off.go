@@ -98,7 +98,7 @@ func (o *Outbox) Settle(ctx context.Context, fence int64, linger time.Duration) 
 
 	return len(s.dead), s.more, o.store.WriteBulk(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for i := range s.dead {
-			if err := o.buryWithoutBroker(ctx, tx, &s.dead[i]); err != nil {
+			if err := o.deadLetterWithoutBroker(ctx, tx, &s.dead[i]); err != nil {
 				return err
 			}
 		}
@@ -170,9 +170,9 @@ func (s *settlement) addBranch(ctx context.Context, box *Outbox, c candidate) er
 	return nil
 }
 
-func (o *Outbox) buryWithoutBroker(ctx context.Context, tx *sqlite.Tx, it *Item) error {
-	buried, err := buryUnsent(ctx, tx, it.Branch, it.LSN, it.ID, noBrokerCause(it))
-	if !buried || it.Kind != record.Command || o.deadCommand == nil {
+func (o *Outbox) deadLetterWithoutBroker(ctx context.Context, tx *sqlite.Tx, it *Item) error {
+	stored, err := deadLetterUnsent(ctx, tx, it.Branch, it.LSN, it.ID, noBrokerCause(it))
+	if !stored || it.Kind != record.Command || o.deadCommand == nil {
 		return err
 	}
 	return (*o.deadCommand)(ctx, tx, it.ID)

@@ -39,18 +39,18 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 
 const causeOvertaken = "a later message on its topic was sent first"
 
-// buryOvertaken turns skipped messages into dead letters.
-func buryOvertaken(ctx context.Context, tx *sqlite.Tx, branch int64, list []Overtaken) error {
+// deadLetterOvertaken turns skipped messages into dead letters.
+func deadLetterOvertaken(ctx context.Context, tx *sqlite.Tx, branch int64, list []Overtaken) error {
 	for _, m := range list {
-		if _, err := buryUnsent(ctx, tx, branch, m.LSN, m.ID, causeOvertaken); err != nil {
+		if _, err := deadLetterUnsent(ctx, tx, branch, m.LSN, m.ID, causeOvertaken); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// buryUnsent makes a dead letter of a record that is skipped without a delivery, unless it has been dropped meanwhile.
-func buryUnsent(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, cause string) (buried bool, err error) {
+// deadLetterUnsent makes a dead letter of a record that is skipped without a delivery, unless it has been dropped meanwhile.
+func deadLetterUnsent(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, cause string) (stored bool, err error) {
 	n, _, err := tx.Exec(ctx, `INSERT INTO dead
 			(branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us)
 		VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5)
@@ -83,9 +83,9 @@ func DropPending(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) erro
 // is not pending, or has expired. One that is in flight may still arrive.
 func DropCommand(ctx context.Context, tx *sqlite.Tx, p record.Position, node, inputID string) (bool, error) {
 	var branch, lsn, id int64
-	var held bool
+	var onProbation bool
 	err := tx.Get(ctx, pendingCommandQuery, []any{p.Tenant, p.Run, node, p.ToRun, inputID, tx.SteadyUS},
-		&branch, &lsn, &id, &held)
+		&branch, &lsn, &id, &onProbation)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}
@@ -93,7 +93,7 @@ func DropCommand(ctx context.Context, tx *sqlite.Tx, p record.Position, node, in
 		return false, fmt.Errorf("find command %s: %w", inputID, err)
 	}
 
-	if held {
+	if onProbation {
 		return true, Bury(ctx, tx, branch, lsn, id, true)
 	}
 	return true, DropPending(ctx, tx, branch, lsn, id)

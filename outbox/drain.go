@@ -279,13 +279,13 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		defer after.afterTurn(c)
 	}
 
-	if from.lsn >= c.exportable || c.held || after.pausedBranches[c.id] {
+	if from.lsn >= c.exportable || c.onProbation || after.pausedBranches[c.id] {
 		return nil, nil
 	}
 	if c.parent.Valid && max(c.parentShipped.Int64, after.branches[c.parent.Int64].lsn) < c.parentExportable.Int64 {
 		return nil, nil // the parent's records up to the fork go first
 	}
-	if retryUS, held := after.damaged[c.id]; held && o.store.SteadyUS() < retryUS {
+	if retryUS, damaged := after.damaged[c.id]; damaged && o.store.SteadyUS() < retryUS {
 		return nil, nil
 	}
 

@@ -78,7 +78,7 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 			if err := markSkipped(ctx, tx, s.Branch, s.Superseded, "superseded"); err != nil {
 				return err
 			}
-			if err := buryOvertaken(ctx, tx, s.Branch, s.Overtaken); err != nil {
+			if err := deadLetterOvertaken(ctx, tx, s.Branch, s.Overtaken); err != nil {
 				return err
 			}
 			if q == deviceQueue { // folds and retention follow the shipments of the branch queue

@@ -16,7 +16,7 @@ type candidate struct {
 
 	queue                                   *queue
 	tenant, run, ulid                       string
-	held                                    bool // its first pending record is on probation
+	onProbation                             bool // its first pending record is on probation
 	parent, parentShipped, parentExportable sql.NullInt64
 }
 
@@ -26,7 +26,7 @@ const candidateColumns = `b.id, b.gen, b.epoch, b.shipped, b.shipped_bytes, b.ex
 func (c *candidate) fields() []any {
 	return []any{
 		&c.id, &c.gen, &c.epoch, &c.shipped, &c.shippedBytes, &c.exportable,
-		&c.backlog, &c.held, &c.tenant, &c.run, &c.ulid, &c.parent, &c.parentShipped, &c.parentExportable,
+		&c.backlog, &c.onProbation, &c.tenant, &c.run, &c.ulid, &c.parent, &c.parentShipped, &c.parentExportable,
 	}
 }
 

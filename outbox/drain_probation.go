@@ -25,7 +25,7 @@ func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 	})
 }
 
-var heldQuery = perQueue(func(q *queue) string {
+var probationQuery = perQueue(func(q *queue) string {
 	return `SELECT ` + q.columns + `, b.shipped + 1, b.deliveries` + q.from + `
 		WHERE b.hold_us <= ? AND b.shipped < b.exportable AND ` + q.mayStart + `
 		ORDER BY b.hold_us
@@ -69,7 +69,7 @@ func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 
 // readSuspect returns the next due record on probation in q, or the next requeued one.
 func (o *Outbox) readSuspect(ctx context.Context, q *queue, requeued bool) (*Item, error) {
-	find, args := heldQuery[q], []any{}
+	find, args := probationQuery[q], []any{}
 	postpone := "UPDATE " + q.table + " SET hold_us = ? WHERE id = ? AND shipped + 1 = ? AND hold_us IS NOT NULL"
 	if requeued {
 		find, args = requeuedQuery, o.requeuedHereArgs()

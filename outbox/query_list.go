@@ -43,7 +43,7 @@ type Listed struct {
 	NextUS                int64  // next retry by the wall clock; 0: now or unknown, or never for a dead record
 	DiedUS                int64  // time of a dead record's last failure; 0 if the record is pending
 
-	holdUS int64 // NextUS in steady time
+	probationUS int64 // NextUS in steady time
 }
 
 // List returns up to f.Limit records in commit order, and reports whether there are more. Unless f.States includes
@@ -77,12 +77,12 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	return list, more, nil
 }
 
-// toWallClock sets NextUS from holdUS. The lease's retry time is already by the wall clock, but a record's is in steady
+// toWallClock sets NextUS from probationUS. The lease's retry time is already by the wall clock, but a record's is in steady
 // time.
 func (o *Outbox) toWallClock(list []Listed) {
 	for i := range list {
-		if l := &list[i]; l.holdUS != 0 {
-			l.NextUS, l.holdUS = o.store.Wall(l.holdUS), 0
+		if l := &list[i]; l.probationUS != 0 {
+			l.NextUS, l.probationUS = o.store.Wall(l.probationUS), 0
 		}
 	}
 }
@@ -334,7 +334,7 @@ func (f Filter) scan(
 			return []any{
 				&l.ID, &l.Tenant, &l.Run, &l.Branch, &l.Gen, &l.LSN, &l.Step,
 				&l.Kind, &l.Type, &l.Destination, &l.State, &l.RecordedUS, &l.Bytes,
-				&l.Deliveries, &l.Attempts, &l.FirstError, &l.LastError, &l.NextUS, &l.DiedUS, &l.holdUS,
+				&l.Deliveries, &l.Attempts, &l.FirstError, &l.LastError, &l.NextUS, &l.DiedUS, &l.probationUS,
 			}
 		})
 }

@@ -116,7 +116,7 @@ func TestHotQueriesScanNoTable(t *testing.T) {
 	b := newFixture(t)
 	queries := map[string]string{"walk": walkQuery, "details": detailsQuery, "requeued": requeuedQuery, "retained": retainedOrderQuery}
 	for name, byQueue := range map[string]map[*queue]string{
-		"backlogged": backloggedQuery, "newest": newestQuery, "candidates": candidatesQuery, "latest": latestQuery, "held": heldQuery,
+		"backlogged": backloggedQuery, "newest": newestQuery, "candidates": candidatesQuery, "latest": latestQuery, "held": probationQuery,
 	} {
 		for q, query := range byQueue {
 			queries[name+" of "+q.table] = query

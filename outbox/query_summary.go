@@ -55,8 +55,8 @@ func (o *Outbox) Summary(ctx context.Context) (Summary, error) {
 	}, err
 }
 
-// heldSpansSQL selects the first pending record of ?1 held branches, as spans.
-const heldSpansSQL = `SELECT id, shipped, shipped + 1, backlog_id - 1, 'pending withheld'
+// probationSpansSQL selects the first pending record of ?1 branches on probation, as spans.
+const probationSpansSQL = `SELECT id, shipped, shipped + 1, backlog_id - 1, 'pending withheld'
 	FROM main.branch INDEXED BY branch_held
 	WHERE hold_us IS NOT NULL AND shipped < exportable
 	UNION ALL
@@ -66,7 +66,7 @@ const heldSpansSQL = `SELECT id, shipped, shipped + 1, backlog_id - 1, 'pending 
 	ORDER BY 4
 	LIMIT ?1`
 
-const heldMessagesSQL = `SELECT id, shipped, shipped + 1, 0, 'pending'
+const probationMessagesSQL = `SELECT id, shipped, shipped + 1, 0, 'pending'
 	FROM device_queue
 	WHERE hold_us IS NOT NULL AND shipped < exportable
 	ORDER BY backlog_id
@@ -75,9 +75,9 @@ const heldMessagesSQL = `SELECT id, shipped, shipped + 1, 0, 'pending'
 // Held returns the first pending record of up to limit held branches, oldest backlog first. A branch is held while that
 // record is on probation after repeated failed deliveries. The result of DeviceQueue lists only device messages.
 func (o *Outbox) Held(ctx context.Context, limit int) (list []Listed, err error) {
-	query := heldSpansSQL
+	query := probationSpansSQL
 	if o.queue == deviceQueue {
-		query = heldMessagesSQL
+		query = probationMessagesSQL
 	}
 
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {

@@ -88,7 +88,7 @@ func TestUnfinishedWorkIsFoundWithoutScanningHistory(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	allowed := strings.Fields("w s t ROW 1: unreceipted branch_backlog branch_held branch_withheld dead_letter")
-	for _, query := range []string{backlogCountsSQL, deadLettersSQL, overdueCounter.query, pendingWithheldSQL, heldSpansSQL,
+	for _, query := range []string{backlogCountsSQL, deadLettersSQL, overdueCounter.query, pendingWithheldSQL, probationSpansSQL,
 		tenantsSQL, withheldBranchesSQL, listedWithheldSQL, Filter{States: []string{"dead"}}.spansQuery()} {
 		err := sqlite.EachRow(t.Context(), b.store, "explain", "EXPLAIN QUERY PLAN "+query, []any{1, 1, 1}, func(rows *sql.Rows) error {
 			var step string

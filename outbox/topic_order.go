@@ -285,7 +285,7 @@ func (o *Outbox) runBacklogs(ctx context.Context, t *topicOrder, branch int64) (
 func (o *Outbox) overtakes(after *Cursor, c candidate) bool {
 	nowUS := o.store.SteadyUS()
 	damaged := nowUS < after.damaged[c.id]
-	if !c.held && !damaged {
+	if !c.onProbation && !damaged {
 		return false
 	}
 

@@ -43,7 +43,7 @@ func (run *stopping) cancel(ctx context.Context, tx *sqlite.Tx, reason string) e
 	if run.stop == inbox.StopForce {
 		reason = withReason("cancelled "+byOperator, reason)
 	}
-	if run.stop != "" || run.isDevice && run.hold != "" {
+	if run.stop != "" || run.isDevice && run.operatorPause != "" {
 		return run.requestRest(ctx, tx, cmp.Or(run.stop, inbox.StopPause), reason)
 	}
 	return inbox.CancelRun(ctx, tx, run.id, inbox.Arrival{Tenant: run.tenant, Run: run.name, Agent: run.agent}, reason)

@@ -100,7 +100,7 @@ func (d *devices) checkDrop(stored *storedInput) error {
 
 // requestRest makes the run's next step end the holds of its device, and command its rest.
 func (run *liveRun) requestRest(ctx context.Context, tx *sqlite.Tx, kind, reason string) error {
-	if kind == inbox.StopReset && run.hold != "" {
+	if kind == inbox.StopReset && run.operatorPause != "" {
 		kind = inbox.StopPause
 	}
 
@@ -112,7 +112,7 @@ func (run *liveRun) requestRest(ctx context.Context, tx *sqlite.Tx, kind, reason
 // step. It returns the warning for the operator.
 func (run *liveRun) restAfterRewind(ctx context.Context, tx *sqlite.Tx, status, reason string) (string, error) {
 	warning := "a rewind of " + run.name + " ends all holds of that device, and commands its rest"
-	if run.hold != "" || runstate.Ended(status) {
+	if run.operatorPause != "" || runstate.Ended(status) {
 		warning += "; nothing watches the device afterwards"
 	}
 	if !runstate.Ended(status) {

@@ -80,7 +80,7 @@ func DropAndResumeAll(
 	}
 
 	return resumeAll(ctx, store, tenant, agent, reason, func(ctx context.Context, id int64) (int64, error) {
-		d := queueDrop{reason: reason, older: older, check: checkNotHeld}
+		d := queueDrop{reason: reason, older: older, check: checkNoOperatorPause}
 		err := store.Get(ctx, "SELECT tenant, name FROM run WHERE id = ?", []any{id}, &d.tenant, &d.run)
 		if err == nil {
 			d, err = dropThen(idempotency.WithoutKey(ctx), store, d,
@@ -94,9 +94,9 @@ func DropAndResumeAll(
 	})
 }
 
-// checkNotHeld returns ErrConflict unless ResumeAll would resume the run.
-func checkNotHeld(run *liveRun) error {
-	if run.hold != "" {
+// checkNoOperatorPause returns ErrConflict unless ResumeAll would resume the run.
+func checkNoOperatorPause(run *liveRun) error {
+	if run.operatorPause != "" {
 		return run.conflict("is paused by an operator")
 	}
 	return run.checkPaused()

@@ -26,15 +26,15 @@ func withReason(what, reason string) string {
 
 // liveRun is a run with the head of its live branch, as an action found it.
 type liveRun struct {
-	id                  int64
-	tenant, name, agent string
-	status, hold        string
-	cancellable         bool
-	claimInput          int64  // 0: none
-	stop                string // the kind of its pending inbox.Stop; "": none
-	branch              string
-	branchID            int64
-	step, oldest        int64 // the last step, and the first that a rewind can reach
+	id                    int64
+	tenant, name, agent   string
+	status, operatorPause string
+	cancellable           bool
+	claimInput            int64  // 0: none
+	stop                  string // the kind of its pending inbox.Stop; "": none
+	branch                string
+	branchID              int64
+	step, oldest          int64 // the last step, and the first that a rewind can reach
 }
 
 // readLiveRun reads a run by its name. It returns ErrNotFound if there is none, and for the reserved run ~node.
@@ -49,7 +49,7 @@ func readLiveRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (*live
 		JOIN branch b ON b.id = r.live
 		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
 		[]any{tenant, name, record.NodeRun},
-		&run.id, &run.agent, &run.status, &run.hold, &run.cancellable, &run.claimInput,
+		&run.id, &run.agent, &run.status, &run.operatorPause, &run.cancellable, &run.claimInput,
 		&run.branch, &run.branchID, &run.step, &run.oldest, &cancellation)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)

@@ -69,18 +69,18 @@ func Pause(ctx context.Context, store *sqlite.Store, tenant, run, reason string)
 		switch {
 		case run.stop == inbox.StopForce:
 			return run.conflict("is being cancelled by force")
-		case run.hold != "" && (run.status == "paused" || run.stop == inbox.StopPause):
+		case run.operatorPause != "" && (run.status == "paused" || run.stop == inbox.StopPause):
 			return run.conflict("is already paused by an operator")
 		}
 
-		hold := runstate.Hold
+		pause := runstate.PauseByOperator
 		if run.isDevice {
-			hold, run.awaited = runstate.HoldAfterCancellation, inbox.StopPause
+			pause, run.awaited = runstate.PauseAfterCancellation, inbox.StopPause
 			if err := run.requestRest(ctx, tx, inbox.StopPause, reason); err != nil {
 				return err
 			}
 		}
-		if err := hold(ctx, tx, run.id, withReason("paused "+byOperator, reason)); err != nil {
+		if err := pause(ctx, tx, run.id, withReason("paused "+byOperator, reason)); err != nil {
 			return err
 		}
 		return audit(ctx, tx, "pause", run.subject(), reason)

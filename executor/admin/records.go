@@ -53,7 +53,7 @@ type storedRecord struct {
 	typ, state  string
 	expired     bool
 	exported    bool // it is on the live lineage
-	held        bool // it holds up its branch
+	onProbation bool // it holds up its branch
 	dead        bool // dead and not dropped; its branch may not have moved past it yet
 	requeued    bool
 	awaited     string // node whose receipt it waits for; "": none
@@ -99,7 +99,7 @@ func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (r
 		&rec.state,
 		&expiresUS,
 		&rec.exported,
-		&rec.held,
+		&rec.onProbation,
 		&rec.dead,
 		&rec.requeued,
 		&rec.lastError,
@@ -129,7 +129,7 @@ func requeueRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64,
 	switch {
 	case err != nil:
 		return rec.Handled, err
-	case rec.held:
+	case rec.onProbation:
 		return rec.refuse("", "is not dead: it is holding up its branch and is still being retried")
 	case !rec.dead:
 		return rec.refuse("", "is %s, not dead", rec.state)
@@ -168,9 +168,9 @@ func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, re
 	case rec.dead:
 		_, _, err = tx.Exec(ctx, "UPDATE dead SET dropped_us = ?, requeued_us = NULL WHERE branch = ? AND lsn = ?",
 			tx.NowUS, rec.branch, rec.lsn)
-	case rec.held && rec.kind == record.Event && record.IsReserved(rec.typ):
+	case rec.onProbation && rec.kind == record.Event && record.IsReserved(rec.typ):
 		return rec.refuse("", "cannot be dropped: consumers require %s events", rec.typ)
-	case rec.held:
+	case rec.onProbation:
 		err = outbox.Bury(ctx, tx, rec.branch, rec.lsn, row, true)
 	case rec.state == "pending" && rec.kind == record.Message:
 		rec.lastError = "the message was pending"

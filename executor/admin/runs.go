@@ -170,7 +170,7 @@ func resume(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 // checkPaused returns ErrConflict unless the run can be resumed by name. A run that an operator has paused has another
 // status while it takes the step for a cancellation.
 func (run *liveRun) checkPaused() error {
-	if run.status != "paused" && (run.hold == "" || run.ended()) {
+	if run.status != "paused" && (run.operatorPause == "" || run.ended()) {
 		return run.conflict("is %s, not paused", run.status)
 	}
 	return nil

@@ -107,7 +107,7 @@ const callColumns = `SELECT
 		c.created_us,
 		c.updated_us,
 		c.parallel IS 1,
-		(c.status = 'pending' OR c.status = 'awaiting_approval') AND ` + callorder.HeldSQL + `,
+		(c.status = 'pending' OR c.status = 'awaiting_approval') AND ` + callorder.SuspendedSQL + `,
 		COALESCE(c.expires_us, 0),
 		COALESCE(c.stopped, ''),
 		COALESCE(r.original_name, ''), `

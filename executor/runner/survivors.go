@@ -78,13 +78,13 @@ func (r *Runner) endSurvivors(ctx context.Context, tool agent.Tool, name string,
 		log.Warn("processes of an earlier attempt hold up a retry", "err", err)
 	}
 	reason := fmt.Sprintf("not retried while process group %d of an earlier attempt is running: %s", group, err)
-	err = r.holdRetry(ctx, row, reason)
+	err = r.postponeRetry(ctx, row, reason)
 	return err == nil, err
 }
 
-// holdRetry postpones an idempotent call. Any other call becomes uncertain again, because its survivors may yet
+// postponeRetry postpones an idempotent call. Any other call becomes uncertain again, because its survivors may yet
 // complete it.
-func (r *Runner) holdRetry(ctx context.Context, row int64, reason string) error {
+func (r *Runner) postponeRetry(ctx context.Context, row int64, reason string) error {
 	defer r.o.Notify()
 
 	err := r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) error {

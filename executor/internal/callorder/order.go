@@ -24,9 +24,9 @@ const BlocksSQL = `(
 	b.id < c.id AND (b.undone OR b.parallel IS NULL AND c.parallel IS NULL)
 	OR b.id > c.id AND b.undone AND (b.status = 'started' OR b.status = 'uncertain'))`
 
-// HeldSQL is true if an operator's pause or cancellation holds the calls of run r. A pause does not hold the call with
+// SuspendedSQL is true if an operator's pause or cancellation suspends the calls of run r. A pause spares the call with
 // which a device's run has just commanded its rest.
-const HeldSQL = "(r.cancel_input IS NOT NULL OR r.hold IS NOT NULL AND NOT " + stoppedDeviceSQL + ")"
+const SuspendedSQL = "(r.cancel_input IS NOT NULL OR r.hold IS NOT NULL AND NOT " + stoppedDeviceSQL + ")"
 
 // stoppedDeviceSQL is true if the last step of run r has taken an inbox.Stop.
 const stoppedDeviceSQL = `EXISTS (
@@ -38,20 +38,20 @@ const stoppedDeviceSQL = `EXISTS (
 		AND iif(json_valid(CAST(taken.data AS TEXT)), CAST(taken.data AS TEXT), '{}') ->> 'stop' IS NOT NULL)`
 
 // Tail is what decides whether a new call of a run is blocked.
-type Tail struct{ held, hasUndone, hasOrdered bool }
+type Tail struct{ suspended, hasUndone, hasOrdered bool }
 
 // ReadTail reads the Tail of a run. It looks for an ordered call only if ordered is set, because that takes as long as
 // the run has parallel ones.
 func ReadTail(ctx context.Context, tx *sqlite.Tx, run int64, ordered bool) (t Tail, err error) {
 	err = tx.Get(ctx, `SELECT
-			`+HeldSQL+`,
+			`+SuspendedSQL+`,
 			EXISTS (SELECT 1 FROM call INDEXED BY call_undone WHERE run = r.id AND finished = 0 AND undone = 1),
 			CASE WHEN ? THEN EXISTS (
 				SELECT 1 FROM call INDEXED BY call_unfinished WHERE run = r.id AND finished = 0 AND parallel IS NULL
 			) ELSE 0 END
 		FROM run r
 		WHERE r.id = ?`,
-		[]any{ordered, run}, &t.held, &t.hasUndone, &t.hasOrdered)
+		[]any{ordered, run}, &t.suspended, &t.hasUndone, &t.hasOrdered)
 	if err != nil {
 		return Tail{}, fmt.Errorf("queue the next call of run %d: %w", run, err)
 	}
@@ -60,7 +60,7 @@ func ReadTail(ctx context.Context, tx *sqlite.Tx, run int64, ordered bool) (t Ta
 
 // Append adds a new unfinished call, and returns the value of its column first.
 func (t *Tail) Append(parallel bool) (first bool) {
-	first = !t.held && !t.hasUndone && (parallel || !t.hasOrdered)
+	first = !t.suspended && !t.hasUndone && (parallel || !t.hasOrdered)
 	t.hasOrdered = t.hasOrdered || !parallel
 	return first
 }
@@ -69,7 +69,7 @@ func (t *Tail) Append(parallel bool) (first bool) {
 // run's next call, so that finishing many calls takes linear time. It reports whether it may have unblocked a call.
 func Promote(ctx context.Context, tx *sqlite.Tx, run int64) (promoted bool, err error) {
 	switch t, err := ReadTail(ctx, tx, run, true); {
-	case err != nil || t.held || !t.hasOrdered:
+	case err != nil || t.suspended || !t.hasOrdered:
 		return false, err
 	case t.hasUndone:
 		return true, Reorder(ctx, tx, run)
@@ -94,10 +94,10 @@ type queued struct {
 // Reorder blocks and unblocks all unfinished calls of a run. It must follow every change of run.hold and run.cancel_input.
 func Reorder(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	var list []queued
-	var held bool
+	var suspended bool
 	var lastBlocksAll int64 // row
 	err := sqlite.EachRow(ctx, tx, "order the calls of a run",
-		`SELECT c.id, c.status, c.parallel IS 1, c.undone, c.first, `+HeldSQL+`
+		`SELECT c.id, c.status, c.parallel IS 1, c.undone, c.first, `+SuspendedSQL+`
 		FROM run r
 		CROSS JOIN call c INDEXED BY call_unfinished ON c.run = r.id AND c.finished = 0
 		WHERE r.id = ?
@@ -106,7 +106,7 @@ func Reorder(ctx context.Context, tx *sqlite.Tx, run int64) error {
 		func(rows *sql.Rows) error {
 			var c queued
 			var status string
-			err := rows.Scan(&c.row, &status, &c.parallel, &c.undone, &c.unblocked, &held)
+			err := rows.Scan(&c.row, &status, &c.parallel, &c.undone, &c.unblocked, &suspended)
 			if c.undone && (status == "started" || status == "uncertain") {
 				lastBlocksAll = c.row
 			}
@@ -119,7 +119,7 @@ func Reorder(ctx context.Context, tx *sqlite.Tx, run int64) error {
 
 	var afterUndone, afterOrdered bool
 	for _, c := range list {
-		blocked := held || afterUndone || afterOrdered && !c.parallel || c.row < lastBlocksAll
+		blocked := suspended || afterUndone || afterOrdered && !c.parallel || c.row < lastBlocksAll
 		afterUndone = afterUndone || c.undone
 		afterOrdered = afterOrdered || !c.parallel
 		if blocked != c.unblocked {

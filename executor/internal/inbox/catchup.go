@@ -34,20 +34,20 @@ const (
 )
 
 // CatchUp makes the timers from before the node's start wait for the messages that the brokers have queued meanwhile.
-// It is safe for concurrent use. A nil CatchUp holds nothing.
+// It is safe for concurrent use. A nil CatchUp delays nothing.
 type CatchUp struct {
-	store     *sqlite.Store
-	relay     func(context.Context) (setup.Relay, error)
-	node      string
-	deadline  time.Time
-	lastInput int64             // the highest inbox.id at the start
-	fed       map[string]uint32 // the feeds of the agents that have rules
-	ruleFeeds uint32            // the union of those
-	topicFeed uint32            // the feed of the waits for topics; 0: no workflow listens
+	store      *sqlite.Store
+	relay      func(context.Context) (setup.Relay, error)
+	node       string
+	deadline   time.Time
+	lastInput  int64             // the highest inbox.id at the start
+	agentFeeds map[string]uint32 // the feeds of the agents that have rules
+	ruleFeeds  uint32            // the union of those
+	topicFeed  uint32            // the feed of the waits for topics; 0: no workflow listens
 
 	awaited atomic.Uint32 // the feeds that have not caught up; see release
 	mu      sync.Mutex
-	held    map[int64]uint32 // the feeds for which each run waits
+	waiting map[int64]uint32 // the feeds for which each run waits
 }
 
 // NewCatchUp starts the wait. relay returns the relay's current report. The caller must call Run.
@@ -55,12 +55,12 @@ func NewCatchUp(
 	ctx context.Context, store *sqlite.Store, node string, relay func(context.Context) (setup.Relay, error),
 ) (*CatchUp, error) {
 	c := &CatchUp{
-		store:    store,
-		relay:    relay,
-		node:     node,
-		deadline: time.Now().Add(catchUpTimeout),
-		fed:      map[string]uint32{},
-		held:     map[int64]uint32{},
+		store:      store,
+		relay:      relay,
+		node:       node,
+		deadline:   time.Now().Add(catchUpTimeout),
+		agentFeeds: map[string]uint32{},
+		waiting:    map[int64]uint32{},
 	}
 	report, err := relay(ctx)
 	if err != nil {
@@ -73,24 +73,24 @@ func NewCatchUp(
 	for _, r := range report.Rules {
 		switch r.Kind {
 		case setup.Public:
-			c.fed[r.Agent] |= feedUplink
+			c.agentFeeds[r.Agent] |= feedUplink
 		case setup.Subscribe:
-			c.fed[r.Agent] |= feedOf(report.Brokers[len(report.Brokers)-1])
+			c.agentFeeds[r.Agent] |= feedOf(report.Brokers[len(report.Brokers)-1])
 		}
 		if r.Run == ingress.ModeListen {
 			c.topicFeed = feedOf(report.Brokers[len(report.Brokers)-1])
 		}
-		c.ruleFeeds |= c.fed[r.Agent]
+		c.ruleFeeds |= c.agentFeeds[r.Agent]
 	}
 	if c.lastInput == 0 && c.topicFeed == 0 {
 		return c, nil
 	}
 
 	c.awaited.Store(brokersBehind(report))
-	for agent, feeds := range c.fed {
+	for agent, feeds := range c.agentFeeds {
 		c.awaited.Or(feedForwarded)
 		if feeds == c.ruleFeeds { // otherwise its timers would depend on another broker
-			c.fed[agent] |= feedForwarded
+			c.agentFeeds[agent] |= feedForwarded
 		}
 	}
 	return c, nil
@@ -136,9 +136,9 @@ func (c *CatchUp) Run(ctx context.Context, write WriteFunc) error {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	held, awaited := c.held, c.awaited.Swap(0)
-	c.held = nil
-	for _, feeds := range held {
+	waiting, awaited := c.waiting, c.awaited.Swap(0)
+	c.waiting = nil
+	for _, feeds := range waiting {
 		if feeds&awaited != 0 {
 			return errors.Join(ErrNotCaughtUp, err)
 		}
@@ -159,7 +159,7 @@ func (c *CatchUp) behind(ctx context.Context, lastQueued *int64) (uint32, error)
 			return 0, err
 		}
 	}
-	for agent := range c.fed {
+	for agent := range c.agentFeeds {
 		var busy bool
 		if err := c.store.Get(ctx, hasMessagesSQL, []any{agent, c.store.SteadyUS(), *lastQueued}, &busy); err != nil {
 			return 0, fmt.Errorf("look for the queued messages of agent %s: %w", agent, err)
@@ -183,16 +183,16 @@ const hasMessagesSQL = `SELECT EXISTS (
 	WHERE i.run = r.id AND i.due_us <= ?2 AND i.id <= ?3 AND ` + PendingSQL + ` AND ` + messageSQL + `
 )`
 
-// release ends the wait for all feeds except those that are behind. A run is held inside a write transaction, so the
+// release ends the wait for all feeds except those that are behind. A run starts to wait inside a write transaction, so the
 // transaction that wakes it comes after the one that has put it to sleep.
 func (c *CatchUp) release(ctx context.Context, write WriteFunc, behind uint32) error {
 	var runs []int64
 	c.mu.Lock()
 	before := c.awaited.And(behind)
-	for run, feeds := range c.held {
+	for run, feeds := range c.waiting {
 		if feeds&before&behind == 0 {
 			runs = append(runs, run)
-			delete(c.held, run)
+			delete(c.waiting, run)
 		}
 	}
 	c.mu.Unlock()
@@ -222,7 +222,7 @@ func wakeForFirstInput(ctx context.Context, tx *sqlite.Tx, run int64) error {
 
 // Forwards reports whether the commands of an agent may be passing on queued messages.
 func (c *CatchUp) Forwards(agent string) bool {
-	return c != nil && c.awaited.Load()&feedForwarded != 0 && c.fed[agent] != 0
+	return c != nil && c.awaited.Load()&feedForwarded != 0 && c.agentFeeds[agent] != 0
 }
 
 // AwaitTopics returns when a step may commit a wait for a topic. Earlier, an old message from the broker's queue could
@@ -236,8 +236,8 @@ func (c *CatchUp) AwaitTopics(ctx context.Context) error {
 	return nil
 }
 
-// Hold returns the longest time for which the input that a run is about to claim must wait, or 0.
-func (c *CatchUp) Hold(ctx context.Context, tx *sqlite.Tx, run, row int64) (time.Duration, error) {
+// Delay returns the longest time for which the input that a run is about to claim must wait, or 0.
+func (c *CatchUp) Delay(ctx context.Context, tx *sqlite.Tx, run, row int64) (time.Duration, error) {
 	if c == nil || row > c.lastInput || c.awaited.Load() == 0 {
 		return 0, nil
 	}
@@ -249,10 +249,10 @@ func (c *CatchUp) Hold(ctx context.Context, tx *sqlite.Tx, run, row int64) (time
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if feeds&c.awaited.Load() == 0 {
-		delete(c.held, run)
+		delete(c.waiting, run)
 		return 0, nil
 	}
-	c.held[run] = feeds
+	c.waiting[run] = feeds
 	return max(0, time.Until(c.deadline)), nil
 }
 
@@ -271,8 +271,8 @@ func (c *CatchUp) feedsOfTimer(ctx context.Context, tx *sqlite.Tx, run, row int6
 		return 0, err
 	}
 
-	if feeds, err = c.feedOfStep(ctx, tx, branch, step); err != nil || c.fed[agent] != 0 {
-		return feeds | c.fed[agent], err
+	if feeds, err = c.feedOfStep(ctx, tx, branch, step); err != nil || c.agentFeeds[agent] != 0 {
+		return feeds | c.agentFeeds[agent], err
 	}
 	if sentAway {
 		feeds |= feedUplink
@@ -299,7 +299,7 @@ func (c *CatchUp) feedOfStep(ctx context.Context, tx *sqlite.Tx, branch, step in
 	case attributes.From == nil:
 	case attributes.From.Node != c.node:
 		return feedUplink, nil
-	case c.fed[attributes.From.Agent] != 0:
+	case c.agentFeeds[attributes.From.Agent] != 0:
 		return feedForwarded, nil
 	}
 	return 0, nil

@@ -48,7 +48,7 @@ type Stop struct {
 
 // The kinds of a Stop say how the run continues after its step.
 const (
-	StopPause = "pause" // it is held, and pauses
+	StopPause = "pause" // an operator's pause takes effect
 	StopForce = "force" // it ends as failed
 	StopReset = "reset" // it takes its next input
 )

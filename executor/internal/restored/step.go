@@ -22,7 +22,7 @@ type Step struct {
 	Cancelled            bool // the input is the run's cancellation
 	Grouped              bool // earlier steps of the run may be uncommitted too
 	Unattended, Workflow bool
-	Hold                 *sqlite.Hold // not nil if the step has started before its claim was committed
+	OpenTx               *sqlite.Hold // not nil if the step has started before its claim was committed
 
 	// RestsDevice is set if the step commands a device's rest for an operator. That call is safe to repeat, and the run may
 	// take no further step.
@@ -72,7 +72,7 @@ func (r Restore) decideUnmarked(ctx context.Context, store *sqlite.Store, s *Ste
 		return mark, nil, err
 	}
 
-	if err := s.Hold.Settle(); err != nil { // the claim's transaction may have changed the run's calls
+	if err := s.OpenTx.Settle(); err != nil { // the claim's transaction may have changed the run's calls
 		return 0, nil, err
 	}
 	performed, err := sqlite.Column[string](ctx, store, "list the calls since the restore", `SELECT call_id

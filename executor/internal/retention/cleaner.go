@@ -73,7 +73,7 @@ type passState struct {
 
 	failed               bool // a stage has failed
 	damaged              bool // rows stay because of damage
-	tight                bool // the pass deletes for the disk budget
+	overBudget           bool // the pass deletes for the disk budget
 	exhausted            bool // its horizon has reached the present
 	deadInputs, deadWork deadScan
 
@@ -88,29 +88,29 @@ func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger, expired pr
 	return &Cleaner{store: store, policy: policy, log: log, m: newMetrics(expired)}
 }
 
-// stages are the parts of a pass. Those that are marked tight run only for the disk budget.
+// stages are the parts of a pass. Those that are marked forBudget run only for the disk budget.
 var stages = []struct {
-	run   func(*Cleaner, context.Context) (more bool, err error)
-	tight bool
+	run       func(*Cleaner, context.Context) (more bool, err error)
+	forBudget bool
 }{
 	{run: (*Cleaner).startPass},
 	{run: (*Cleaner).removeShipped},
 	{run: (*Cleaner).pruneSteps},
-	{run: (*Cleaner).reclaim, tight: true},
-	{run: (*Cleaner).removeConfirmed, tight: true},
-	{run: (*Cleaner).moveHorizon, tight: true},
-	{run: (*Cleaner).pruneToHorizon, tight: true},
-	{run: (*Cleaner).thinDeadInputs, tight: true},
+	{run: (*Cleaner).reclaim, forBudget: true},
+	{run: (*Cleaner).removeConfirmed, forBudget: true},
+	{run: (*Cleaner).moveHorizon, forBudget: true},
+	{run: (*Cleaner).pruneToHorizon, forBudget: true},
+	{run: (*Cleaner).thinDeadInputs, forBudget: true},
 	{run: (*Cleaner).removeEndedInputs},
 	{run: (*Cleaner).removeOldCalls},
 	{run: (*Cleaner).unpinRecords},
 	{run: (*Cleaner).pruneMessages},
 	{run: (*Cleaner).expireRuns},
-	{run: (*Cleaner).reduceFinished, tight: true},
-	{run: (*Cleaner).sweepAll, tight: true},
-	{run: (*Cleaner).removeConfirmed, tight: true},
-	{run: (*Cleaner).thinDeadWork, tight: true},
-	{run: (*Cleaner).removeRecoveryRecords, tight: true},
+	{run: (*Cleaner).reduceFinished, forBudget: true},
+	{run: (*Cleaner).sweepAll, forBudget: true},
+	{run: (*Cleaner).removeConfirmed, forBudget: true},
+	{run: (*Cleaner).thinDeadWork, forBudget: true},
+	{run: (*Cleaner).removeRecoveryRecords, forBudget: true},
 	{run: (*Cleaner).reclaim},
 	{run: (*Cleaner).expireRemoved},
 }
@@ -119,7 +119,7 @@ var stages = []struct {
 func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	p := &c.pass
 	begin := time.Now()
-	if begin.Before(p.next) && (p.stage > 0 || !c.outgrown(ctx)) {
+	if begin.Before(p.next) && (p.stage > 0 || !c.mustStartEarly(ctx)) {
 		return false, nil
 	}
 	p.next = begin
@@ -148,7 +148,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	}
 
 	p.stage, p.run, p.otherData, p.pins = p.stage+1, 0, 0, nil
-	for p.stage < len(stages) && stages[p.stage].tight && !p.tight {
+	for p.stage < len(stages) && stages[p.stage].forBudget && !p.overBudget {
 		p.stage++
 	}
 	if p.stage < len(stages) { // a stage that fails must not hold up the others
@@ -171,7 +171,7 @@ func (c *Cleaner) endPass() (again bool) {
 	}
 
 	pause := min(time.Minute, c.shortestWindow()/8)
-	over := p.tight && c.space.used > c.space.history.high
+	over := p.overBudget && c.space.used > c.space.history.high
 	c.exhaustedAt, c.diskFull = 0, c.diskFull && p.failed
 	switch {
 	case over && !p.exhausted && !p.failed:
@@ -201,7 +201,7 @@ func (c *Cleaner) reclaim(ctx context.Context) (more bool, err error) {
 }
 
 // Urgent reports whether the current pass makes room that the node needs now.
-func (c *Cleaner) Urgent() bool { return c.pass.tight || c.space.used > c.space.history.limit }
+func (c *Cleaner) Urgent() bool { return c.pass.overBudget || c.space.used > c.space.history.limit }
 
 // Delay returns how long RunBatch has nothing to do.
 func (c *Cleaner) Delay() time.Duration { return time.Until(c.pass.next) }

@@ -120,8 +120,8 @@ func (c *Cleaner) measure(ctx context.Context) error {
 	return nil
 }
 
-// outgrown reports whether a pass must start early. After one that has left nothing to delete, new data must come first.
-func (c *Cleaner) outgrown(ctx context.Context) bool {
+// mustStartEarly reports whether a pass must start early. After one that has left nothing to delete, new data must come first.
+func (c *Cleaner) mustStartEarly(ctx context.Context) bool {
 	if !c.policy.hasBudget() || time.Since(c.space.at) < measureInterval || c.measure(ctx) != nil {
 		return false // the next pass reports the error
 	}
@@ -145,13 +145,13 @@ func (c *Cleaner) checkSpace(ctx context.Context) (err error) {
 		}
 	}
 
-	c.pass.tight = c.policy.hasBudget() && c.space.used > c.space.history.high
+	c.pass.overBudget = c.policy.hasBudget() && c.space.used > c.space.history.high
 	return nil
 }
 
 // horizon returns the watermarks up to which this pass deletes history for the budget.
 func (c *Cleaner) horizon() watermarks {
-	if !c.pass.tight {
+	if !c.pass.overBudget {
 		return watermarks{}
 	}
 	h := c.budget.Horizon
@@ -227,7 +227,7 @@ func (c *Cleaner) lastResort(ctx context.Context, size int64) (bool, error) {
 
 // saveBudget reports the result of the pass, and stores it for doctor and the next process.
 func (c *Cleaner) saveBudget(ctx context.Context) (err error) {
-	if c.pass.tight {
+	if c.pass.overBudget {
 		err = c.measure(ctx)
 	}
 	if err != nil || c.stored == nil {

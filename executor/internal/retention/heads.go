@@ -69,7 +69,7 @@ type keptHead struct{ tenant, run, branch string }
 
 // expireRemoved deletes a batch of old tombstones, or else of released heads.
 func (c *Cleaner) expireRemoved(ctx context.Context) (more bool, err error) {
-	if c.policy.expiryPeriod() == 0 && !c.pass.tight {
+	if c.policy.expiryPeriod() == 0 && !c.pass.overBudget {
 		return false, nil
 	}
 	if more, err := c.expireTombstones(ctx); more || err != nil {

@@ -118,7 +118,7 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 	if c.pass.expiryRun == 0 {
 		period := c.policy.expiryPeriod()
 		now := c.store.SteadyUS()
-		if !c.pass.tight && (period == 0 || now < c.nextExpiryUS) {
+		if !c.pass.overBudget && (period == 0 || now < c.nextExpiryUS) {
 			return false, nil
 		}
 		c.nextExpiryUS = now + min(time.Hour, period/8).Microseconds()
@@ -191,7 +191,7 @@ func (c *Cleaner) expiryLimits(ctx context.Context) (limits []any, err error) {
 // runHorizons returns the watermarks up to which the disk budget removes runs. A run stays until its records are deleted,
 // which waits for the folds. The name of a finished run also stays for the deduplication window.
 func (c *Cleaner) runHorizons(ctx context.Context) (finished, empty watermarks, err error) {
-	if !c.pass.tight {
+	if !c.pass.overBudget {
 		return finished, empty, nil
 	}
 

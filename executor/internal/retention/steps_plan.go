@@ -101,15 +101,15 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 
 // stepAfter lists the step of the live lineage that follows step last. The list is empty if the run was removed.
 func (p *prunePlan) stepAfter(ctx context.Context, store *sqlite.Store, last int64) ([]checkpoint, error) {
-	var holder int64 // not always the child: a branch that a restore opened may have no steps
-	err := store.Get(ctx, stepBranchQuery, []any{p.live, last + 1}, &holder, new(int64), new(int64))
+	var owner int64 // not always the child: a branch that a restore opened may have no steps
+	err := store.Get(ctx, stepBranchQuery, []any{p.live, last + 1}, &owner, new(int64), new(int64))
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	return ownSteps(ctx, store, holder, last+1, last+1)
+	return ownSteps(ctx, store, owner, last+1, last+1)
 }
 
 // planDeletes adds the pruned steps and their bases to p.deletes. first is the first step to keep.

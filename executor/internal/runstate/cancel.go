@@ -12,7 +12,7 @@ import (
 )
 
 // Cancel makes an input the run's cancellation, in place of any earlier one. The run takes that step next, even if it is
-// paused or held.
+// paused, also by an operator.
 func Cancel(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	r, err := read(ctx, tx, run)
 	if err != nil {
@@ -22,7 +22,7 @@ func Cancel(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	if err := r.makeReady(ctx, tx, "to be cancelled"); err != nil {
 		return err
 	}
-	return r.setRequests(ctx, tx, r.hold, input)
+	return r.setRequests(ctx, tx, r.operatorPause, input)
 }
 
 // ForceCancel ends a run as failed, in a step that leaves the state unchanged. As a step, it can be undone by a rewind.
@@ -56,10 +56,10 @@ func endCancellation(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	return callorder.Reorder(ctx, tx, run)
 }
 
-// setRequests replaces an operator's hold and cancellation, and holds or releases the run's calls accordingly. It drops
+// setRequests replaces an operator's pause and cancellation, and suspends or releases the run's calls accordingly. It drops
 // the input of a replaced cancellation, which the agent would otherwise get as an ordinary one.
-func (r *row) setRequests(ctx context.Context, tx *sqlite.Tx, hold string, cancelInput int64) error {
-	if hold == r.hold && cancelInput == r.cancelInput {
+func (r *row) setRequests(ctx context.Context, tx *sqlite.Tx, operatorPause string, cancelInput int64) error {
+	if operatorPause == r.operatorPause && cancelInput == r.cancelInput {
 		return nil
 	}
 
@@ -74,7 +74,7 @@ func (r *row) setRequests(ctx context.Context, tx *sqlite.Tx, hold string, cance
 	}
 
 	err := update(ctx, tx, "store hold and cancellation", "UPDATE run SET hold = ?, cancel_input = ? WHERE id = ?",
-		sqlite.NullIfZero(hold), sqlite.NullIfZero(cancelInput), r.id)
+		sqlite.NullIfZero(operatorPause), sqlite.NullIfZero(cancelInput), r.id)
 	if err != nil {
 		return err
 	}

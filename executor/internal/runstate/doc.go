@@ -1,5 +1,5 @@
 // Package runstate is the state machine of a run. It alone writes a run's status, wake time, claim, attempts, errors,
-// hold and cancellation (TestOnlyRunstateWritesARunsState). schema.sql describes those columns.
+// operator's pause and cancellation (TestOnlyRunstateWritesARunsState). schema.sql describes those columns.
 //
 //	Create ──▶ idle, waiting ◀───────── Commit, Retry ─────────┐
 //	              │     ▲                                      │
@@ -14,8 +14,9 @@
 //	    │  └───── Rehost ──┐
 //	    └─ Unhost ──▶ unhosted
 //
-// A waiting run counts as ready once its wake time has come. Other events apply to any run that has not ended: Hold
-// pauses it, Cancel and Withdraw make it ready, and ForceCancel and Abandon make it failed. Rewind applies to every run.
+// A waiting run counts as ready once its wake time has come. Other events apply to any run that has not ended:
+// PauseByOperator pauses it, Cancel and Withdraw make it ready, and ForceCancel and Abandon make it failed. Rewind
+// applies to every run.
 //
 // Each event is a function that works in its caller's transaction, and has its guard in the WHERE clause. An event that
 // needs a claim or a status returns history.ErrFenced without it. The functions keep these rules for their callers:
@@ -24,7 +25,7 @@
 //     a pause. A paused run keeps its error even without that input.
 //   - Taking a run from its worker fences the step in flight, and tells the executor to cancel the agent.
 //   - A pause emits postrider.run.paused. Its end emits postrider.run.resumed, unless a rewind ends it.
-//   - A held run takes no step except for a cancellation. Its calls wait while it is held or being cancelled,
-//     apart from a device's command to rest (see callorder.HeldSQL).
-//   - An ended run has no hold and no cancellation, and is counted in table meta.
+//   - A run that an operator has paused (column hold) takes no step except for a cancellation. Its calls wait during
+//     that pause or a cancellation, apart from a device's command to rest (see callorder.SuspendedSQL).
+//   - An ended run has no operator's pause and no cancellation, and is counted in table meta.
 package runstate

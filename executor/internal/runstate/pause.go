@@ -25,8 +25,8 @@ func Pause(ctx context.Context, tx *sqlite.Tx, run int64, reason string, cause C
 	return r.pause(ctx, tx, reason)
 }
 
-// Hold is an operator's Pause, which also holds the run's calls, and which only Resume ends.
-func Hold(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
+// PauseByOperator is a Pause that also suspends the run's calls, and that only Resume ends.
+func PauseByOperator(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
 	r, err := read(ctx, tx, run)
 	if err != nil {
 		return err
@@ -48,8 +48,8 @@ func Hold(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
 	return r.pause(ctx, tx, reason)
 }
 
-// HoldAfterCancellation is Hold for a run with a pending cancellation. The run pauses after that step.
-func HoldAfterCancellation(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
+// PauseAfterCancellation is PauseByOperator for a run with a pending cancellation. The run pauses after that step.
+func PauseAfterCancellation(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
 	r, err := read(ctx, tx, run)
 	if err != nil {
 		return err
@@ -64,13 +64,14 @@ var lastPauseQuery = `SELECT iif(json_valid(CAST(o.data AS TEXT)), CAST(o.data A
 	WHERE o.step = ?2 AND o.type = '` + record.TypeRunPaused + `' AND why IS NOT NULL
 	LIMIT 1`
 
-// PauseIfHeld pauses a held run again after another event has made it ready. A pending cancellation still gets its step.
-func PauseIfHeld(ctx context.Context, tx *sqlite.Tx, run int64) error {
+// ReapplyOperatorPause pauses a run again if an operator has paused it and another event has made it ready. A pending
+// cancellation still gets its step.
+func ReapplyOperatorPause(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	r, err := read(ctx, tx, run)
-	if err != nil || r.hold == "" || r.status == Paused || r.cancelInput != 0 {
+	if err != nil || r.operatorPause == "" || r.status == Paused || r.cancelInput != 0 {
 		return err
 	}
-	return r.pause(ctx, tx, r.hold)
+	return r.pause(ctx, tx, r.operatorPause)
 }
 
 func (r *row) pause(ctx context.Context, tx *sqlite.Tx, reason string) error {
@@ -95,8 +96,8 @@ func (r *row) pause(ctx context.Context, tx *sqlite.Tx, reason string) error {
 	return inputstate.EndRetryDelay(ctx, tx, r.id)
 }
 
-// Resume makes a paused, held or ended run ready, and returns the LSN of postrider.run.resumed. The next claim decides
-// what the run does.
+// Resume makes a paused or ended run ready, ends an operator's pause, and returns the LSN of postrider.run.resumed. The
+// next claim decides what the run does.
 func Resume(ctx context.Context, tx *sqlite.Tx, run int64, reason string) (lsn int64, err error) {
 	r, err := read(ctx, tx, run)
 	if err != nil {
@@ -145,7 +146,7 @@ func ResumeFailing(ctx context.Context, tx *sqlite.Tx, agent, reason string) (in
 
 // makeReady discards the run's current step. If that ends a pause, reason says why.
 func (r *row) makeReady(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	if r.status == Paused && r.hold == "" {
+	if r.status == Paused && r.operatorPause == "" {
 		if err := r.emit(ctx, tx, record.TypeRunResumed, reason); err != nil {
 			return err
 		}
@@ -168,5 +169,5 @@ func Rewind(ctx context.Context, tx *sqlite.Tx, run int64, status string) (resum
 			return false, err
 		}
 	}
-	return r.status == Paused && r.hold == "" && status == Ready, PauseIfHeld(ctx, tx, run)
+	return r.status == Paused && r.operatorPause == "" && status == Ready, ReapplyOperatorPause(ctx, tx, run)
 }

@@ -66,7 +66,7 @@ func Sleep(ctx context.Context, tx *sqlite.Tx, run int64, status string, wakeUS 
 }
 
 // Withdraw frees a run from an input that is no longer pending. If the run had claimed it, a step in flight is fenced, a
-// retry delay ends, and so does a pause, unless the run is held. If it was the run's cancellation, that is withdrawn.
+// retry delay ends, and so does a pause, unless it is an operator's. If it was the run's cancellation, that is withdrawn.
 func Withdraw(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	return withdraw(ctx, tx, run, input, true)
 }
@@ -96,7 +96,7 @@ func withdraw(ctx context.Context, tx *sqlite.Tx, run, input int64, mayResume bo
 	if err := endCancellation(ctx, tx, run); err != nil {
 		return err
 	}
-	return PauseIfHeld(ctx, tx, run)
+	return ReapplyOperatorPause(ctx, tx, run)
 }
 
 func leaveInput(ctx context.Context, tx *sqlite.Tx, run int64, mayResume bool) error {
@@ -105,7 +105,7 @@ func leaveInput(ctx context.Context, tx *sqlite.Tx, run int64, mayResume bool) e
 		return err
 	}
 
-	if r.status == Paused && (r.hold != "" || !mayResume) {
+	if r.status == Paused && (r.operatorPause != "" || !mayResume) {
 		return update(ctx, tx, "withdraw input", "UPDATE run SET "+noClaim+", attempts = 0 WHERE id = ?", run)
 	}
 	return r.makeReady(ctx, tx, "its input was withdrawn")

@@ -64,12 +64,12 @@ type Cause struct{ Correlation, Causation, Trace string }
 
 // row is a run as a transition found it.
 type row struct {
-	id           int64
-	status, hold string
-	cancelInput  int64 // 0: none
-	step         int64
-	head         outbox.Head
-	cause        Cause // from the claimed input
+	id                    int64
+	status, operatorPause string
+	cancelInput           int64 // 0: none
+	step                  int64
+	head                  outbox.Head
+	cause                 Cause // from the claimed input
 }
 
 func read(ctx context.Context, tx *sqlite.Tx, run int64) (*row, error) {
@@ -83,7 +83,7 @@ func read(ctx context.Context, tx *sqlite.Tx, run int64) (*row, error) {
 		LEFT JOIN inbox i ON i.id = r.claim_input
 		WHERE r.id = ?`,
 		[]any{run},
-		&r.status, &r.hold, &r.cancelInput,
+		&r.status, &r.operatorPause, &r.cancelInput,
 		&r.step, &r.head.Branch, &r.head.LSN, &r.head.EventLSN, &r.head.TailID, &r.head.Bytes,
 		&r.cause.Correlation, &r.cause.Trace)
 	if err != nil {

@@ -147,7 +147,7 @@ func (r *lostRow) release(ctx context.Context, tx *sqlite.Tx) error {
 	}
 	if cancels { // the run must not carry on as if nobody had cancelled it
 		r.What = Cancellation
-		if err := runstate.Hold(ctx, tx, r.run, "its cancellation was lost in a damaged database"); err != nil {
+		if err := runstate.PauseByOperator(ctx, tx, r.run, "its cancellation was lost in a damaged database"); err != nil {
 			return err
 		}
 	}

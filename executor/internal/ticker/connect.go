@@ -37,12 +37,12 @@ type Connector struct {
 	created      time.Time
 	wait         time.Duration
 	deadline     time.Time // of that wait; set by the first round, because a node starts its apps before its relay
-	started      bool      // the input for the start is owed or stored
+	started      bool      // the input for the start is pending or stored
 	subscribedUS int64     // identifies the last connection that was seen
 	readAt       time.Time // when the relay's report was last read
 	unread       bool      // a round has been left out since then
 
-	owed, deferred []recipient // of this round, and of the next
+	pending, deferred []recipient // of this round, and of the next
 }
 
 type recipient struct {
@@ -60,16 +60,16 @@ func NewConnector(
 
 // Waiting reports whether an input is still to be stored.
 func (c *Connector) Waiting() bool {
-	return len(c.connects) > 0 && !c.started || c.unread || len(c.owed)+len(c.deferred) > 0
+	return len(c.connects) > 0 && !c.started || c.unread || len(c.pending)+len(c.deferred) > 0
 }
 
-// StoreBatch stores some of the inputs that are owed, and reports whether more are ready.
+// StoreBatch stores some of the inputs that are pending, and reports whether more are ready.
 func (c *Connector) StoreBatch(ctx context.Context) (more bool, err error) {
 	if len(c.connects) == 0 {
 		return false, nil
 	}
-	if len(c.owed) == 0 {
-		if err := c.startRound(ctx); err != nil || len(c.owed) == 0 {
+	if len(c.pending) == 0 {
+		if err := c.startRound(ctx); err != nil || len(c.pending) == 0 {
 			return false, err
 		}
 	}
@@ -77,7 +77,7 @@ func (c *Connector) StoreBatch(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 
-	batch := c.owed[:min(len(c.owed), connectBatch)]
+	batch := c.pending[:min(len(c.pending), connectBatch)]
 	ready, later, err := c.classify(ctx, batch)
 	if err == nil && len(ready) > 0 {
 		err = c.write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return storeConnected(ctx, tx, ready) })
@@ -86,8 +86,8 @@ func (c *Connector) StoreBatch(ctx context.Context) (more bool, err error) {
 		later = batch
 	}
 
-	c.owed, c.deferred = c.owed[len(batch):], append(c.deferred, later...)
-	return len(c.owed) > 0, err
+	c.pending, c.deferred = c.pending[len(batch):], append(c.deferred, later...)
+	return len(c.pending) > 0, err
 }
 
 // readGap is the shortest time between two rounds, for each 100 Connects. Every commit starts a round, and the report
@@ -122,7 +122,7 @@ func (c *Connector) startRound(ctx context.Context) error {
 		c.deferred, c.started, c.subscribedUS = all, true, b.SubscribedUS
 	}
 
-	c.owed, c.deferred = c.deferred, nil
+	c.pending, c.deferred = c.deferred, nil
 	return nil
 }
 

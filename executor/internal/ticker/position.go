@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// maxSetback is how far the wall clock may be set back without ticks being repeated. After a larger correction, a
+	// maxClockRollback is how far the wall clock may be set back without ticks being repeated. After a larger correction, a
 	// schedule continues from the new time, or it could be silent for years.
-	maxSetback = 3 * time.Hour
+	maxClockRollback = 3 * time.Hour
 	// countBatch limits the ticks that one call of advance counts, because the clock may have jumped by decades.
 	countBatch = 10_000
 )
@@ -68,14 +68,14 @@ func (t *Ticker) Register(ctx context.Context, tx *sqlite.Tx) error {
 // locate loads the position of a schedule if necessary. A new schedule starts now, and so does one that is far ahead of
 // the clock. While the node waits for a clock that is evidently wrong, the position stays unloaded.
 func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
-	if p.loaded && p.latest <= now && (p.ahead == 0 || p.ahead-now > maxSetback.Microseconds()) {
+	if p.loaded && p.latest <= now && (p.ahead == 0 || p.ahead-now > maxClockRollback.Microseconds()) {
 		return nil
 	}
 
 	var last int64
 	err := t.store.Get(ctx, "SELECT last_us FROM schedule WHERE run_name = ? AND agent = ? AND spec = ?",
 		[]any{p.Run, p.Agent, p.Spec.String()}, &last)
-	downtime, setBack := t.store.Downtime(), err == nil && last-now > maxSetback.Microseconds()
+	downtime, setBack := t.store.Downtime(), err == nil && last-now > maxClockRollback.Microseconds()
 	p.ahead = 0
 	switch {
 	case downtime.Suspect(), setBack && t.basis.waiting:

@@ -142,7 +142,7 @@ func (c *conn) SetDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-func (c *conn) hold(unlock func()) { c.unlock = unlock }
+func (c *conn) setUnlock(unlock func()) { c.unlock = unlock }
 
 func (c *conn) release() {
 	if c.unlock != nil {

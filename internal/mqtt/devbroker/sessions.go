@@ -74,7 +74,7 @@ func (h *sessions) OnSessionEstablish(cl *mochi.Client, pk packets.Packet) {
 		}
 		h.routing.Unlock() // another connection with this ID took over first
 	}
-	cl.Net.Conn.(*conn).hold(h.routing.Unlock)
+	cl.Net.Conn.(*conn).setUnlock(h.routing.Unlock)
 	if old != nil && !old.Properties.Clean && !pk.Connect.Clean {
 		moveInflight(old.State.Inflight, cl.State.Inflight)
 	}
@@ -123,7 +123,7 @@ func (h *sessions) OnPacketSent(cl *mochi.Client, pk packets.Packet, _ []byte) {
 // OnPublish runs before a message is delivered to subscribers, on the sender's goroutine.
 func (h *sessions) OnPublish(cl *mochi.Client, pk packets.Packet) (packets.Packet, error) {
 	h.routing.RLock()
-	cl.Net.Conn.(*conn).hold(h.routing.RUnlock)
+	cl.Net.Conn.(*conn).setUnlock(h.routing.RUnlock)
 	pk.Created = 1<<16 + h.counter.Add(1)
 	return pk, nil
 }
@@ -139,14 +139,14 @@ func (h *sessions) OnPacketProcessed(cl *mochi.Client, pk packets.Packet, _ erro
 // OnWill runs before a will is published. The connection is ending, and the listener then releases the lock.
 func (h *sessions) OnWill(cl *mochi.Client, will mochi.Will) (mochi.Will, error) {
 	h.routing.RLock()
-	cl.Net.Conn.(*conn).hold(h.routing.RUnlock)
+	cl.Net.Conn.(*conn).setUnlock(h.routing.RUnlock)
 	return will, nil
 }
 
 // OnSubscribe hides the packet ID before mochi looks it up. OnPacketEncode restores it in the SUBACK.
 func (h *sessions) OnSubscribe(cl *mochi.Client, pk packets.Packet) packets.Packet {
 	h.routing.Lock()
-	cl.Net.Conn.(*conn).hold(h.routing.Unlock)
+	cl.Net.Conn.(*conn).setUnlock(h.routing.Unlock)
 	cl.Net.Conn.(*conn).subscribeID, pk.PacketID = pk.PacketID, 0
 	return pk
 }
