@@ -182,7 +182,7 @@ CONTRACT_TESTS='^Test(Contract|StormOfKillsWithBatches)$'
 MCP_TESTS='^Test(PythonMCPSDK|ReferenceMCPServers)$'
 GUIDE_TESTS='^Test(ReadmeCommands|TutorialCommands|Guide.*|.*ExampleCommands|Starter.*|SDKInstallsFromAPath)$'
 API_TESTS='^TestAPIMatchesItsDocument$'
-MEASURING_TESTS='^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|Large(Messages|Results)NeedLittleMemory)$'
+MEASURING_TESTS='^Test(StepsTakeAsLongWithoutBroker|NodeSlowsDownForABrokerThatDiscards|Large(Messages|Results)NeedLittleMemory)$'
 
 test_faults() {
 	build_binary

@@ -60,7 +60,7 @@ func modeOf(name string) fs.FileMode {
 // manualPaths lists the manual and the files that it links to. The Go example is listed by file, because running it leaves a
 // binary and a database in its directory.
 var manualPaths = []string{
-	"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs", "schema.sql", "fold/schema.sql",
+	"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs", "schema.sql", "fold/schema.sql", "spec_test.go",
 	"examples/alarm", "examples/assistant", "examples/chat", "examples/feed/consumer.py", "examples/home",
 	"examples/mosquitto", "examples/order", "examples/thermostat", "examples/traces", "examples/embed/main.go",
 	"examples/embed/follow/main.go", "examples/go", "durable/example_test.go",

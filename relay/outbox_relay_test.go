@@ -8,9 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
-
-	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/executor/admin"
 	"postrider/internal/mqtt"
@@ -22,74 +19,20 @@ import (
 	"postrider/relay"
 )
 
-// TestOutboxRelay is the acceptance test. Committed records reach a consumer in order and count exactly once, however the
-// broker, the connection or the relay fails, and the executor is unaffected. Several tenants, runs and branches are
-// interleaved throughout, because any implementation would keep the order within a single branch.
-func TestOutboxRelay(t *testing.T) {
+// The tests in this file extend spec_test.go, at the top of the repository, with exact faults and with nested rewinds.
+
+// However a session ends, committed records reach a consumer in order and count exactly once. Several tenants, runs and
+// branches are interleaved, because any implementation would keep the order within a single branch.
+func TestBacklogSurvivesFailedSessions(t *testing.T) {
 	saved := saveBacklog(t)
-	withBacklog := func(test func(*testing.T, *backlog)) func(*testing.T) {
-		return func(t *testing.T) { test(t, saved.open(t)) }
+	parallel := func(name string, test func(*testing.T, *backlog)) {
+		t.Run(name, func(t *testing.T) { t.Parallel(); test(t, saved.open(t)) })
 	}
-	parallel := func(name string, test func(*testing.T)) {
-		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
-	}
-	parallel("RunsCompleteAlikeWithoutBroker", runsCompleteAlikeWithoutBroker)
-	parallel("ShipsInOrder", withBacklog(shipsInOrder))
-	parallel("FoldsToSingleDeliveryWhenAcksAreLost", withBacklog(foldsToSingleDeliveryWhenAcksAreLost))
-	parallel("SurvivesPanicMidBatch", withBacklog(survivesPanicMidBatch))
-	t.Run("SurvivesSIGKILLMidBatch", withBacklog(survivesSIGKILLMidBatch)) // not parallel: see startRelayProcess
-	parallel("SurvivesCutWithAcksOutstanding", withBacklog(survivesCutWithAcksOutstanding))
-	parallel("ExecutorNeverCallsBroker", executorNeverCallsBroker)
-	parallel("ShipsOnlyLiveLineageAfterRewind", shipsOnlyLiveLineageAfterRewind)
-	parallel("LagMetricsRiseAndFall", lagMetricsRiseAndFall)
-}
 
-// Assertion 1: every run completes with the broker up, down or silent. Assertion 2, that they take equally long, is
-// TestOutboxRelayPairedTiming under the faults tag.
-func runsCompleteAlikeWithoutBroker(t *testing.T) {
-	for _, condition := range []string{"up", "down", "silent"} {
-		t.Run(condition, func(t *testing.T) { completeRuns(t, condition, someRuns(3, testsize.Full(1, 3))) })
-	}
-}
-
-// completeRuns completes runs on a new node whose broker is "up", "down" or "silent".
-func completeRuns(t *testing.T, condition string, keys []runKey) (n *node, took time.Duration) {
-	t.Helper()
-	var broker string
-	switch condition {
-	case "up":
-		broker = mqtttest.StartBroker(t).Addr()
-	case "down":
-		broker = mqtttest.Port(t)
-	case "silent":
-		broker = mqtttest.Silent(t)
-	}
-	n = newNode(t)
-	n.startRelay(broker, nil, relay.Options{})
-	begin := time.Now()
-	n.feed(keys, 12, "end")
-	n.awaitStatus(keys, "done")
-	took = time.Since(begin)
-	if s := n.stats(); condition != "up" && (s.Shipped != 0 || s.Pending == 0) {
-		t.Errorf("with the broker %s, %d records are shipped and %d pending", condition, s.Shipped, s.Pending)
-	}
-	return n, took
-}
-
-// Assertions 3 and 4: once the broker is up everything ships, ascending by LSN in each branch, a parent's kept prefix
-// before its child.
-func shipsInOrder(t *testing.T, b *backlog) {
-	// The broker is down only for the relay, because this broker reorders messages for a consumer that is reconnecting.
-	b.proxy.Refuse(true)
-	b.startRelay(b.proxy.Addr(), nil, relay.Options{Metrics: b.reg})
-	testkit.Eventually(t, "a connection fails", func() bool { return metricValue(t, b.reg, "postrider_relay_restarts_total", "unreachable") > 0 })
-	if s := b.stats(); s.Shipped != 0 {
-		t.Fatalf("%d records are shipped while the broker is down", s.Shipped)
-	}
-	b.proxy.Refuse(false)
-	b.awaitShipped()
-	checkOrder(t, b.node, b.keys, b.tap.awaitEvents(b.events))
-	b.fold.check(b.keys, b.want, b.events)
+	parallel("PubackTimeouts", survivesPubackTimeouts)
+	parallel("Panic", survivesPanicMidBatch)
+	t.Run("SIGKILL", func(t *testing.T) { survivesSIGKILLMidBatch(t, saved.open(t)) }) // not parallel: see startRelayProcess
+	parallel("Cuts", survivesCutWithAcksOutstanding)
 }
 
 // savedBacklog is a database with a backlog of several tenants, runs and branches, and the expected contents of a fold.
@@ -152,8 +95,8 @@ func (b *backlog) noneAcknowledged() {
 	}
 }
 
-// Assertion 5: although PUBACKs are lost repeatedly, the fold is byte for byte the same as with single delivery.
-func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
+// Several sessions time out, first without any PUBACK, and then with only some of them missing.
+func survivesPubackTimeouts(t *testing.T, b *backlog) {
 	// Every connection loses its PUBACKs from some point on, so the relay times out and reconnects.
 	b.proxy.DropPubacks(-1)
 	b.startRelay(b.proxy.Addr(), nil, shortAckTimeout)
@@ -173,7 +116,7 @@ func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
 	b.check()
 }
 
-// Assertion 6, first case: a panic inside the session, with records in flight.
+// The session panics while records are in flight.
 func survivesPanicMidBatch(t *testing.T, b *backlog) {
 	var published, panics atomic.Int64
 	var repaired atomic.Bool
@@ -199,7 +142,7 @@ func survivesPanicMidBatch(t *testing.T, b *backlog) {
 	}
 }
 
-// Assertion 6, second case: SIGKILL of the relay's process.
+// The relay's process is killed twice: before it has stored any acknowledgement, and while it is storing them.
 func survivesSIGKILLMidBatch(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(-1)
 	kill := startRelayProcess(t, b.store.Path(), b.proxy.Addr())
@@ -214,7 +157,7 @@ func survivesSIGKILLMidBatch(t *testing.T, b *backlog) {
 	b.check()
 }
 
-// Assertion 6, third case: the connection is cut with PUBACKs outstanding, including in the middle of a record or a PUBACK.
+// The connection is cut with PUBACKs outstanding, including in the middle of a record or a PUBACK.
 func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(-1)
 	b.startRelay(b.proxy.Addr(), nil, shortAckTimeout)
@@ -236,10 +179,11 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	}
 }
 
-// Assertion 7: no dial and no call of the MQTT client has an executor frame on its stack, including the frame that created
-// its goroutine. TestImportArrows in package main checks that the executor and the client do not import each other, and
+// No dial and no call of the MQTT client has an executor frame on its stack, including the frame that created its goroutine.
+// TestImportArrows in package repotest checks that the executor and the client do not import each other, and
 // TestNotifyOnlySignals checks that Notify does no I/O.
-func executorNeverCallsBroker(t *testing.T) {
+func TestClientIsNeverCalledFromTheExecutor(t *testing.T) {
+	t.Parallel()
 	n, broker, keys := newNode(t), mqtttest.StartBroker(t), someRuns(3, testsize.Full(2, 4))
 	var calls atomic.Int64
 	checkStack := func() {
@@ -274,9 +218,10 @@ func (w *tracedConn) Err() error            { w.onCall(); return w.Conn.Err() }
 func (w *tracedConn) Close()                { w.onCall(); w.Conn.Close() }
 func (w *tracedConn) Kill()                 { w.onCall(); w.Conn.Kill() }
 
-// Assertion 8: another process commits rewinds while records have been read from the outbox but not yet published. At most
-// one record, the one being passed to the client, is sent despite each rewind.
-func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
+// Another process commits rewinds while records have been read from the outbox but not yet published. At most one record,
+// the one being passed to the client, is sent despite each rewind.
+func TestRewindWithholdsRecordsAlreadyRead(t *testing.T) {
+	t.Parallel()
 	n, broker, keys := newNode(t), mqtttest.StartBroker(t), someRuns(3, 4)
 	tp := newTap(t, broker.Addr())
 	n.feed(keys, 12, "go")
@@ -390,63 +335,6 @@ func (n *node) abandoned() (list []string) {
 		n.t.Fatal(err)
 	}
 	return list
-}
-
-// Assertion 9: the lag metrics rise while the broker is down, and return to zero.
-func lagMetricsRiseAndFall(t *testing.T) {
-	n, broker, keys := newNode(t), mqtttest.StartBroker(t), someRuns(3, 3)
-	broker.Down()
-	n.startRelay(broker.Addr(), nil, relay.Options{})
-	gather := func() map[string]float64 {
-		families, err := n.reg.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
-		all := map[string]float64{}
-		for _, f := range families {
-			for _, m := range f.GetMetric() {
-				name := f.GetName()
-				for _, l := range m.GetLabel() {
-					name += " " + l.GetValue()
-				}
-				all[name] = m.GetGauge().GetValue()
-			}
-		}
-		return all
-	}
-	var last float64
-	for range 3 {
-		before := float64(time.Now().UnixMicro()) / 1e6
-		n.feed(keys, 3, "go")
-		n.awaitStatus(keys, "idle")
-		m := gather()
-		var sum float64
-		for _, tenant := range []string{"tenant0", "tenant1", "tenant2"} {
-			pending, oldest := m["postrider_outbox_pending_records "+tenant], m["postrider_outbox_oldest_pending_timestamp_seconds "+tenant]
-			sum += pending
-			if pending == 0 || oldest == 0 || last == 0 && oldest < before || last > 0 && oldest > before {
-				t.Errorf("%s has %v pending records, the oldest from %v; this round began at %v", tenant, pending, oldest, before)
-			}
-		}
-		if sum <= last || sum != float64(n.stats().Pending) || m["postrider_outbox_pending_bytes"] <= 0 {
-			t.Errorf("got %v pending records, previously %v; the database has %+v", sum, last, n.stats())
-		}
-		last = sum
-	}
-	if err := broker.Up(); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Eventually(t, "the lag metrics return to zero", func() bool {
-		for name, v := range gather() {
-			if strings.Contains(name, "pending") && v != 0 {
-				return false
-			}
-		}
-		return true
-	})
-	if problems, err := testutil.GatherAndLint(n.reg); err != nil || len(problems) > 0 {
-		t.Errorf("metric names: %v, %v", problems, err)
-	}
 }
 
 // Notify does no I/O, does not allocate and never blocks, even without a session and with a closed store.

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"postrider/executor/query"
+	"postrider/internal/test/mqtttest"
+	"postrider/relay"
 )
 
-// Assertion 2 of TestOutboxRelay: steps and whole runs take as long with the broker down or silent as with it up. An
-// executor that retried inline would complete too, but slowly. The test compares real times, so it is not parallel.
-func TestOutboxRelayPairedTiming(t *testing.T) {
+// Steps and whole runs take as long with the broker down or silent as with it up. An executor that retried inline would
+// complete too, but slowly. The test compares real times, so it is not parallel.
+func TestStepsTakeAsLongWithoutBroker(t *testing.T) {
 	steps, runs := map[string][]time.Duration{}, map[string][]time.Duration{}
 	keys := someRuns(3, 3)
 	for round := range 15 {
@@ -45,6 +47,30 @@ func TestOutboxRelayPairedTiming(t *testing.T) {
 			}
 		}
 	}
+}
+
+// completeRuns completes runs on a new node whose broker is "up", "down" or "silent".
+func completeRuns(t *testing.T, condition string, keys []runKey) (n *node, took time.Duration) {
+	t.Helper()
+	var broker string
+	switch condition {
+	case "up":
+		broker = mqtttest.StartBroker(t).Addr()
+	case "down":
+		broker = mqtttest.Port(t)
+	case "silent":
+		broker = mqtttest.Silent(t)
+	}
+	n = newNode(t)
+	n.startRelay(broker, nil, relay.Options{})
+	begin := time.Now()
+	n.feed(keys, 12, "end")
+	n.awaitStatus(keys, "done")
+	took = time.Since(begin)
+	if s := n.stats(); condition != "up" && (s.Shipped != 0 || s.Pending == 0) {
+		t.Errorf("with the broker %s, %d records are shipped and %d pending", condition, s.Shipped, s.Pending)
+	}
+	return n, took
 }
 
 func median(list []time.Duration) time.Duration {
