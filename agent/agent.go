@@ -105,7 +105,8 @@ type Input struct {
 	ID, Type string
 	Data     json.RawMessage // the sender's JSON, byte for byte
 	At       time.Time       // time at which the input was stored, in UTC
-	Source   string          // a CloudEvents source, or one of cli, go, http, console, mqtt:<topic>, timer, schedule, call and cancel
+	// Source is a CloudEvents source, or one of cli, go, http, console, mqtt:<topic>, timer, schedule, call and cancel.
+	Source string
 
 	// These fields are set only if the input is a CloudEvent that has them. Extensions also holds a webhook's event type.
 	Subject    string
@@ -147,9 +148,14 @@ type Effects struct {
 	Commands []Command
 	Messages []Message
 	Calls    []Call
-	Cancel   []string // Command.ID values of this run's commands to cancel if pending on this node; also frees the IDs of its own fired timers
-	Next     Next     // empty means Wait; Done and Fail are errors until the results of all calls have been consumed
-	Pause    string   // if set, the run pauses after this step with this reason, which is published; Next applies once it is resumed
+	// Cancel has the Command.ID values of this run's commands to cancel, if they are pending on this node. It also
+	// frees the IDs of the run's own fired timers.
+	Cancel []string
+	// An empty Next means Wait. Done and Fail are errors until the results of all calls have been consumed.
+	Next Next
+	// If Pause is set, the run pauses after this step with this reason, which is published. Next applies once the run
+	// is resumed.
+	Pause string
 
 	// CancelCalls has the Call.ID values of the run's unfinished calls to cancel, before Calls are added. A call that has
 	// certainly not run ends with [CallCancelled], and does not keep this step from ending the run. A started call finishes
@@ -196,14 +202,17 @@ type Event struct {
 // Command sends an input to an agent. If Agent and Run are both empty, the input goes to the sending run. A command with
 // In or At is a timer.
 type Command struct {
-	Agent     string          // NAME or NAME@NODE; empty means the sending agent
-	Run       string          // may be empty only for the sending agent on this node, and then means the sending run
-	Type      string          // required
-	ID        string          // for deduplication and Cancel; unique within the sending run; generated if empty
-	Data      json.RawMessage // nil means JSON null
-	In        time.Duration   // delay until the command is due; set at most one of In and At
-	At        time.Time       // wall-clock time at which the command is due; if In is also zero, it is due now
-	ExpiresIn time.Duration   // counted from the end of the step, not from the due time; 0 means never
+	Agent string // NAME or NAME@NODE; empty means the sending agent
+	// Run may be empty only for the sending agent on this node, and then means the sending run.
+	Run  string
+	Type string // required
+	// ID serves for deduplication and for Cancel. It is unique within the sending run, and is generated if it is empty.
+	ID   string
+	Data json.RawMessage // nil means JSON null
+	In   time.Duration   // delay until the command is due; set at most one of In and At
+	At   time.Time       // wall-clock time at which the command is due; if In is also zero, it is due now
+	// ExpiresIn is counted from the end of the step, not from the due time. 0 means never.
+	ExpiresIn time.Duration
 
 	// ReplyTo is the [Sender.ID] of the command that this one answers. If a rewind of the receiving run keeps the step that
 	// sent that command, and undoes the step that consumed the reply, the reply is delivered again.
@@ -245,10 +254,12 @@ const (
 // Error is a failure that the agent reports, with a Code that selects how it is handled. Errors of any other type are
 // treated as Retryable.
 type Error struct {
-	Code       Code
-	Message    string
-	RetryAfter time.Duration // only for Busy; clamped to between 10 ms and 24 hours; 0 lets the executor choose
-	Detail     string        // a traceback for the operator; unlike Message, it is never published
+	Code    Code
+	Message string
+	// RetryAfter applies only to Busy. It is clamped to between 10 ms and 24 hours, and 0 lets the executor choose.
+	RetryAfter time.Duration
+	// Detail is a traceback for the operator. Unlike Message, it is never published.
+	Detail string
 
 	// Exhausted says that the agent's process has run out of memory or file descriptors, so the node replaces it. It
 	// has no effect for a Go or an HTTP agent.

@@ -8,12 +8,14 @@ import (
 // Call asks the node to perform a tool call after the step has committed. Its outcome arrives as an input of type
 // [TypeCallResult]. By default, the calls of one run are performed in order, and at most once.
 type Call struct {
-	ID   string          // returned in the result; unique within the step; generated if empty
+	// ID is returned in the result. It is unique within the step, and is generated if it is empty.
+	ID   string
 	Tool string          // required
 	Args json.RawMessage // nil means {}
 
-	ExpiresIn time.Duration // no attempt starts later than this after the end of the step; 0 means never
-	Parallel  bool          // the call neither waits for the run's other calls nor makes them wait
+	// No attempt starts later than ExpiresIn after the end of the step. 0 means never.
+	ExpiresIn time.Duration
+	Parallel  bool // the call neither waits for the run's other calls nor makes them wait
 
 	// Confirmed says that a user of the agent's app has approved the call. It replaces the operator's approval only
 	// for a tool of that app that declares user approvals; see docs/reference/calls.md.

@@ -18,7 +18,9 @@ type Reply struct {
 	Heartbeat bool
 	Error     *Error
 	Effects   Effects
-	Defer     bool // the step that Continue requests waits for the resident process of an app; others ignore it
+	// Defer makes the step that Continue requests wait for the resident process of an app. It is ignored for other
+	// processes.
+	Defer bool
 }
 
 // DecodeReply parses one line as strictly as DecodeEffects. On error it still sets ID if the line has one, even after the

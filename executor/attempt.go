@@ -20,14 +20,20 @@ import (
 type attempt struct {
 	claim  *claim
 	worker *worker
-	begin  time.Time     // agent.Step.Now; zero if the agent was not invoked
-	late   time.Duration // agent.Step.Late
+	// begin is the step's Now. It stays zero if the agent was not invoked, and the attempt then does not count.
+	begin time.Time
+	// late is the step's Late. The checkpoint stores it for a replay.
+	late time.Duration
 
-	traits traits          // as of the agent's return
-	plan   *stepPlan       // nil unless the agent returned valid effects
-	until  context.Context // see deferring
-	err    error
-	next   *claim // in a lookahead: what the commit is assumed to claim; nil if the lookahead ends here
+	// traits are read when the agent has returned, because it may reload within the step.
+	traits traits
+	// plan is nil unless the agent has returned valid effects.
+	plan *stepPlan
+	// until ends when the background work of a deferring agent does. It is nil if the step defers nothing.
+	until context.Context
+	err   error
+	// next is the claim that a lookahead assumes the commit to make. It is nil if the lookahead ends with this attempt.
+	next *claim
 }
 
 // compute invokes the agent for a's claim as soon as it has a free slot, and stores the result in a. If the agent ends

@@ -11,7 +11,8 @@ const (
 	busyMin = 10 * time.Millisecond
 	busyMax = 24 * time.Hour
 
-	maxBrokenDelay = time.Minute // between the attempts of code that can take no step
+	// maxBrokenDelay limits the delay between the attempts of code that can take no step.
+	maxBrokenDelay = time.Minute
 )
 
 // failureStatus says how a run continues after a failed attempt. The values appear in the log and the metrics.
@@ -30,10 +31,11 @@ type failedAttempt struct {
 	number              int64 // counted from 1
 	hasInput, cancelled bool
 
-	retryAfter   time.Duration // as a busy agent has requested it
-	backoff      time.Duration // the delay of an ordinary retry, with its jitter
-	inputWaited  time.Duration // since the input was due
-	retryMayHelp func() bool   // called only if needed, because the tally has room for few causes
+	retryAfter  time.Duration // the delay that a busy agent has requested
+	backoff     time.Duration // the delay of an ordinary retry, with its jitter
+	inputWaited time.Duration // time since the input was due
+	// retryMayHelp is called only if its answer is needed, because the tally of failures has room for few causes.
+	retryMayHelp func() bool
 }
 
 // mayDropInput reports whether the step has an input that can become a dead letter. Without its cancellation, a run would
@@ -46,7 +48,7 @@ func (f failedAttempt) neverPauses() bool { return f.unattended && (f.workflow |
 // decision is the result of classify.
 type decision struct {
 	status       failureStatus
-	delay        time.Duration // until the retry
+	delay        time.Duration // time until the retry
 	keepsAttempt bool          // the attempt does not count toward Options.MaxAttempts
 	report       bool          // the failure counts toward postrider.agent.failure
 }

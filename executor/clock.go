@@ -25,10 +25,13 @@ type clockWatch struct {
 	known       bool
 	offset      int64 // wall clock minus steady time when timers were last scheduled
 	heartbeatUS int64 // steady time of the last heartbeat
-	revisions   int   // of the downtime, when the wake times were last checked
-	waiting     bool  // for the clock to be synchronized
+	// revisions is the number of revisions of the downtime when the wake times were last checked.
+	revisions int
+	// waiting is set while the node waits for the clock to be synchronized.
+	waiting bool
 
-	shared atomic.Pointer[int64] // offset, for the workers
+	// shared is a copy of offset that the workers may read. It is nil before the first observation.
+	shared atomic.Pointer[int64]
 }
 
 // watchClocks reschedules wall-clock timers at startup and whenever the wall clock was set, and commits the heartbeat.

@@ -36,10 +36,11 @@ type revisable interface {
 type deferral struct {
 	agent, tenant, name, branch string
 
-	step       int64 // that is deferred
+	step       int64 // number of the deferred step
 	deadlineUS int64
-	endedUS    atomic.Int64 // 0: the agent is still working
-	stop       func()
+	// endedUS is the steady time at which the deferral ended. It is 0 while the agent is still working.
+	endedUS atomic.Int64
+	stop    func()
 }
 
 // admits reports whether an input goes before the deferred step. The earlier event wins, so neither starves the other.

@@ -12,7 +12,8 @@ import (
 // The transaction that stores an input also claims the run, which saves a commit. This is only a shortcut:
 // the scheduler starts any run that it passes over.
 
-const maxEarlyClaims = 8 // per agent and write
+// maxEarlyClaims limits the runs of one agent that one write claims.
+const maxEarlyClaims = 8
 
 // dueRunsQuery selects the due runs of the agents whose names follow ?1, each agent's in the scheduler's order.
 const dueRunsQuery = `SELECT a.name, r.id
@@ -63,9 +64,10 @@ func (e *Executor) WriteOutcome(ctx context.Context, unit sqlite.Unit) error {
 
 // earlyClaims is the result of claimDue.
 type earlyClaims struct {
-	workers  []*worker
-	claims   []*claim // of the workers, up to an error; nil if the run has no step to take
-	complete bool     // no due run is left
+	workers []*worker
+	// claims has an entry for each worker, up to the first error. An entry is nil if its run has no step to take.
+	claims   []*claim
+	complete bool // no due run is left
 }
 
 // claimDue reserves a worker for each due run that can start now, and claims its step.

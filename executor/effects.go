@@ -25,33 +25,44 @@ const (
 	maxRecords = 1000
 	maxBytes   = 8 << 20 // total data of one step's records
 
-	maxWorkflowRecords = 10_000 // a question and its timer for each entry that a journal can have
+	// maxWorkflowRecords leaves room for a question and its timer for each entry that a journal can have.
+	maxWorkflowRecords = 10_000
 )
 
 // stepPlan holds a step's validated effects in the form that its transaction writes.
 type stepPlan struct {
-	state    []byte          // nil: unchanged
-	encoded  history.Encoded // set from Executor.encode
-	records  []record.Record
-	local    []inbox.Arrival // commands for local runs, and those that the transaction must route
+	// state is nil if the step leaves the state unchanged.
+	state []byte
+	// encoded is state as the checkpoint stores it. planStep sets it, so the writer does not spend time on encoding.
+	encoded history.Encoded
+	records []record.Record
+	// local has the commands for local runs, and those that the transaction must route.
+	local    []inbox.Arrival
 	occurred int64
-	sent     []string // the IDs that the agent gave its commands for other runs; a rewind matches replies with them
-	cancel   []string // command IDs
-	freed    []string // the input IDs of those commands
-	calls    []calls.Request
-	next     agent.Next
-	pause    string // the agent's reason to pause the run
+	// sent has the IDs that the agent gave its commands for other runs. A rewind matches replies with them.
+	sent   []string
+	cancel []string // IDs of the commands to cancel
+	freed  []string // input IDs of the commands to cancel
+	calls  []calls.Request
+	next   agent.Next
+	pause  string // the agent's reason to pause the run
 
-	cancelCalls []string // call IDs
+	cancelCalls []string // IDs of the calls to cancel
 	withdraw    calls.Withdrawal
-	olderCopy   bool // see calls.Cancel
+	// olderCopy is Executor.olderCopy. The original database may have performed a call that looks unstarted in this
+	// one.
+	olderCopy   bool
 	cancellable bool
 	usage       agent.Usage
 
-	reported []reportedFailure // see planReportedFailures
-	untyped  string            // the type of a command that is sent without its types
+	// reported has the failures that the step's events report. They count only once the step has committed.
+	reported []reportedFailure
+	// untyped is the type of a command that is too large with its Types, and is therefore sent without them.
+	untyped string
 
-	resends, aborts bool // see planStop
+	// resends and aborts say what follows the step of an inbox.Stop in the same transaction. With resends, the step has
+	// sent no command, so the Stop is sent again. With aborts, the run ends as failed.
+	resends, aborts bool
 
 	restoreRules restored.CallRules
 }
@@ -121,9 +132,9 @@ type planner struct {
 	maxRecord  int
 	hosted     func(agent string) bool
 	unattended func(agent string) bool
-	strict     bool       // of the step's agent
-	runner     CallRunner // may be nil
-	olderCopy  bool       // the epoch file says that the database is an older copy
+	strict     bool       // the step's agent belongs to a strict app
+	runner     CallRunner // nil: the node has no tools
+	olderCopy  bool
 
 	// confirmer is the step's agent if it can confirm calls, and otherwise nil.
 	confirmer confirmer

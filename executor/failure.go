@@ -19,15 +19,19 @@ import (
 
 // failure is the outcome of a failed attempt.
 type failure struct {
-	reason   string // for this node's operator
-	detail   string // the traceback, also only for the operator
-	public   string // safe to publish; reason may contain an agent's state or secrets from its command line
+	// reason and its traceback in detail are only for this node's operator, because they may contain an agent's state
+	// or secrets from its command line.
+	reason string
+	detail string
+	// public is the description that is safe to publish.
+	public   string
 	status   failureStatus
 	wakeUS   int64 // time of the retry, if waiting
 	attempts int64 // failed attempts so far; a busy reply or an outage does not count
 
 	unattended bool
-	cause      retry.Cause // set if the failure of an unattended agent counts, which a mere retry does not
+	// cause is set only if the failure counts against an unattended agent. A mere retry does not count.
+	cause retry.Cause
 }
 
 // exhaustedDelay spreads the later attempts of a timer over the minute for which an exhausted process may stay.

@@ -20,8 +20,8 @@ import (
 // group always has at least one step.
 const (
 	maxGroupSteps = 64
-	maxGroupBytes = 256 << 10             // states as stored, and effects
-	maxGroupTime  = 10 * time.Millisecond // of the writer, without the fsync
+	maxGroupBytes = 256 << 10             // bytes of stored states and of effects
+	maxGroupTime  = 10 * time.Millisecond // time in the writer, without the fsync
 )
 
 // groupShares returns the number of runs that share the limits.
@@ -89,10 +89,14 @@ func (w *worker) backOff() {
 
 // group is the result of commitGroup.
 type group struct {
-	steps     []*attempt // with their real claims
-	next      *claim     // on the step after them; nil if the run rests
-	asAssumed bool       // that step is the lookahead's next
-	err       error      // of that step; the transaction must then be rolled back
+	// steps are the committed attempts. Their claims are the stored ones, not those that the lookahead has assumed.
+	steps []*attempt
+	// next is the claim on the step after the group, or nil if the run takes no step now.
+	next *claim
+	// asAssumed means that next is the step that the lookahead has assumed, so its further attempts are still valid.
+	asAssumed bool
+	// err is the error of a step's commit. If it is set, the transaction must be rolled back.
+	err error
 }
 
 // commitGroup commits up to limit of the steps that the lookahead has ready. c is the claim on the first of them. If the

@@ -36,10 +36,11 @@ type isolation struct {
 	active  bool
 	started time.Time
 
-	retry    *worker   // the latest one
-	deadline time.Time // until when other runs wait for it
+	retry    *worker   // the worker of the latest isolated retry
+	deadline time.Time // when other runs stop waiting for that worker
 
-	barred map[string]bool // by agent; nil unless the crash is unexplained
+	// barred has the names of the barred agents. It is nil unless the crash is unexplained.
+	barred map[string]bool
 
 	notUrgentAt map[int64]time.Time // when the queue of each run was last found not to be urgent
 	waiting     int64               // the due runs that the current scan has passed over
@@ -51,7 +52,7 @@ func (i *isolation) blocksAll() bool { return i.active && time.Since(i.started) 
 // interruptedStep is a step that a previous process of this boot has left claimed.
 type interruptedStep struct {
 	agent    string
-	inFlight bool // otherwise it was awaiting its isolated retry
+	inFlight bool // false: the step was awaiting its isolated retry
 	isolated bool // its last claim was an isolated retry
 	timer    bool // its input is a timer
 }

@@ -20,7 +20,7 @@ import (
 // while one is being committed.
 const (
 	maxAheadSteps = 2 * maxGroupSteps
-	maxAheadBytes = 2 << 20 // inputs, states and effects
+	maxAheadBytes = 2 << 20 // bytes of inputs, states and effects
 )
 
 // discardGrace is how long a discarded step may take to finish. Cancelling it at once would restart its agent's process.

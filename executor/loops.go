@@ -12,7 +12,8 @@ import (
 
 const (
 	maxWatchedRuns = 4096 // bounds the memory of a loopWatch
-	evictionSample = 8    // runs from which a full loopWatch forgets one
+	// evictionSample is the number of runs that a full loopWatch compares to choose one to forget.
+	evictionSample = 8
 
 	// maxDueTimers is far below MaxContinue, because a timer is meant to wait. It lets one catch up on missed periods.
 	maxDueTimers = 100
@@ -23,11 +24,14 @@ const (
 // loopWatch finds the runs that keep sending commands to themselves without a delay. It knows a run only while such
 // commands are pending, and keeps nothing on disk. The zero value is ready, and it is safe for concurrent use.
 type loopWatch struct {
-	size atomic.Int64 // entries in both maps, so that other steps need no lock
+	// size counts the entries of both maps, so that a step needs no lock while they are empty.
+	size atomic.Int64
 
-	mu     sync.Mutex
-	runs   map[int64]selfCommands
-	timers map[timerKey]int64 // for a timer that was due when it was set, the length of its chain of such timers
+	mu   sync.Mutex
+	runs map[int64]selfCommands
+	// timers has an entry for each timer that was due when it was set. The value is the length of its chain of such
+	// timers.
+	timers map[timerKey]int64
 }
 
 type timerKey struct {
@@ -40,7 +44,7 @@ type timerKey struct {
 type selfCommands struct {
 	pending int   // commands that no step has consumed yet
 	chains  int64 // steps that have started a chain
-	steps   int64 // steps that have started or extended one
+	steps   int64 // steps that have started or extended a chain
 	inChain bool  // the run's last input was its own command
 	warned  bool
 }
@@ -49,7 +53,7 @@ type selfCommands struct {
 type loopStep struct {
 	sent      int // commands to the run itself without a delay
 	hasInput  bool
-	ownInput  bool // the input was such a command
+	ownInput  bool // the input was one of the run's commands to itself
 	continues bool
 	endsRun   bool
 }

@@ -36,9 +36,10 @@ type outage struct {
 	since    time.Time // start of the outage
 	failures int       // failed probes
 	retryAt  time.Time // no probe starts before this time
-	probe    *worker   // nil if none is in flight
-	probeAt  time.Time // when it started
-	logged   bool      // the outage is in the log, so its end belongs there too
+	probe    *worker   // nil: no probe is in flight
+	probeAt  time.Time // when the probe started
+	// logged means that the outage is in the log, so its end must be logged too.
+	logged bool
 }
 
 // current returns the reason of the outage, or "" if there is none.

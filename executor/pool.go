@@ -12,8 +12,9 @@ import (
 const (
 	targetSlotWait = 100 * time.Millisecond // how long a claimed run should wait for an agent slot
 	maxSlotWait    = 5 * targetSlotWait
-	batchPause     = time.Minute           // after a step of an agent that is not concurrent; see batchSlots
-	growthPoll     = 50 * time.Millisecond // scan interval while runs wait for a pool that may grow
+	// batchPause is how long no pool has slots for batches after a step of an agent that is not concurrent.
+	batchPause = time.Minute
+	growthPoll = 50 * time.Millisecond // scan interval while runs wait for a pool that may grow
 )
 
 // elastic is an agent that can at times take more steps than its Slots method says. The scheduler calls ExtraSlots in
@@ -35,27 +36,39 @@ type resizable interface{ CurrentSlots() int }
 // slot, the slots would idle during every commit, and commits would never be grouped. So the capacity is the number of
 // steps that the slots complete in targetSlotWait, at the speed of the last invocation.
 type pool struct {
-	elastic    elastic // if this and resizable are nil, the number of slots is fixed
-	resizable  resizable
-	batching   batching // may be nil
-	baseSlots  int64
-	guaranteed int64 // the smaller of baseSlots and the agent's share of the workers; other pools leave it free
-	allowance  int64 // the larger of them; further runs get only workers that no other pool is guaranteed
+	// elastic, resizable and batching are the agent, if it implements them. If the first two are nil, the number of
+	// slots is fixed.
+	elastic   elastic
+	resizable resizable
+	batching  batching
+	baseSlots int64
+	// guaranteed is the smaller of baseSlots and the agent's share of the workers. Other pools leave that many workers
+	// free.
+	guaranteed int64
+	// allowance is the larger of baseSlots and the agent's share. Further runs get only workers that no other pool is
+	// guaranteed.
+	allowance int64
 
-	free      chan struct{} // one token per free slot
-	mu        sync.Mutex
-	tokens    int64        // free or in use; exceeds slots after shrinking, until enough invocations have returned
+	free chan struct{} // one token per free slot
+	mu   sync.Mutex
+	// tokens counts the tokens that are free or in use. After shrinking, it exceeds slots until enough invocations have
+	// returned.
+	tokens    int64
 	slots     atomic.Int64 // written under mu
 	perSlot   atomic.Int64 // steps that one slot completes in targetSlotWait; at least 1
 	inputSize atomic.Int64 // bytes of the latest claimed input
 	active    int64        // runs in flight; guarded by Executor.mu
-	saturated atomic.Bool  // more runs are ready than fit, so workers release their run after each step
-	quick     atomic.Bool  // the last step with an input was fast enough to hold a transaction for
-	waitingUS atomic.Int64 // wake time of the first due run that the last scan could not start; 0: none
+	// saturated means that more runs are ready than fit, so workers release their run after each step.
+	saturated atomic.Bool
+	// quick means that the last step with an input was fast enough to keep a transaction open for.
+	quick atomic.Bool
+	// waitingUS is the wake time of the first due run that the last scan could not start, or 0.
+	waitingUS atomic.Int64
 	outage    outage
 
-	slow       *slowLane
-	overtaking int64 // the part of active that startNewest has started; guarded likewise
+	slow *slowLane
+	// overtaking is the part of active that startNewest has started. It is guarded by Executor.mu.
+	overtaking int64
 }
 
 // newPool returns the pool for an agent, given the total numbers of workers and agents. An agent can limit its

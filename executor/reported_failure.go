@@ -15,7 +15,7 @@ import (
 // reportedFailure is a failure that an event of the SDK reports, or the end of one.
 type reportedFailure struct {
 	cause    retry.Cause
-	log      string // the message
+	log      string // the log message
 	resolved bool
 }
 

@@ -21,10 +21,15 @@ import (
 // continue for as long as the database has grown by less than a share.
 
 const (
-	reserveShare  = 0.25        // of the remaining room, for one run between two rests
-	minShareSteps = 4           // steps that fit into a share whatever their size
-	restTime      = time.Second // also the shortest delay that counts as a timer, and how often a waiting run is examined
-	stepsPerTimer = 16          // steps that a timer allows beyond the share, for the calls that it causes
+	// reserveShare is the fraction of the remaining room that one run may use between two rests.
+	reserveShare = 0.25
+	// minShareSteps is the number of steps that fit into a share whatever their size.
+	minShareSteps = 4
+	// restTime is how long a run must take no step to get a new share. It is also the shortest delay that counts as a
+	// timer, and how often a waiting run is examined.
+	restTime = time.Second
+	// stepsPerTimer is the number of steps that a timer allows beyond the share, for the calls that it causes.
+	stepsPerTimer = 16
 
 	stepOverhead = 512      // estimated bytes of a step without its data
 	measureBytes = 64 << 10 // steps store at most about this much between two measurements of the disk
@@ -33,12 +38,15 @@ const (
 // diskReserve tracks how runs use a low disk. The zero value is ready, and it is safe for concurrent use.
 type diskReserve struct {
 	disk       atomic.Pointer[inbox.Disk] // nil: not measured yet
-	unmeasured atomic.Int64               // bytes that steps have stored since
+	unmeasured atomic.Int64               // bytes that steps have stored since the last measurement
 
-	mu        sync.Mutex
-	uses      map[account]*reserveUse
-	leastUsed int64 // size of the data since the disk is low; 0: it is not
-	drains    bool  // outside inputs continue
+	mu   sync.Mutex
+	uses map[account]*reserveUse
+	// leastUsed is the smallest size of the data since the disk became low. It is 0 unless the disk is low and
+	// retention can free space.
+	leastUsed int64
+	// drains means that outside inputs continue, because consuming them may free space.
+	drains bool
 }
 
 // account is a run, or an agent for the first steps of all its runs. Otherwise a loop could escape by starting runs.
@@ -50,11 +58,13 @@ type account struct {
 // reserveUse describes the steps of an account since its last rest.
 type reserveUse struct {
 	steps, bytes int64
-	drained      bool      // they began with an outside input, which is no sign of a loop
-	extraSteps   int       // left of stepsPerTimer
-	ownDueUS     int64     // of the input that the run was admitted for; the inputs ahead of it are not charged
-	waitsUntil   time.Time // the run is not examined before this time
-	expires      time.Time // when the account counts as rested
+	// drained means that the steps began with an outside input, which is no sign of a loop.
+	drained    bool
+	extraSteps int // what is left of stepsPerTimer
+	// ownDueUS is the due time of the input that the run was admitted for. The inputs ahead of it are not charged.
+	ownDueUS   int64
+	waitsUntil time.Time // the run is not examined before this time
+	expires    time.Time // when the account counts as rested
 }
 
 func (r *diskReserve) level() inbox.DiskLevel {
@@ -147,7 +157,9 @@ func (e *Executor) chargeDisk(ctx context.Context, c *claim, plan *stepPlan) {
 type dueWork struct {
 	first, cancels, continues, retries, hasInput bool
 
-	ownDueUS, timerDueUS int64 // of its first due input from the node itself, and of its first due timer; 0: none
+	// ownDueUS is the due time of the run's first due input from the node itself, and timerDueUS that of its first due
+	// timer. Each is 0 if there is none.
+	ownDueUS, timerDueUS int64
 }
 
 const (

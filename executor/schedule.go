@@ -67,7 +67,7 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 // knownAgent is an agent that was ever hosted here. Every run belongs to one.
 type knownAgent struct {
 	name   string
-	wakeUS sql.NullInt64 // the earliest of its runs
+	wakeUS sql.NullInt64 // the earliest wake time of the agent's runs
 }
 
 func (e *Executor) knownAgents(ctx context.Context) ([]knownAgent, error) {

@@ -23,9 +23,11 @@ type slowLane struct {
 	// single process, those runs would otherwise wait for a timeout of every hanging run.
 	freedUS atomic.Int64
 
-	stalled   window // a step has timed out recently
-	oneRun    window // so has a run for its first time
-	spreading window // so have several runs
+	stalled window
+	// oneRun is open while a run has recently timed out for the first time.
+	oneRun window
+	// spreading is open while several runs have recently timed out for the first time; see startNewest.
+	spreading window
 }
 
 // sharing is an agent whose processes also serve the other agents that return the same value.

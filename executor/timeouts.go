@@ -22,8 +22,11 @@ import (
 // the steps that may time out again; see stall.go.
 
 const (
-	stalledAfter   = 2              // timeouts of one message, or messages in a row that time out on one topic
-	forgetTimeouts = 24 * time.Hour // after a run's last one
+	// stalledAfter is how many timeouts of one message, or messages in a row that time out, show that a message or a
+	// topic hangs.
+	stalledAfter = 2
+	// forgetTimeouts is how long a run's record is kept after its last timeout.
+	forgetTimeouts = 24 * time.Hour
 
 	// timerOverlap is how far a search for a due timer repeats the previous one, because a tick is stored after its due
 	// time.
@@ -46,9 +49,9 @@ func stepKindOf(topic, inputType string) stepKind {
 
 // timeoutSeries describes the timeouts in a row of one kind of step, within one backlog.
 type timeoutSeries struct {
-	inputs    int   // that have timed out
-	lastInput int64 // inbox.id of the latest
-	attempts  int   // of that input
+	inputs    int   // number of inputs that have timed out
+	lastInput int64 // inbox.id of the latest input that has timed out
+	attempts  int   // attempts of lastInput that have timed out
 	endUS     int64 // steady time of the latest timeout
 }
 
@@ -70,10 +73,12 @@ func (s timeoutSeries) with(c *claim, nowUS int64) timeoutSeries {
 
 // runTimeouts is the record of one run. Only the run's worker and, while there is none, the scheduler use it.
 type runTimeouts struct {
-	inARow      map[stepKind]timeoutSeries
-	lastStep    bool  // has timed out
-	cleared     bool  // since that step, messages were refused for the sake of a timer
-	timerFromUS int64 // no timer is due before this steady time, so a long queue is searched only once
+	inARow   map[stepKind]timeoutSeries
+	lastStep bool // the run's last step has timed out
+	// cleared means that messages were refused for the sake of a timer since the run's last step.
+	cleared bool
+	// timerFromUS is a steady time before which no timer is due, so that a long queue is searched only once.
+	timerFromUS int64
 	at          time.Time
 }
 
@@ -152,8 +157,10 @@ type prediction int
 const (
 	ordinaryStep prediction = iota
 	mayTimeOut
-	precedesTimer // may time out too, but goes first because the run has a due timer
-	undecided     // the run's worker or queue is changing, and another scan follows
+	// precedesTimer may time out too, but goes first because the run has a due timer.
+	precedesTimer
+	// undecided means that the run's worker or queue is changing, and another scan follows.
+	undecided
 )
 
 // assess returns the prediction for a due run, after refusing the messages that would hold up its timer.

@@ -22,7 +22,8 @@ import (
 // A failed step of an unattended agent never pauses its run. Retries hold up the run's timers too, so it gets only those
 // that may help. Package runner has the rules for its calls.
 
-const slowAttempt = 10 * time.Second // an attempt that takes this long to fail is retried only once
+// An attempt that takes slowAttempt or longer to fail is retried only once.
+const slowAttempt = 10 * time.Second
 
 // Unattended returns the sorted names of the agents that are unattended now.
 func (e *Executor) Unattended() (names []string) {

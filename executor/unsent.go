@@ -20,7 +20,8 @@ import (
 const (
 	unsentScanInterval   = 2 * time.Second
 	unsentReportInterval = time.Minute
-	maxUnsentNames       = 20 // pairs of a run and a destination in one report; the others are only counted
+	// maxUnsentNames limits the pairs of a run and a destination that one report names. The others are only counted.
+	maxUnsentNames = 20
 )
 
 // unsentReporter logs the messages and commands that expire unsent, and emits events about them. The events commit

@@ -20,17 +20,23 @@ import (
 
 // worker executes the steps of one run.
 type worker struct {
-	run       int64
-	branch    atomic.Int64 // the branch of all its steps; 0: no claim yet
-	claim     atomic.Int64 // claim token of the current invocation; 0: none in progress
-	isolated  bool         // it takes a single step, as an isolated retry or beside one
-	slow      bool         // its first step may time out, so it counts toward the pool's slow lane
-	overtakes bool         // see startNewest
+	run int64
+	// branch is the branch of all the worker's steps. It is 0 before the first claim.
+	branch atomic.Int64
+	// claim is the claim token of the invocation in progress, or 0 if there is none.
+	claim atomic.Int64
+	// isolated means that the worker takes a single step, as an isolated retry or beside one.
+	isolated bool
+	// slow means that the first step may time out, so the worker counts toward the pool's slow lane.
+	slow bool
+	// overtakes means that startNewest has started the worker ahead of the runs that became due earlier.
+	overtakes bool
 	ctx       context.Context
 	cancel    context.CancelCauseFunc
 	pool      *pool
 	wg        *sync.WaitGroup
-	early     *sqlite.Hold // of its first claim, if that step has started early; set before branch
+	// early is the open transaction of the first claim, if that step has started early. It is set before branch.
+	early *sqlite.Hold
 
 	looksAhead  bool // a lookahead is running
 	singleSteps int  // steps to take before the next lookahead; see backOff

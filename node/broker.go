@@ -18,12 +18,13 @@ type Broker struct {
 	// a comma-separated list of up to 16 addresses. Connections use one of them, and fail over to the others.
 	URL string
 
-	ClientID     string // default an ID stored in the database; a node also connects as ID-in and ID-look
+	// ClientID defaults to an ID that is stored in the database. A node also connects as ID-in and ID-look.
+	ClientID     string
 	User         string
 	PasswordFile string // one line with the password or token; mode 0600 or 0640
 	CAFile       string // CA certificate in PEM format; default the system's
 	CertFile     string // client certificate in PEM format
-	KeyFile      string // its private key; mode 0600 or 0640
+	KeyFile      string // private key for CertFile; mode 0600 or 0640
 	ALPN         string // TLS application protocol, such as "x-amzn-mqtt-ca" for AWS IoT Core on port 443; default none
 
 	// Inbound replaces the credentials of the connection that receives a node's inputs. A broker that derives the
@@ -40,8 +41,10 @@ type Broker struct {
 	KeepAlive time.Duration
 
 	// These limits apply to each connection, and to every message that is published on it.
-	MaxInFlight      int // unacknowledged messages; by default, a node has up to 1024 records in flight
-	MaxInFlightBytes int // their total size; a larger message is sent alone; by default, 8 MiB of records
+	MaxInFlight int // unacknowledged messages; by default, a node has up to 1024 records in flight
+	// MaxInFlightBytes limits the total size of the unacknowledged messages. A larger message is sent alone. The
+	// default is 8 MiB of records.
+	MaxInFlightBytes int
 	MaxRate          int // messages per second; default no limit
 }
 

@@ -17,7 +17,7 @@ var (
 	ErrNoDatabase  = sqlite.ErrNotFound                   // the file is missing; from OpenStore, RunRelay and fold.Open
 	ErrLocked      = sqlite.ErrLocked                     // another node or fold has the database open
 	ErrStopped     = errors.New("the node has stopped")   // Run has returned, or Close was called
-	ErrNotConsumed = errors.New("input was not consumed") // see Node.Wait
+	ErrNotConsumed = errors.New("input was not consumed") // returned by Node.Wait
 )
 
 // OptionError reports an option that cannot be used.

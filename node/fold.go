@@ -36,7 +36,8 @@ type FoldOptions struct {
 	TLS      TLS
 	Logger   *slog.Logger
 
-	AdminTokenFile string // without it, the admin API and the console are disabled
+	// Without AdminTokenFile, the admin API and the console are disabled.
+	AdminTokenFile string
 	PublicURL      string // the URL at which people reach the console through a reverse proxy; see Options.PublicURL
 
 	NoLegacyTopics bool

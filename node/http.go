@@ -55,8 +55,9 @@ func readSecrets(t TLS, tokenFile, adminTokenFile string, log *slog.Logger) (s h
 type httpServer struct {
 	metrics *prometheus.Registry
 	checks  []httpapi.Check
-	inputs  *httpapi.Inputs  // nil for a relay or a fold
-	admin   httpapi.Admin    // zero for a relay; otherwise Access is set, and handlers may be added before serve
+	inputs  *httpapi.Inputs // nil for a relay or a fold
+	// admin is zero for a relay. Otherwise its Access is set, and handlers may be added before serve.
+	admin   httpapi.Admin
 	server  *httpapi.Server  // nil if HTTP is off
 	console *console.Console // nil if HTTP is off, and for a relay
 }

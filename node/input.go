@@ -25,7 +25,7 @@ type Input struct {
 	Data   json.RawMessage // stored byte for byte, at most 8 MiB; default null
 
 	In time.Duration // deliver after this delay
-	At time.Time     // or at this time
+	At time.Time     // deliver at this time, instead of after In
 
 	Correlation, Causation string // IDs for tracing what led to this input
 	Trace                  string // W3C traceparent
@@ -40,7 +40,7 @@ type Sent struct {
 	Tenant, Run, ID string
 	Duplicate       bool // the input was already stored under this ID, and nothing changed
 
-	row int64 // in the inbox; 0 if unknown
+	row int64 // inbox.id; 0 if unknown
 }
 
 // Send stores an input and returns when it is durable. It does not wait for the step. The agent sees "go" as the

@@ -11,8 +11,9 @@ import (
 
 // inventorySampler tells a relay what its node runs, and how many dead letters it has. The relay decides when to publish that.
 type inventorySampler struct {
-	db       *database
-	describe func(context.Context) (setup.Node, error) // needs only Release and AppVersions
+	db *database
+	// describe needs to fill in only Release and AppVersions.
+	describe func(context.Context) (setup.Node, error)
 }
 
 // newInventorySampler takes the first sample, so that the relay's first state needs no correction.

@@ -117,8 +117,8 @@ type Steps struct {
 // Retention specifies how long history is kept. Positive durations must be at least a minute. A step is deleted when
 // neither KeepSteps nor KeepFor keeps it; if neither is set, all steps are kept.
 type Retention struct {
-	DedupWindow time.Duration // input IDs; default 7 days
-	KeepShipped time.Duration // published records; default 7 days, negative means forever
+	DedupWindow time.Duration // how long input IDs are kept; default 7 days
+	KeepShipped time.Duration // how long published records are kept; default 7 days, negative means forever
 	KeepSteps   int64         // number of a run's newest steps
 	KeepFor     time.Duration // age of steps
 
@@ -132,7 +132,7 @@ type Retention struct {
 	// above would keep it. It also deletes before Limits.MinFree would refuse an input. States, pending work, unsent
 	// records, and input IDs and finished runs within DedupWindow stay, and may exceed it.
 	MaxDisk        int64   // default off; at least MinDisk
-	MaxDiskPercent float64 // of the file system's size, in place of MaxDisk
+	MaxDiskPercent float64 // a percentage of the file system's size, in place of MaxDisk
 }
 
 // MinDisk is the smallest Retention.MaxDisk.
@@ -148,10 +148,12 @@ type Limits struct {
 
 // Messaging configures what the relay receives, and how it treats records that cannot be delivered.
 type Messaging struct {
-	Public         []string       // agents that accept inputs from anyone on their inbox topic
-	Subscriptions  []Subscription // other topics whose messages become inputs
-	HoldPoison     bool           // hold a branch at a record that the broker rejects, instead of dead-lettering it
-	ReceiptTimeout time.Duration  // until a command without a receipt is reported; default 24 hours, at least a minute
+	Public        []string       // agents that accept inputs from anyone on their inbox topic
+	Subscriptions []Subscription // other topics whose messages become inputs
+	HoldPoison    bool           // hold a branch at a record that the broker rejects, instead of dead-lettering it
+	// ReceiptTimeout is the time after which a command without a receipt is reported. The default is 24 hours, and the
+	// minimum is a minute.
+	ReceiptTimeout time.Duration
 
 	// Ignore has MQTT topic filters that are excluded from all Subscriptions. Their messages are acknowledged, counted
 	// and discarded.

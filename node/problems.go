@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	sampleInterval = 4 * time.Second // between two runs of the readiness checks
+	sampleInterval = 4 * time.Second // time between two runs of the readiness checks
 	// Some checks take longer with more waiting work. The interval then grows by this multiple of their duration.
 	samplePauseFactor = 50
 	maxSamplePause    = 30 * time.Second

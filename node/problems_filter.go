@@ -16,11 +16,13 @@ const (
 	refreshInterval = time.Hour
 )
 
-var numbers = regexp.MustCompile(`\d[\d.hms]*`) // including durations such as 1m5s
+// numbers also matches durations such as 1m5s.
+var numbers = regexp.MustCompile(`\d[\d.hms]*`)
 
 // problemFilter decides which changes of a node's problems are worth a message on a metered link. It does no I/O.
 type problemFilter struct {
-	dueAt      map[string]time.Time // by check: when its current problem has lasted long enough; nil before the first update
+	// dueAt says, by check, when its current problem has lasted long enough. It is nil before the first update.
+	dueAt      map[string]time.Time
 	reported   []control.Problem
 	reportedAt time.Time
 	refilledAt time.Time // when the whole burst is available again

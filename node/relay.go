@@ -34,7 +34,7 @@ type RelayOptions struct {
 	NoLegacyTopics bool
 	NotifySystemd  bool
 	DeviceBroker   Broker
-	PublicURL      string // of the node's console, not of Listen
+	PublicURL      string // the URL of the node's console, not of Listen
 	Batch          time.Duration
 }
 

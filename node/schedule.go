@@ -15,7 +15,7 @@ import (
 type Schedule struct {
 	Spec  string // a cron expression such as "CRON_TZ=Europe/Berlin 0 22 * * *", or "@every 30s"
 	Agent string // hosted here, or with a route
-	Run   string // see RunName
+	Run   string // a run's name, or text from which RunName derives one
 }
 
 func (o *Options) validateSchedules() error {

@@ -66,7 +66,7 @@ func (o *Outbox) EarlierBacklog(ctx context.Context) (runs, growing int64, err e
 // settlement is the work of one transaction of Settle.
 type settlement struct {
 	shipped []Shipped
-	dead    []Item // without their data
+	dead    []Item // the items to dead-letter, without their data
 	records int
 	more    bool // further records are ready
 }

@@ -242,8 +242,9 @@ func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit f
 type rekeyedRow struct {
 	record.Record
 	prevID, bytes int64
-	size          int64 // its share of bytes, even if a PayloadTrimmer has deleted its data
-	damage        int64 // XOR of the stored and the computed checksum; 0 for an intact record
+	// size is the record's share of bytes, even if a PayloadTrimmer has deleted its data.
+	size   int64
+	damage int64 // XOR of the stored and the computed checksum; 0 for an intact record
 }
 
 func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, err error) {

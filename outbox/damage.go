@@ -23,7 +23,8 @@ const damageRetry = time.Minute
 // Damage describes a branch with a damaged record, a run whose step failed because the database is damaged, or a table
 // that cannot take new rows.
 type Damage struct {
-	Table               string // if set, the only other field that is set is Cause
+	// If Table is set, the only other field that is set is Cause.
+	Table               string
 	Tenant, Run, Branch string
 	LSN                 int64 // the first damaged record that was found; 0 for a step
 	Held                bool  // the record is pending, so the branch ships nothing from LSN on

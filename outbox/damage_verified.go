@@ -84,7 +84,8 @@ var rangeQuery = `SELECT
 
 // verifier reads records and verifies them.
 type verifier struct {
-	from      sqlite.Querier // unless it is a snapshot, a record that retention has just deleted looks damaged
+	// Unless from is a snapshot, a record that retention has just deleted looks damaged.
+	from      sqlite.Querier
 	checksums checksummer
 }
 
@@ -93,7 +94,8 @@ func verifierIn(tx *sql.Tx) verifier { return verifier{from: &rangeReader{tx: tx
 
 // rangeReader is a snapshot that compiles rangeQuery only once.
 type rangeReader struct {
-	tx   *sql.Tx // ending it releases stmt
+	// Ending tx releases stmt.
+	tx   *sql.Tx
 	stmt *sql.Stmt
 }
 

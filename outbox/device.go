@@ -23,9 +23,12 @@ type queue struct {
 	table   string
 	leaseID int64 // relay_lease.id of the relay that serves the queue
 
-	columns  string // of a candidate
-	from     string // joins their tables, with the queue's as b
-	mayStart string // the condition that no earlier branch of the run has to go first
+	// columns selects the fields of a candidate.
+	columns string
+	// from joins the tables that columns needs. The queue's own table has the alias b.
+	from string
+	// mayStart is the condition that no earlier branch of the run has to go first.
+	mayStart string
 }
 
 // A run's messages are sent in order, so a device queue counts as held while an earlier branch has pending messages.

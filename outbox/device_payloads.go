@@ -14,7 +14,8 @@ import (
 // rollback stays undetected. But nothing reads the payload once the step is pruned.
 
 const (
-	minTrimmedSize = 256  // deleting a smaller payload frees no page
+	// Deleting a payload below minTrimmedSize frees no page.
+	minTrimmedSize = 256
 	trimWindow     = 4096 // LSNs that one query covers
 	trimBatch      = 16   // rows per transaction
 )

@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	quantum    = 4 * chain.BlockSize // records per turn of a branch; whole blocks, so that every row walked is used
-	drainBytes = 1 << 20             // byte limit of one Drain, checked per turn; a single larger record is still returned
+	// quantum is the number of records in one turn of a branch. It is whole blocks, so that every row walked is used.
+	quantum = 4 * chain.BlockSize
+	// drainBytes is the byte limit of one Drain, checked per turn. A single larger record is still returned.
+	drainBytes = 1 << 20
 )
 
 // Item is a pending record with the data that Ack needs. For a dead event, Record is the event's mark.
@@ -31,8 +33,10 @@ type Item struct {
 	Requeued   bool  // the record is a requeued dead letter
 	Deliveries int64 // sends without a PUBACK so far
 
-	checksum     sql.NullInt64 // see storedChecksum
-	storedExpiry int64         // outbox.expires_us
+	// checksum is NULL only for a record from before schema version 4; see storedChecksum.
+	checksum sql.NullInt64
+	// storedExpiry is outbox.expires_us as it is stored, in steady time. Expires is by the wall clock.
+	storedExpiry int64
 }
 
 // Drain returns up to limit pending records after the cursor, and advances the cursor. An empty tenant means all

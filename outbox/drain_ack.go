@@ -16,9 +16,11 @@ type Shipped struct {
 	Expired  []int64   // LSNs of the records that expired and were not sent
 	Commands []Awaited // the commands that were sent
 
-	Retained   []Retained  // the messages that were sent, retained or not
-	Superseded []int64     // LSNs of the retained messages that were skipped as superseded
-	Overtaken  []Overtaken // the other messages that were skipped for a later one; they become dead letters
+	Retained   []Retained // the messages that were sent, retained or not
+	Superseded []int64    // LSNs of the retained messages that were skipped as superseded
+	// Overtaken has the messages that were skipped for a later one, other than the superseded ones. They become dead
+	// letters.
+	Overtaken []Overtaken
 }
 
 // Overtaken identifies a message by its LSN and its outbox.id.

@@ -14,9 +14,10 @@ import (
 type candidate struct {
 	id, gen, epoch, shipped, shippedBytes, exportable, backlog int64
 
-	queue                                   *queue
-	tenant, run, ulid                       string
-	onProbation                             bool // its first pending record is on probation
+	queue             *queue
+	tenant, run, ulid string
+	// onProbation means that the first pending record is on probation, so Drain skips the branch.
+	onProbation                             bool
 	parent, parentShipped, parentExportable sql.NullInt64
 }
 

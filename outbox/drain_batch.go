@@ -26,8 +26,10 @@ import (
 // Records that were committed before the cursor's first Drain never wait, so a reconnect cannot postpone them again.
 
 const (
-	maxTurnRecords = Window / 2 // including the device messages between the events of a batch
-	maxOpenBatches = 1 << 14    // bounds the memory; the events of further branches do not wait
+	// maxTurnRecords includes the device messages between the events of a batch.
+	maxTurnRecords = Window / 2
+	// maxOpenBatches bounds the memory. The events of further branches do not wait.
+	maxOpenBatches = 1 << 14
 
 	// A batch that is due takes along those that are due within this fraction of the delay. They then share the messages
 	// that report the node's progress.
@@ -40,9 +42,10 @@ type batching struct {
 	flushedID int64 // records up to this outbox.id do not wait
 
 	open        map[int64]*openBatch // by branch
-	openRecords int64                // their sum
+	openRecords int64                // number of records in all open batches
 	nextDueUS   int64                // steady time before which no open batch is due
-	closed      map[int64]int64      // by branch: the LSN up to which records do not wait, until Drain has returned them
+	// closed has the LSN up to which a branch's records do not wait. The entry stays until Drain has returned them.
+	closed map[int64]int64
 
 	shortlist
 	scratch []byte
@@ -60,7 +63,7 @@ type openBatch struct {
 type batchSize struct {
 	records int
 	sent    int // the records that are not skipped
-	bytes   int // their payloads
+	bytes   int // size of the payloads that are sent
 }
 
 // Batch makes Drain return each branch's events in whole batches, for which they wait at most delay. A turn is then never

@@ -15,15 +15,17 @@ import (
 type Cursor struct {
 	branches map[int64]position
 	tenants  map[ring]*roundRobin
-	tenant   string          // the tenant served last
-	damaged  map[int64]int64 // by branch: the steady time at which to read its damaged record again
+	tenant   string // the tenant served last
+	// damaged has, by branch, the steady time at which to read its damaged record again.
+	damaged map[int64]int64
 
-	maxBytes   int64 // see Pace
+	// maxBytes replaces drainBytes if it is positive. Pace sets it and freshFirst.
+	maxBytes   int64
 	freshFirst bool
 	batching   *batching // nil without Batch
 	order      topicOrder
 
-	pausedBranches map[int64]bool  // see Pause
+	pausedBranches map[int64]bool  // the branches that Drain leaves out after Pause
 	pausedTopics   map[uint64]bool // by series.topic
 }
 
@@ -72,10 +74,13 @@ type position struct{ lsn, bytes int64 }
 
 // roundRobin is a tenant's position in its ring of backlogged branches, which are ordered by backlog_id.
 type roundRobin struct {
-	maxSeen    int64 // highest backlog_id seen; higher ones are new backlogs, which go first for one quantum
+	// maxSeen is the highest backlog_id seen. Higher ones are new backlogs, which go first for one quantum.
+	maxSeen    int64
 	lastServed int64 // backlog_id that the ring served last
-	roundEnd   int64 // highest backlog_id of this round, so that the round ends even if new backlogs keep appearing
-	odd        int   // alternates between 0 and 1, so that new backlogs and the ring take turns at a batch's odd record
+	// roundEnd is the highest backlog_id of this round, so that the round ends even if new backlogs keep appearing.
+	roundEnd int64
+	// odd alternates between 0 and 1, so that new backlogs and the ring take turns at a batch's odd record.
+	odd int
 }
 
 // Settle reports that a branch is acknowledged up to lsn. If that covers every record that Drain returned, the cursor

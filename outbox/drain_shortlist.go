@@ -21,21 +21,25 @@ import (
 const (
 	maxShortlist   = 256
 	urgentPerDrain = 4
-	maxNewRecords  = 4096        // after more than these, visiting all backlogs is cheaper than finding their branches
-	rescanInterval = time.Minute // finds backlogs that began without a new record or a rewind
+	// After more than maxNewRecords, visiting all backlogs is cheaper than finding the branches of the new records.
+	maxNewRecords = 4096
+	// A scan after each rescanInterval finds the backlogs that began without a new record or a rewind.
+	rescanInterval = time.Minute
 )
 
 type shortlist struct {
 	active   map[int64]bool // branches that have, or may have, unread records outside an open batch
-	complete bool           // no other branch has any
+	complete bool           // no branch outside active has such records
 	overflow bool           // active had no room for a branch during this Drain
-	urgent   []int64        // branches that have waited for a batch, and now have a record that may be unable to wait
+	// urgent has the branches that have waited for a batch, and now have a record that may be unable to wait.
+	urgent []int64
 
-	loaded  []candidate // the active branches that have a backlog, by backlog_id; valid during a Drain if useList
+	// loaded has the active branches that have a backlog, by backlog_id. It is valid during a Drain if useList is set.
+	loaded  []candidate
 	useList bool
 
 	lastID, rewinds int64 // as of the last Drain
-	newRecords      int64 // since the Drain before it
+	newRecords      int64 // records appended between the last two calls of Drain
 	rescanUS        int64 // steady time; 0 before the first Drain
 }
 

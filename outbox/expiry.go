@@ -32,7 +32,8 @@ type ExpiryPosition struct {
 	UntilUS    int64 `json:"until_us"`    // steady time
 	RecordedUS int64 `json:"recorded_us"` // a recorded time before which the relay has skipped no other record
 
-	Revisions int `json:"revisions,omitempty"` // of downtimes, as applied to the expiry times
+	// Revisions is the number of revisions of downtimes that were applied to the expiry times.
+	Revisions int `json:"revisions,omitempty"`
 }
 
 // ExpiryWatch finds each record that expires unsent, whether it is still pending or the relay has skipped it. It only
@@ -41,8 +42,9 @@ type ExpiryPosition struct {
 //
 // It is not safe for concurrent use.
 type ExpiryWatch struct {
-	store        *sqlite.Store
-	passed, goal ExpiryPosition  // of the last complete pass, and of the current one
+	store *sqlite.Store
+	// passed is the position of the last complete pass, and goal that of the current one.
+	passed, goal ExpiryPosition
 	pages        map[int64]int64 // the next expiry by page; 0: unknown
 	due          []int64         // the pages that the current pass has yet to read
 }

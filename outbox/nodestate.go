@@ -15,7 +15,7 @@ type Standing struct {
 	ShipSeq int64    // number of the last shipment, even if retention has deleted its log entry
 	Tenants []string // up to 500 tenants that have or had runs
 
-	DB          string // see Outbox.DB
+	DB          string // the database ID
 	FirstEpoch  int64  // epoch at creation
 	BackupEpoch int64  // epoch of the backup that was last restored; 0 if there was none or it is unknown
 }

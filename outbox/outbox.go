@@ -23,17 +23,22 @@ var ErrNotNow = errors.New("the database is temporarily not writable")
 type Outbox struct {
 	store *sqlite.Store
 	node  string
-	db    atomic.Pointer[string] // see DB
+	db    atomic.Pointer[string] // the database ID, once DB has read it
 	early *earlyReceipts
 	gone  *goneListings
 
-	deadCommand *func(context.Context, *sqlite.Tx, int64) error // a pointer keeps Outbox comparable
+	// deadCommand is called for each command that becomes a dead letter. It is a pointer, so that Outbox stays
+	// comparable.
+	deadCommand *func(context.Context, *sqlite.Tx, int64) error
 
-	queue   *queue // see DeviceQueue
+	// queue is the queue that the methods for publishing apply to; see DeviceQueue.
+	queue   *queue
 	routing *routingState
 
-	log      atomic.Pointer[slog.Logger] // see LogTo
-	reported *sync.Map                   // damaged records that are stored in table damage, by [2]int64{branch, LSN}
+	// log gets each damaged record once. It is nil until LogTo is called.
+	log atomic.Pointer[slog.Logger]
+	// reported has the damaged records that are stored in table damage. Its keys are [2]int64{branch, LSN}.
+	reported *sync.Map
 	withheld withheldList
 }
 

@@ -38,10 +38,11 @@ type Listed struct {
 	Bytes               int64 // size of the data
 	// The remaining fields are set only for dead and dropped records, and for the first pending record of a branch,
 	// which the branch's other records wait for.
-	Deliveries, Attempts  int64  // sends without a PUBACK, and the failed deliveries among them
-	FirstError, LastError string // a pending record without its own LastError gets that of the relay's last session
-	NextUS                int64  // next retry by the wall clock; 0: now or unknown, or never for a dead record
-	DiedUS                int64  // time of a dead record's last failure; 0 if the record is pending
+	Deliveries, Attempts int64 // sends without a PUBACK, and the failed deliveries among them
+	// A pending record without its own LastError gets that of the relay's last session.
+	FirstError, LastError string
+	NextUS                int64 // next retry by the wall clock; 0: now or unknown, or never for a dead record
+	DiedUS                int64 // time of a dead record's last failure; 0 if the record is pending
 
 	probationUS int64 // NextUS in steady time
 }

@@ -313,8 +313,9 @@ type withheldList struct {
 }
 
 type withheldIDs struct {
-	rewinds, epoch int64  // as in table meta
-	json           string // array of outbox.id; retention may have deleted some of the records
+	rewinds, epoch int64 // as in table meta
+	// json is an array of outbox.id. Retention may have deleted some of those records.
+	json string
 }
 
 // ids returns the outbox.id of all withheld hand-overs in a snapshot, as a JSON array.

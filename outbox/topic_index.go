@@ -11,7 +11,8 @@ const maxSeries = 1 << 16
 
 // series is a sequence of pending messages of one branch on one topic, with no message of another branch between them.
 type series struct {
-	topic             uint64 // hash of the name; a collision only orders two topics as one
+	// topic is a hash of the topic's name. A collision only orders two topics as one.
+	topic             uint64
 	queue             *queue
 	branch            int64
 	firstLSN, lastLSN int64
@@ -22,8 +23,9 @@ type series struct {
 type seriesList struct {
 	link       int // 0 for the list of all series, 1 for that of a topic
 	head, tail *series
-	unread     *series // Drain has returned all series before this one; nil: all
-	returns    int     // topicIndex.returns for which unread is valid
+	// Drain has returned all series before unread. If it is nil, Drain has returned all of them.
+	unread  *series
+	returns int // the value of topicIndex.returns for which unread is valid
 }
 
 func (l *seriesList) push(s *series) {

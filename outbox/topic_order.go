@@ -28,8 +28,10 @@ const (
 	rejectedWait = 30 * time.Second
 	suspectWait  = 5 * time.Minute
 
-	maxWaitStep = 5 * time.Second // at most this much of the time between two calls of Drain counts, so outages do not
-	recheckWait = time.Second     // time between the calls of Drain while a record waits
+	// maxWaitStep is the most that the time between two calls of Drain adds to a wait, so that an outage does not
+	// count.
+	maxWaitStep = 5 * time.Second
+	recheckWait = time.Second // time between the calls of Drain while a record waits
 )
 
 // topicOrder is the part of a Cursor that orders messages. It outlasts sessions; see Cursor.Restart.
@@ -39,8 +41,8 @@ type topicOrder struct {
 	stuck   map[int64]*stuckBranch // by branch
 
 	// These fields describe one call of Drain.
-	tenant   string                // its argument
-	pages    int                   // read for the index
+	tenant   string
+	pages    int                   // pages read for the index
 	backlogs map[int64][]candidate // the results of runBacklogs
 	stalled  map[int64]bool        // branches that got a turn for a waiting message, and could not use it
 	recheck  bool                  // a record waits for something that may end without a commit
@@ -54,7 +56,7 @@ var unindexed = &series{}
 type stuckBranch struct {
 	lsn      int64
 	rejected bool
-	waited   time.Duration // by other branches
+	waited   time.Duration // how long other branches have waited for this one
 	seenUS   int64         // steady time up to which waited is counted; 0: no branch has waited yet
 	logged   bool
 }
@@ -159,8 +161,10 @@ func (o *Outbox) readInOrder(
 // turnHolder is a branch that has a turn, or has passed it on.
 type turnHolder struct {
 	candidate
-	wanted *series // the series for which it got the turn; nil if the turn is its own
-	stop   *series // its own series that has to wait, or nil
+	// wanted is the series for which the branch got the turn. It is nil if the turn is its own.
+	wanted *series
+	// stop is the branch's own series that has to wait, or nil.
+	stop *series
 }
 
 // drainTurn gives a branch one turn, which it shares with the branches that its messages wait for. On error, it also

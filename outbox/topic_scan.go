@@ -14,8 +14,9 @@ import (
 // instead, by one pass over the records in commit order. That pass advances only when Drain meets a message beyond it.
 
 const (
-	scanPage      = 4096 // positions per query
-	pagesPerDrain = 64   // so that events keep flowing during the pass over a large backlog
+	scanPage = 4096 // positions per query
+	// pagesPerDrain limits the scan in one Drain, so that events keep flowing during the pass over a large backlog.
+	pagesPerDrain = 64
 )
 
 // scannedMessage is a message that is about to enter the topicIndex.

@@ -49,7 +49,7 @@ func (o *Outbox) otherBroker(it *Item) int64 {
 // Retained is a message, with or without the retain flag, that the broker has acknowledged.
 type Retained struct {
 	Topic    string
-	Position int64 // see RetainedOrder
+	Position int64 // the message's RetainedOrder.Position
 }
 
 // RetainedOrder places a message among the others on its topic. Positions ascend in commit order.
@@ -230,7 +230,8 @@ func keepPosition(ctx context.Context, tx *sqlite.Tx, oldID, newID int64) error 
 }
 
 const (
-	pruneBatch   = 128 // rows per table and transaction; steps wait for that transaction
+	// pruneBatch limits the rows per table in one transaction, because steps wait for that transaction.
+	pruneBatch   = 128
 	lastRecordID = "COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)"
 )
 

@@ -97,7 +97,7 @@ func FailCall(ctx context.Context, store *sqlite.Store, id, text, reason string)
 
 type decision struct {
 	action, reason string
-	from           []string // the statuses that it applies to
+	from           []string // the statuses that the decision applies to
 	change         func(*calls.Call, context.Context, *sqlite.Tx) error
 }
 
@@ -141,7 +141,7 @@ type PerformedCall struct {
 	ID      string `json:"id"`
 	Step    int64  `json:"step"`
 	Tool    string `json:"tool"`
-	Status  string `json:"status"`  // after the rewind
+	Status  string `json:"status"`  // the status after the rewind
 	Outcome string `json:"outcome"` // ok or error; "": unknown
 }
 

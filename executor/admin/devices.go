@@ -19,8 +19,10 @@ import (
 // requests an inbox.Stop.
 
 const (
-	stepWait     = 10 * time.Second // for the step of a Stop, which may have to start a process of the app
-	deliveryWait = 2 * time.Second  // for its command, after that step
+	// stepWait limits the wait for the step of a Stop, which may have to start a process of the app.
+	stepWait = 10 * time.Second
+	// deliveryWait limits the wait for the delivery of the command that the step of a Stop sends.
+	deliveryWait = 2 * time.Second
 	restPoll     = 20 * time.Millisecond
 )
 

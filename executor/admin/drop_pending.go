@@ -113,16 +113,19 @@ func validateAge(older time.Duration) error {
 type queueDrop struct {
 	tenant, run, reason string
 	older               time.Duration
-	check               func(*liveRun) error // called before each batch; nil unless the run is resumed
+	// check is called before each batch. It is nil unless the run is resumed.
+	check func(*liveRun) error
 
-	runID      int64 // 0 before the first batch
-	cutoffUS   int64 // steady time; inputs that arrived later are kept
+	runID int64 // 0 before the first batch
+	// cutoffUS is a steady time. Inputs that arrived later are kept.
+	cutoffUS   int64
 	dueUS, row int64 // the last input examined
 	dropped    int64
 	auditRow   int64 // 0 until an input is dropped
 
-	keepDueUS, keepRow int64  // the inputs from this position on are kept
-	awaited            string // JSON: the types of the inputs that the run's workflow waits for
+	keepDueUS, keepRow int64 // the inputs from this position on are kept
+	// awaited has the types of the inputs that the run's workflow waits for, as JSON.
+	awaited string
 }
 
 // dropThen runs the batches of d, and finish in the transaction of the last one.

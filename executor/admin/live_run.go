@@ -30,7 +30,7 @@ type liveRun struct {
 	tenant, name, agent   string
 	status, operatorPause string
 	cancellable           bool
-	claimInput            int64  // 0: none
+	claimInput            int64  // inbox.id of the claimed input; 0: none
 	stop                  string // the kind of its pending inbox.Stop; "": none
 	branch                string
 	branchID              int64

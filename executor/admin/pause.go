@@ -33,8 +33,10 @@ type Stopped struct {
 	// OldestDueUS is the wall-clock time at which the first of the Pending inputs became due, or 0 if none is due.
 	OldestDueUS int64 `json:"-"`
 
-	CancelledCalls  int64 `json:"cancelled_calls"`  // only by ForceCancel
-	CancelledTimers int64 `json:"cancelled_timers"` // likewise
+	// CancelledCalls is set only by ForceCancel.
+	CancelledCalls int64 `json:"cancelled_calls"`
+	// CancelledTimers is set only by ForceCancel.
+	CancelledTimers int64 `json:"cancelled_timers"`
 
 	// Unsent is set only by ForceCancel, and only if the run has pending messages.
 	Unsent *Unsent `json:"unsent,omitempty"`
@@ -91,7 +93,8 @@ func Pause(ctx context.Context, store *sqlite.Store, tenant, run, reason string)
 type stopping struct {
 	*liveRun
 	isDevice bool
-	awaited  string // set by the action: the kind of the inbox.Stop that stopRun must wait for
+	// The action sets awaited to the kind of the inbox.Stop that stopRun must wait for.
+	awaited string
 }
 
 // stopRun applies an action to a run that has not ended, and reports what the run has left afterwards.

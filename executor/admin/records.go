@@ -52,12 +52,13 @@ type storedRecord struct {
 	kind        record.Kind
 	typ, state  string
 	expired     bool
-	exported    bool // it is on the live lineage
-	onProbation bool // it holds up its branch
-	dead        bool // dead and not dropped; its branch may not have moved past it yet
-	requeued    bool
-	awaited     string // node whose receipt it waits for; "": none
-	lastError   string
+	exported    bool // the record is on the live lineage
+	onProbation bool // the record blocks its branch
+	// dead is set for a dead letter that is not dropped. Its branch may not have moved past it yet.
+	dead      bool
+	requeued  bool
+	awaited   string // node whose receipt it waits for; "": none
+	lastError string
 }
 
 func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (rec storedRecord, err error) {

@@ -30,8 +30,9 @@ type RemovedRun struct {
 // Kept is an ErrConflict: a run cannot be removed because some of its records are still needed.
 type Kept struct {
 	Run, Why string
-	State    string  // state of those records, from outbox.States; "": they await a receipt
-	Awaited  []int64 // outbox.id of the first records that await a receipt
+	// State is the state of the needed records, from outbox.States. It is empty if they await a receipt.
+	State   string
+	Awaited []int64 // outbox.id of the first records that await a receipt
 }
 
 // Error describes the conflict.

@@ -28,13 +28,14 @@ type Input = inbox.Input
 // Rewinding is a request to rewind a run.
 type Rewinding struct {
 	Tenant, Run string
-	To          int64    // a step of the run's live lineage
-	Reason      string   // exported with the new branch; "": "rewind"
-	Expect      *int64   // fail unless the run is at this step; nil: no check
-	AllInputs   bool     // redeliver all outside inputs that abandoned steps consumed
-	Inputs      []string // redeliver only these IDs; a value that matches no ID is split at commas
-	Inject      *Input   // a new input that the branch consumes first; only Type, Data and Source are used
-	DryRun      bool     // report the result without changing anything
+	To          int64 // a step of the run's live lineage
+	// Reason is exported with the new branch. The default is "rewind".
+	Reason    string
+	Expect    *int64   // fail unless the run is at this step; nil: no check
+	AllInputs bool     // redeliver all outside inputs that abandoned steps consumed
+	Inputs    []string // redeliver only these IDs; a value that matches no ID is split at commas
+	Inject    *Input   // a new input that the branch consumes first; only Type, Data and Source are used
+	DryRun    bool     // report the result without changing anything
 
 	// ExpectBranch fails the rewind unless this is the run's live branch; "": no check. Every rewind opens a new
 	// branch, so a request that names one is applied at most once. Expect alone also matches the same step on a later
@@ -53,7 +54,8 @@ type Rewound struct {
 	ForkLSN   int64  `json:"fork_lsn"`
 	DryRun    bool   `json:"dry_run"`
 	Abandoned int64  `json:"abandoned"` // number of abandoned steps
-	Withheld  int64  `json:"withheld"`  // their records that were not shipped and will not be
+	// Withheld counts the records of abandoned steps that were not shipped and will not be.
+	Withheld int64 `json:"withheld"`
 
 	// Possibly counts the withheld records that may be in flight: a relay is running, or got no PUBACK.
 	Possibly int64 `json:"possibly"`
@@ -72,7 +74,8 @@ type Rewound struct {
 	// Calls lists the calls of abandoned steps that were or may have been performed.
 	Calls []PerformedCall `json:"calls"`
 
-	CancelledCalls int64 `json:"cancelled_calls"` // their calls that had not started
+	// CancelledCalls counts the calls of abandoned steps that had not started.
+	CancelledCalls int64 `json:"cancelled_calls"`
 
 	// Resumes is set if the run was paused and the rewind ends that pause, so that it consumes its queued inputs.
 	Resumes bool `json:"resumes"`
@@ -261,8 +264,9 @@ func (r *Rewinding) readRun(ctx context.Context, tx *sqlite.Tx) (*liveRun, error
 
 // forkPoint is the target step of a rewind.
 type forkPoint struct {
-	branch                    int64  // holds the step's checkpoint, and becomes the parent
-	ulid                      string // of that branch
+	// branch has the step's checkpoint, and becomes the parent of the new branch.
+	branch                    int64
+	ulid                      string // the ULID of branch
 	checkpoint, lsn, eventLSN int64
 	next                      agent.Next
 }

@@ -36,7 +36,7 @@ type Undone struct {
 
 	arrivedUS         int64
 	run               int64 // run.id; 0: none
-	handedOver        bool  // to another node
+	handedOver        bool  // the input was handed over to another node
 	creator, consumer struct{ run, branch, step int64 }
 }
 

@@ -32,9 +32,9 @@ type awaited struct {
 // sendingStep is a step as far as the search needs it.
 type sendingStep struct {
 	step, committedUS int64
-	generated         string   // the prefix of its generated command IDs
-	ids               []string // of its other commands
-	replyTo           string   // of its input
+	generated         string   // the prefix of the step's generated command IDs
+	ids               []string // the IDs of the step's other commands
+	replyTo           string   // the ReplyTo of the step's input
 }
 
 // replySearch finds the replies to commands of kept steps.

@@ -20,7 +20,7 @@ type Resumed struct {
 	Run    string `json:"run"`
 	Branch string `json:"branch"`
 	Step   int64  `json:"step"` // the last committed step
-	LSN    int64  `json:"lsn"`  // of postrider.run.resumed
+	LSN    int64  `json:"lsn"`  // the LSN of postrider.run.resumed
 	Was    string `json:"was"`  // the previous status
 
 	Dropped int64 `json:"dropped,omitempty"` // inputs that DropAndResume dropped

@@ -26,9 +26,10 @@ type Selection struct {
 type Handled struct {
 	Row             int64
 	Tenant, Run, ID string
-	Refused         *Refusal // with Selection.Run, All or SkipRefused: why the row was skipped; nil: it was handled
-	NoExpiry        bool     // Requeue removed an expiry that had passed
-	Missing         bool     // the row was skipped because it does not exist
+	// Refused says why the row was skipped, with Selection.Run, All or SkipRefused. It is nil if the row was handled.
+	Refused  *Refusal
+	NoExpiry bool // Requeue removed an expiry that had passed
+	Missing  bool // the row was skipped because it does not exist
 }
 
 // Refusal is an ErrConflict: the action cannot be applied to an input or record.

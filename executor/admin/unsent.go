@@ -18,8 +18,8 @@ const maxUnsent = 20
 // Unsent lists the messages of a run that the broker has not acknowledged. They are sent even if the run has ended.
 type Unsent struct {
 	Messages    []outbox.PendingMessage `json:"messages"`     // the oldest 20
-	More        bool                    `json:"more"`         // there are others
-	DropCommand string                  `json:"drop_command"` // the command line that drops all of them
+	More        bool                    `json:"more"`         // the run has further unsent messages
+	DropCommand string                  `json:"drop_command"` // the command line that drops all unsent messages
 }
 
 // UnsentMessages lists the pending messages of a run, for either broker. It returns nil if there are none.

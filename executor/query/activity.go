@@ -18,7 +18,8 @@ type Activity struct {
 	Quiet         bool   // no step is due, deferred, in flight or waiting for a retry
 	Calls         int64  // unfinished calls, except those of undone steps
 
-	Pending, OldestDueUS int64 // as in RunInfo; 0 unless the run is paused
+	// Pending and OldestDueUS are as in RunInfo, but are 0 unless the run is paused.
+	Pending, OldestDueUS int64
 }
 
 // continuesSQL is true if the last step of run r has requested one without input.

@@ -17,10 +17,12 @@ type Bounds struct {
 	Backlog bool  // whether the number of pending records is limited
 	MinFree int64 // as in executor.Limits
 
-	MaxDisk            int64         // the disk budget in bytes; 0: none
-	Capacity, Used     int64         // bytes of data from which the budget deletes history, and at present
-	History            time.Duration // from the oldest step that the budget has left to the last write
-	OverBudget         string        // why the budget is exceeded, as last stored
+	MaxDisk int64 // the disk budget in bytes; 0: none
+	// Capacity is the size of the data from which the budget deletes history, and Used is its present size, in bytes.
+	Capacity, Used int64
+	// History is the time from the oldest step that the budget has left to the last write.
+	History            time.Duration
+	OverBudget         string // why the budget is exceeded, as last stored
 	DeletedDeadLetters int64
 }
 

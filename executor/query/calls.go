@@ -33,8 +33,9 @@ var CallStatuses = []string{
 
 // CallInfo is a tool call as an operator sees it.
 type CallInfo struct {
-	Row                int64  // position in the order of creation, for CallFilter.After
-	ID                 string // for operator actions; also the idempotency key
+	Row int64 // position in the order of creation, for CallFilter.After
+	// ID identifies the call in operator actions. It is also the idempotency key.
+	ID                 string
 	Tenant, Run, Agent string
 	Branch             string
 	Step               int64
@@ -46,22 +47,27 @@ type CallInfo struct {
 	Result             json.RawMessage // byte for byte; nil: none, or not read
 	Structured         json.RawMessage // an MCP tool's structured content; nil: none, not read, or no longer stored
 	// Error is the tool's error, why the call was not performed, or why it is uncertain or delayed.
-	Error       string
-	Attempts    int64
-	Approved    bool
-	Undone      bool   // a rewind has undone its step, so no result is delivered
-	Replayed    bool   // it may repeat an action from before a restore; see docs/reference/restore.md
+	Error    string
+	Attempts int64
+	Approved bool
+	Undone   bool // a rewind has undone its step, so no result is delivered
+	// Replayed means that the call may repeat an action from before a restore; see docs/reference/restore.md.
+	Replayed    bool
 	WaitsFor    string // ID of the run's unfinished call that must finish first; "": none
 	Correlation string
 	CreatedUS   int64
 	UpdatedUS   int64
 
-	Parallel  bool
-	Held      bool   // it cannot start, because an operator has paused its run or is cancelling it
-	ExpiresUS int64  // by the wall clock; 0: never
-	Stopped   string // cancelled or expired: it gets no further attempt, unless an operator retries it; "": neither
+	Parallel bool
+	// Held means that the call cannot start, because an operator has paused its run or is cancelling it.
+	Held      bool
+	ExpiresUS int64 // by the wall clock; 0: never
+	// Stopped is cancelled or expired if the call gets no further attempt unless an operator retries it. Otherwise it
+	// is empty.
+	Stopped string
 
-	OriginalName string // of the run; see the function OriginalName
+	// OriginalName is the text from which the run's name was derived, or empty if there is none.
+	OriginalName string
 }
 
 // Finished reports whether the call's status is final.

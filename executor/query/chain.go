@@ -31,7 +31,7 @@ type RecordInfo struct {
 	Kind                          string // event, command, message
 	Type, Subject                 string
 	Destination                   string // topic of a message, agent@node of a command
-	Run, InputID                  string // of a command
+	Run, InputID                  string // set only for a command
 	State                         string // as in outbox.States
 	Correlation, Causation, Trace string
 	Data                          []byte // set only by EffectsOf

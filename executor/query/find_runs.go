@@ -32,7 +32,7 @@ type RunFilter struct {
 	AfterTenant, AfterRun string // LastTenant and LastRun of the previous page
 	Limit                 int
 
-	PendingFailure bool // only the runs that have one
+	PendingFailure bool // only the runs that have a pending failure
 }
 
 // RunPage is a page of runs. If More is true, further runs may match, even if the page is short or empty.

@@ -23,10 +23,10 @@ const (
 	InputUnhosted  = "unhosted"  // due, but its agent is not hosted here
 	InputElsewhere = "elsewhere" // due, and belongs to another node: will be handed over
 	InputConsumed  = "consumed"
-	InputCancelled = "cancelled" // by the agent that sent it
+	InputCancelled = "cancelled" // cancelled by the agent that sent it
 	InputDead      = "dead"
 	InputHanded    = inbox.HandedOver
-	InputDropped   = "dropped" // by an operator
+	InputDropped   = "dropped" // dropped by an operator
 )
 
 // InputStates lists all states of an input, live states first.
@@ -54,7 +54,7 @@ type InputInfo struct {
 	ErrorDetail string
 	// Reason is why the input ended, or what blocks a live input other than its position in the queue.
 	Reason                        string
-	Branch                        string // where it was consumed, or cancelled
+	Branch                        string // the branch on which the input was consumed or cancelled
 	Step                          int64
 	EndedUS                       int64 // 0 if the input is live, consumed or cancelled
 	Correlation, Causation, Trace string
@@ -67,7 +67,8 @@ type InputInfo struct {
 	// is paused.
 	RunPending, RunOldestDueUS int64
 
-	OriginalName string // of the run; see the function OriginalName
+	// OriginalName is the text from which the run's name was derived, or empty if there is none.
+	OriginalName string
 
 	steadyDueUS int64
 }

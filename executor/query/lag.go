@@ -18,7 +18,7 @@ type Lag struct {
 	Hosted      bool
 	Tenant, Run string        // empty if no input is due
 	DueUS       int64         // wall clock; 0: no input is due
-	Age         time.Duration // since then
+	Age         time.Duration // time since DueUS
 }
 
 // lagSQL reads one index entry for each of up to ?2 runs of each kind. Runs come in the order of their wake times, so

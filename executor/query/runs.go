@@ -34,7 +34,8 @@ type RunInfo struct {
 	Cancellable bool // a step has declared that the agent handles a cancellation
 	Cancelling  bool // an operator's cancellation waits for its step
 
-	OriginalName string // see the function OriginalName
+	// OriginalName is the text from which the run's name was derived, or empty if there is none.
+	OriginalName string
 	Failure      string // the error with which a workflow has failed; set only by FindRuns
 
 	// Only FindRuns and Show set these. They are text for people.
@@ -242,13 +243,13 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 
 // Stuck counts the work in all tenants that may need an operator. outbox.Stats counts dead and unreceipted records.
 type Stuck struct {
-	Paused     int64 // runs
+	Paused     int64 // paused runs
 	DeadInputs int64
 	Held       int64 // branches held up by a record whose delivery has failed repeatedly
 
 	UncertainCalls, AwaitingApproval int64
 
-	PendingFailures int64 // runs; see RunInfo.PendingFailure
+	PendingFailures int64 // runs that have a RunInfo.PendingFailure
 }
 
 // stuckSQL reads only partial indexes. It cannot name run_stopped, which older files lack.

@@ -41,7 +41,8 @@ type lineageReader struct {
 	tx     *sqlite.Snapshot
 	source string
 
-	stateID int64 // the checkpoint that state was read from; consecutive steps often share it
+	// stateID is the checkpoint that state was read from. Consecutive steps often share it.
+	stateID int64
 	state   []byte
 }
 

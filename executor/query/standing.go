@@ -16,8 +16,9 @@ import (
 
 // Standing says whether a run has ended or waits for an operator. It is cheap to read, and ordinary steps do not change it.
 type Standing struct {
-	Row, Live  int64  // run.id and run.live
-	Stopped    string // done, failed, paused, unhosted, or broken if it waits for other code; "": none of these
+	Row, Live int64 // run.id and run.live
+	// Stopped is done, failed, paused, unhosted, or broken if the run waits for other code. Otherwise it is empty.
+	Stopped    string
 	Cancelling bool
 
 	Approval, Uncertain string // the tool of the oldest call with that status; "": none
@@ -69,7 +70,8 @@ type Awaited struct {
 	Standing
 	Run, Agent, LastError string
 
-	Branch string // with Step, the last step
+	// Branch and Step identify the run's last step.
+	Branch string
 	Step   int64
 
 	head int64
@@ -105,8 +107,8 @@ const maxFamily = 1000
 // Family is a run with the local child workflows that it awaits, directly or through other children.
 type Family struct {
 	Runs     []Awaited // the run itself comes first
-	State    []byte    // of that run
-	Position int64     // for Milestones
+	State    []byte    // the state of Runs[0]
+	Position int64     // the position to pass to Milestones
 }
 
 // ReadFamily reads a family from one snapshot. It returns the same ErrNotFound for an unknown run and for another agent's.

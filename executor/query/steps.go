@@ -23,8 +23,9 @@ type StepInfo struct {
 	StartedUS   int64  `json:"started_us"`
 	CommittedUS int64  `json:"committed_us"`
 
-	InputSource                   string
-	Correlation, Causation, Trace string // of the input
+	InputSource string
+	// Correlation, Causation and Trace are those of the step's input.
+	Correlation, Causation, Trace string
 
 	branch, row, input int64 // row IDs in tables branch, checkpoint and inbox; input 0: none
 }

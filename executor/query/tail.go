@@ -24,12 +24,12 @@ type Event struct {
 	Gen       int64
 	Step      int64  // for a rewind, the fork step
 	LSN       int64  // head after the step; for a rewind, the fork LSN
-	Next      string // step
-	Input     string // step, dead: input ID; "": none
+	Next      string // only for a step
+	Input     string // input ID, for a step or a dead letter; "": none
 	InputType string
-	Parent    string // rewind
-	Reason    string // rewind, dead
-	StartedUS int64  // step
+	Parent    string // only for a rewind
+	Reason    string // only for a rewind or a dead letter
+	StartedUS int64  // only for a step
 	AtUS      int64
 	Data      []byte // the input's data, if requested; nil: no input
 	State     []byte // the state after the step, if requested
@@ -42,7 +42,8 @@ type Tailed struct {
 	Events []Event
 	More   bool // more events are ready; call Tail again at once
 	RunInfo
-	Claim int64 // grows with each step and attempt; if two results have the same value, the run did not step in between
+	// Claim grows with each step and attempt. If two results have the same value, the run did not step in between.
+	Claim int64
 	// Replaced reports that the cursor came from another history: the run was removed and created again, or a restore
 	// has discarded the cursor's branch. Events may then have been skipped.
 	Replaced bool

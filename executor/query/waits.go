@@ -17,10 +17,13 @@ type waitRow struct {
 	index    int
 	retrying bool
 	failure  string
-	calls    string // JSON: pairs of status and tool; those that need a person come first
-	large    []byte // see waits.LargeSQL
-	head     int64
-	state    []byte // of the head, if that is stored whole and is small
+	// calls has pairs of a status and a tool, as JSON. The calls that need a person come first.
+	calls string
+	// large is the journal.Waits of a run with a large state, as JSON. It is nil for other runs.
+	large []byte
+	head  int64
+	// state is the state of the head, if that is stored whole and is small.
+	state []byte
 }
 
 // waitsSQL reads a waitRow for each branch in the array ?1 whose run has not ended. It examines 100 calls of a run.

@@ -41,7 +41,8 @@ type apps interface {
 // started are those of the code that performs it.
 type boundTool interface {
 	Declared() (needsApproval, idempotent bool)
-	ConfirmableBy(agent string) bool // a call that the agent has confirmed needs no declared approval
+	// ConfirmableBy reports whether a call that the agent has confirmed needs no declared approval.
+	ConfirmableBy(agent string) bool
 	Release()
 }
 

@@ -9,9 +9,10 @@ import (
 
 // slot is the place of one attempt in its tool's queue.
 type slot struct {
-	q     *queue
-	row   int64
-	early *sqlite.Hold // of the transaction that stores the call, if the attempt began before its commit
+	q   *queue
+	row int64
+	// early is the open transaction that stores the call, if the attempt began before its commit.
+	early *sqlite.Hold
 
 	function boundTool // nil: none
 	freed    sync.Once

@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	minReadyTimeout = time.Minute     // the least time that a tool gets to connect or to start its server
-	maxRetryAfter   = 5 * time.Minute // limit of OutageError.RetryAfter, which delays only the call that received it
+	minReadyTimeout = time.Minute // the least time that a tool gets to connect or to start its server
+	// maxRetryAfter limits OutageError.RetryAfter, which delays only the call that received it.
+	maxRetryAfter = 5 * time.Minute
 )
 
 var (
@@ -40,10 +41,11 @@ type attempt struct {
 	outcome    string
 	result     []byte
 	structured []byte // an MCP tool's structured content
-	text, code string // of the error
+	text, code string // the error's text and code
 	retryAfter time.Duration
-	received   bool // the tool was unavailable, but may have acted before it said so
-	final      bool // the error also holds for the earlier attempts
+	// received means that the tool was unavailable, but may have acted before it said so.
+	received bool
+	final    bool // the error also applies to the earlier attempts
 
 	// If the tool has answered, only these are set until loadResult.
 	load loader

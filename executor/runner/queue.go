@@ -22,10 +22,11 @@ type queue struct {
 	mu       sync.Mutex
 	inFlight map[int64]bool // by row
 	outage   string         // why the tool was last unreachable; empty if it is reachable
-	failures int            // of the probes
+	failures int            // failed probes
 	retryAt  time.Time      // no call starts before this time
-	probe    int64          // row; 0: none in flight
-	backlog  bool           // a due call has been refused, and no scan has admitted all due calls since
+	probe    int64          // the row of the probe in flight; 0: none
+	// backlog means that a due call has been refused, and no scan has admitted all due calls since.
+	backlog bool
 }
 
 // full reports whether admit would refuse every call.

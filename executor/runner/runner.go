@@ -44,7 +44,7 @@ const (
 type Options struct {
 	Approve     []string                  // patterns of the tools whose calls need approval
 	Idempotent  []string                  // patterns of the tools whose calls are retried if their outcome is unknown
-	Timeout     time.Duration             // of one attempt
+	Timeout     time.Duration             // timeout of one attempt
 	MaxResult   int                       // bytes of one result
 	Concurrency int                       // calls in flight per tool
 	MaxAttempts int                       // attempts of an idempotent call that may end without an outcome; 0: 5
@@ -73,19 +73,24 @@ type Runner struct {
 	o        Options
 	log      *slog.Logger
 	throttle retry.Throttle
-	failures retry.Tally // of unattended agents
+	failures retry.Tally // failures of unattended agents, by cause
 	loop     retry.Heartbeat
 	m        *metrics
 	wake     retry.Wake
-	budget   *semaphore.Weighted // see resultBudget
-	invoked  sync.Map            // row → *agent.ToolRequest, while the tool has the call
-	assumed  sync.Map            // the names that Lookup has accepted without knowing them; see lookupFunction
-	slow     sync.Map            // the keys of tools; see notePreparation
+	// budget limits the bytes of large results in memory to resultBudget.
+	budget *semaphore.Weighted
+	// invoked maps a call's row to its *agent.ToolRequest while the tool has the call.
+	invoked sync.Map
+	// assumed has the names that Lookup has accepted because the declarations were outdated.
+	assumed sync.Map
+	// slow has the keys of the tools that take too long to get ready for a transaction to wait for them.
+	slow sync.Map
 
-	mu     sync.Mutex
-	queues map[string]*queue // by tool name; only tools with calls that are ready or in flight
-	halted string            // why no call can start; empty if calls can
-	launch func(*slot)       // nil unless attempts may start early
+	mu sync.Mutex
+	// queues has an entry by name for each tool with calls that are ready or in flight.
+	queues map[string]*queue
+	halted string      // why no call can start; empty if calls can
+	launch func(*slot) // nil unless attempts may start early
 }
 
 // New returns a runner for the calls in store.

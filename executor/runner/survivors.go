@@ -12,7 +12,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-const survivorPoll = time.Second // between the checks of an idempotent call that waits for its survivors
+// survivorPoll separates the checks of an idempotent call that waits for its survivors.
+const survivorPoll = time.Second
 
 // processTool is a tool whose processes can outlive an attempt, as they do if the node is killed.
 type processTool interface {

@@ -21,7 +21,8 @@ const (
 )
 
 const (
-	maxAccessPacket = 4096 // bytes kept of each received packet; only other clients' messages are longer
+	// maxAccessPacket is how many bytes of each received packet are kept. Only other clients' messages are longer.
+	maxAccessPacket = 4096
 	firstFailure    = 0x80 // reason codes from here on are failures
 )
 
@@ -30,13 +31,13 @@ const (
 type accessConn struct {
 	link     *transport
 	version  byte
-	timeout  time.Duration // for each reply
+	timeout  time.Duration // time limit for each reply
 	maxQoS   byte
 	quota    int // how many more QoS 2 messages may stay unreleased
 	packetID uint16
 
 	granted   map[string]bool // the filters subscribed on this connection
-	roundTrip time.Duration   // of the last SUBSCRIBE
+	roundTrip time.Duration   // round trip of the last SUBSCRIBE
 
 	onMessage func(topic string, payload []byte)
 	received  chan accessPacket // closed when reading fails

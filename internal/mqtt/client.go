@@ -64,7 +64,8 @@ func (c *Client) Publish(topic string, retain bool, payload []byte) Delivery {
 	return d
 }
 
-const maxPacket = 268_435_455 - 4 // MQTT's largest remaining length, minus the topic length field and the packet ID
+// maxPacket is MQTT's largest remaining length, minus the topic length field and the packet ID.
+const maxPacket = 268_435_455 - 4
 
 type delivery struct {
 	s     *session

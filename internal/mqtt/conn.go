@@ -11,14 +11,19 @@ import (
 )
 
 const (
-	readBuffer  = 64 << 10
-	writeChunk  = 16 << 10  // one write(2), one TLS record
-	writeBuffer = 256 << 10 // Publish blocks while more bytes than this are unwritten
-	spareBuffer = 1 << 20   // a buffer that a large message has grown beyond this size is not reused
-	minLinkRate = 7 << 10   // bytes per second, just under 64 kbit/s; extends the ping timeout for the data in flight
+	readBuffer = 64 << 10
+	writeChunk = 16 << 10 // one write(2), one TLS record
+	// Publish blocks while more than writeBuffer bytes are unwritten.
+	writeBuffer = 256 << 10
+	// A buffer that a large message has grown beyond spareBuffer is not reused.
+	spareBuffer = 1 << 20
+	// minLinkRate is in bytes per second, just under 64 kbit/s. It extends the ping timeout for the data in flight.
+	minLinkRate = 7 << 10
 
-	lingerInFlight = 4                // writes are coalesced once this many messages are in flight
-	lingerDelay    = time.Millisecond // how long a partial chunk then waits for more data
+	// Writes are coalesced once lingerInFlight messages are in flight. A partial chunk then waits lingerDelay for more
+	// data.
+	lingerInFlight = 4
+	lingerDelay    = time.Millisecond
 )
 
 // conn is the connection that paho reads and writes. It buffers reads and coalesces writes, because paho makes three reads
@@ -33,11 +38,13 @@ const (
 // The first error that ends the connection is the one reported. It is passed to onFailure before any paho token fails.
 type conn struct {
 	*transport
-	o             Options
-	onFailure     func(error)
-	deliver       func(Message)  // called by the reader, which it may block
-	awaitConsumer func(size int) // called by the reader before it allocates a payload; may be nil
-	roundTrip     time.Duration  // set once, after the CONNACK
+	o         Options
+	onFailure func(error)
+	// The reader calls deliver, which may block it.
+	deliver func(Message)
+	// The reader calls awaitConsumer before it allocates a payload. It may be nil.
+	awaitConsumer func(size int)
+	roundTrip     time.Duration // set once, after the CONNACK
 	in            *bufio.Reader
 	done          chan struct{}  // closed when the connection ends
 	wakePinger    retry.Wake     // ends the pinger's sleep on an idle connection
@@ -62,9 +69,11 @@ type conn struct {
 	requests    map[uint16]expectedReply // SUBSCRIBE and UNSUBSCRIBE packets in flight, by packet ID
 	window      window
 
-	started      time.Time
-	lastRead     atomic.Int64 // time of the last network read, in nanoseconds since started
-	readingSince atomic.Int64 // start of paho's blocked network read, in the same unit; 0 if paho is not reading
+	started  time.Time
+	lastRead atomic.Int64 // time of the last network read, in nanoseconds since started
+	// readingSince is when paho's blocked network read began, in nanoseconds since started. It is 0 if paho is not
+	// reading.
+	readingSince atomic.Int64
 	connack      atomic.Int32 // the CONNACK return code plus 1; 0 before the CONNACK
 	received     atomic.Int64 // bytes read
 

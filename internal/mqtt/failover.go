@@ -134,7 +134,8 @@ func (e clusterError) Unwrap() error {
 	return slices.MaxFunc(e, func(a, b error) int { return rank(a) - rank(b) })
 }
 
-const codeUnavailable = 3 // CONNACK
+// codeUnavailable is the return code of a CONNACK from a server that is unavailable.
+const codeUnavailable = 3
 
 // AvoidServer reports a failure that only the caller can see, such as a missing PUBACK. In a cluster, the next connection then
 // starts with another address, and the result is err with this server's address. Otherwise it is err.

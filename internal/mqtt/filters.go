@@ -16,8 +16,10 @@ import (
 const MaxCloudFilters = 50
 
 const (
-	maxFilters = 8        // per SUBSCRIBE or UNSUBSCRIBE; AWS IoT Core closes the connection if there are more
-	busyBytes  = 16 << 10 // a reply is not overdue while this much other data arrives per timeout
+	// maxFilters limits one SUBSCRIBE or UNSUBSCRIBE. AWS IoT Core closes the connection if there are more.
+	maxFilters = 8
+	// A reply is not overdue while busyBytes of other data arrive per timeout.
+	busyBytes = 16 << 10
 
 	// cloudRate is how many requests Azure Event Grid allows a session in a second.
 	cloudRate = 5
@@ -38,8 +40,9 @@ type requestQuota struct {
 	throttle *Throttle   // nil if the rate is fixed
 	raised   atomic.Bool // fullRate applies
 
-	turn      chan struct{} // held while requests are in flight; guards the following fields
-	used      int           // requests since the last pause
+	// turn is a lock that is taken while requests are in flight. It guards the following fields.
+	turn      chan struct{}
+	used      int // requests since the last pause
 	lastReply time.Time
 }
 

@@ -8,8 +8,10 @@ type inFlightPackets struct {
 	packets map[uint16]sentPacket // by packet ID
 	bytes   int
 
-	last     uint64 // number of the last packet sent
-	answered uint64 // the broker has replied to this packet, or to a ping that followed it
+	last uint64 // number of the last packet sent
+	// answered is the last packet that the broker is known to have read: it has replied to it, or to a ping that
+	// followed it.
+	answered uint64
 	pings    int    // unanswered pings
 	lastPing uint64 // value of last when the latest ping was sent
 

@@ -6,8 +6,10 @@ import (
 )
 
 const (
-	roundTrips      = 4               // no timeout of an open connection is shorter than this many round trips
-	minReplyTimeout = 3 * time.Second // for a PUBACK or an expected message
+	// No timeout of an open connection is shorter than roundTrips round trips.
+	roundTrips = 4
+	// minReplyTimeout is the shortest wait for a PUBACK or an expected message.
+	minReplyTimeout = 3 * time.Second
 
 	// defaultKeepAlive is the shortest interval that AWS IoT Core supports, and half of the idle timeout of common HTTP load
 	// balancers, which carry WebSockets.

@@ -9,8 +9,9 @@ import (
 
 // Limits restrict what a connection publishes. A zero field means no limit.
 type Limits struct {
-	InFlight      int // messages that await their PUBACK
-	InFlightBytes int // total size of those messages; a larger message is sent alone
+	InFlight int // messages that await their PUBACK
+	// InFlightBytes limits the total size of the messages that await their PUBACK. A larger message is sent alone.
+	InFlightBytes int
 	Rate          int // messages in any one second
 }
 
@@ -20,9 +21,10 @@ const rateSlack = 50 * time.Millisecond
 
 // window is the state that enforces Limits.
 type window struct {
-	turn  chan struct{} // held by the one publisher that is waiting for capacity, so that publishers go in order
-	next  time.Time     // when the rate allows the next message; guarded by turn
-	freed retry.Wake    // signalled by release
+	// turn is a lock that the one publisher who waits for capacity takes, so that publishers go in order.
+	turn  chan struct{}
+	next  time.Time  // when the rate allows the next message; guarded by turn
+	freed retry.Wake // signalled by release
 
 	messages, bytes int // reserved and not acknowledged; guarded by conn.mu
 }

@@ -14,8 +14,9 @@ import (
 
 // Options configures one connection. Broker and ClientID are required. The other fields may be left zero.
 type Options struct {
-	Broker   string // one address, or those of a cluster, in a form that ParseBrokers accepts
-	ClientID string // must be unique on the broker: a second connection with the same ID disconnects the first
+	Broker string // one address, or those of a cluster, in a form that ParseBrokers accepts
+	// ClientID must be unique on the broker: a second connection with the same ID disconnects the first.
+	ClientID string
 	Username string // Username and Password override credentials in the Broker address
 	Password string
 

@@ -34,7 +34,7 @@ type inboundCounts struct {
 	qos1, pubacks       int
 	pings, pongs        int
 
-	inFlight int  // at the broker, when it answered the last ping
+	inFlight int  // messages in flight at the broker when it answered the last ping
 	emptied  bool // inFlight has been 0
 }
 
@@ -44,7 +44,7 @@ type inboundFlow struct {
 
 	mu sync.Mutex
 	inboundCounts
-	pubacksAtPing []int // for each unanswered ping
+	pubacksAtPing []int // the value of pubacks at each unanswered ping
 }
 
 func (f *inboundFlow) update(change func()) {

@@ -16,10 +16,14 @@ import (
 )
 
 const (
-	closeTimeout    = 300 * time.Millisecond // to send the DISCONNECT and for the broker to close the connection
-	pahoStopTimeout = 200 * time.Millisecond // for paho's goroutines to exit after the socket is closed
-	pahoSendTimeout = 2 * time.Second        // for paho to accept a packet; it waits this long if the connection has just ended
-	maxString       = 65535                  // bytes; paho truncates a longer string and would publish on the wrong topic
+	// closeTimeout is the time to send the DISCONNECT, and for the broker to close the connection.
+	closeTimeout = 300 * time.Millisecond
+	// pahoStopTimeout is the time for paho's goroutines to exit after the socket is closed.
+	pahoStopTimeout = 200 * time.Millisecond
+	// pahoSendTimeout is the time for paho to accept a packet. It waits this long if the connection has just ended.
+	pahoSendTimeout = 2 * time.Second
+	// maxString is in bytes. paho truncates a longer string, and would publish on the wrong topic.
+	maxString = 65535
 )
 
 // session is one connection and the paho client that uses it. It ends in this order: conn ends with a reason; lost is

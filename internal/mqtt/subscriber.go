@@ -41,12 +41,14 @@ type Subscription struct {
 
 // Message is a received message.
 type Message struct {
-	Topic     string
-	Payload   []byte // the consumer may keep it
-	Size      int    // size of the payload as sent; see Truncated
-	Retained  bool   // a retained message, sent because of a new subscription
-	Duplicate bool   // the broker has already sent this message to this session
-	Unqueued  bool   // it has QoS 0, and came after a ping had found nothing in flight
+	Topic string
+	// The consumer may keep Payload.
+	Payload   []byte
+	Size      int  // size of the payload as sent; see Truncated
+	Retained  bool // a retained message, sent because of a new subscription
+	Duplicate bool // the broker has already sent this message to this session
+	// Unqueued means that the message has QoS 0, and came after a ping had found nothing in flight.
+	Unqueued bool
 	// Ack acknowledges the message. Until then the broker keeps the message and resends it on the next connection. Ack does
 	// not block and may be called from any goroutine, more than once. It does nothing after the connection is lost.
 	// Acknowledge messages in arrival order, after committing them. Also call Ack for a message at QoS 0: reading pauses
@@ -67,11 +69,12 @@ const maxUnackedBytes = 8 << 20
 type Subscriber struct {
 	*session
 	c       chan Message
-	unacked atomic.Int64  // bytes of topics and payloads
-	freed   retry.Wake    // signalled when unacked falls
-	blocked atomic.Bool   // the reader is waiting for the consumer
-	full    chan struct{} // closed the first time that it does, or that the requests do
-	once    sync.Once
+	unacked atomic.Int64 // bytes of topics and payloads
+	freed   retry.Wake   // signalled when unacked falls
+	blocked atomic.Bool  // the reader is waiting for the consumer
+	// full is closed when the reader or the requests first wait for the consumer.
+	full chan struct{}
+	once sync.Once
 
 	retained atomic.Int64 // retained messages delivered
 

@@ -86,7 +86,7 @@ func (t *Throttle) pacesRequests() bool {
 // discardWatch detects discarded messages on one connection. It belongs to the keepAlive goroutine.
 type discardWatch struct {
 	upTo    uint64    // the broker had answered up to this packet when the watch began
-	skipped int       // how many of those packets are unacknowledged
+	skipped int       // how many packets up to upTo are unacknowledged
 	since   time.Time // when skipped last changed
 }
 

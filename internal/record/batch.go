@@ -15,7 +15,7 @@ import (
 // that each event has as a message of its own. The sender and the receiver both enforce these limits.
 const (
 	MaxBatchEvents = 64
-	MaxBatchBytes  = 64 << 10 // of the JSON array
+	MaxBatchBytes  = 64 << 10 // size of the JSON array
 )
 
 const (

@@ -13,10 +13,11 @@ import (
 // node. Positions ascend by (Epoch, N), with gaps. A command keeps its position when a restore gives it a new key.
 type Position struct {
 	Tenant string `json:"tenant"`
-	Run    string `json:"run"` // the sending run, also for a hand-over; NodeRun if no run on that node created the input
-	ToRun  string `json:"to_run"`
-	Epoch  int64  `json:"epoch"` // the sender's epoch when it committed the command
-	N      int64  `json:"n"`
+	// Run is the sending run, also for a hand-over. It is NodeRun if no run on that node created the input.
+	Run   string `json:"run"`
+	ToRun string `json:"to_run"`
+	Epoch int64  `json:"epoch"` // the sender's epoch when it committed the command
+	N     int64  `json:"n"`
 }
 
 // Order tells a receiver which commands must precede a command. It describes one transmission, so it may differ in a

@@ -23,8 +23,8 @@ const Waiting Outcome = "waiting"
 
 // The outcomes of a device's message for a workflow that is not stored.
 const (
-	Skipped   Outcome = "skipped"   // it starts no run, because the previous one is unfinished
-	Unawaited Outcome = "unawaited" // no run waits for it
+	Skipped   Outcome = "skipped"   // the message starts no run, because the previous one is unfinished
+	Unawaited Outcome = "unawaited" // no run waits for the message
 )
 
 // Receipt reports the outcomes of commands to the node that sent them.
@@ -35,7 +35,7 @@ type Receipt struct {
 	// Epoch is the receiver's epoch; after a restore to a later epoch, it may have lost the commands.
 	Epoch int64         `json:"epoch"`
 	Items []ReceiptItem `json:"items"`
-	DB    string        `json:"db,omitempty"` // of the receiver
+	DB    string        `json:"db,omitempty"` // the receiver's database ID
 
 	// Waiting reports the first command of a stream that waits at the node From. Resend asks for its predecessors at
 	// once. Release is the sender's answer if it has none left. These messages have no items.

@@ -95,9 +95,10 @@ func ParseNodeRestored(data []byte) (NodeRestored, error) {
 
 // Expired is the data of postrider.message.expired and postrider.command.expired.
 type Expired struct {
-	Run   string `json:"run,omitempty"`   // "": the sum for the runs and destinations that the report does not name
-	Topic string `json:"topic,omitempty"` // of messages
-	To    string `json:"to,omitempty"`    // agent@node of commands
+	// Run is empty in the sum for the runs and destinations that the report does not name.
+	Run   string `json:"run,omitempty"`
+	Topic string `json:"topic,omitempty"` // set only for messages
+	To    string `json:"to,omitempty"`    // agent@node; set only for commands
 	Count int64  `json:"count"`
 }
 

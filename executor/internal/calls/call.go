@@ -55,21 +55,26 @@ type Call struct {
 	NextUS, RestoreMark     int64
 	Correlation, Trace      string
 	Parallel                bool
-	Unblocked               bool             // column first; see package callorder
-	ExpiresUS               int64            // 0: never
-	Stopped                 agent.CallStatus // cancelled or expired if it may get no further attempt; otherwise empty
+	// Unblocked is the column first, which means that nothing keeps the call from starting; see package callorder.
+	Unblocked bool
+	ExpiresUS int64 // 0: never
+	// Stopped is cancelled or expired if the call may get no further attempt, and is otherwise empty.
+	Stopped agent.CallStatus
 
 	// DeclaredIdempotent is committed with the start of an attempt if the process of an app that gets the attempt declares
 	// the tool idempotent. An automatic retry needs both this, which shows that the first code honored the key, and the
 	// same declaration from the process that would get the retry.
 	DeclaredIdempotent bool
 
-	Promoted bool // its last change may have unblocked other calls of its run
+	// Promoted means that the call's last change may have unblocked other calls of its run.
+	Promoted bool
 
 	reportedStep int64 // the step that its last event follows, or noEvent
-	rewinding    bool  // Rewind is changing it, and reorders the run's calls once at the end
+	// rewinding is set while Rewind changes the call. Rewind reorders the run's calls once, at the end.
+	rewinding bool
 
-	result []byte // for save; nil: the stored one stays
+	// result is the result that save stores. If it is nil, the stored one stays.
+	result []byte
 
 	// The head of the run's live branch. If anything else appends to it after Load, the call's next event is fenced.
 	head     outbox.Head

@@ -19,10 +19,11 @@ type Request struct {
 	agent.Call
 	Unknown       bool // the node has no such tool
 	NeedsApproval bool
-	Withdrawn     bool  // by its own step
+	Withdrawn     bool  // the call's own step has withdrawn it
 	ExpiresUS     int64 // steady time; 0: never
 
-	ReadyRow int64 // set by Create: the call's row if it may start at once, and otherwise 0
+	// Create sets ReadyRow to the call's row if the call may start at once, and otherwise to 0.
+	ReadyRow int64
 }
 
 // Origin is the step that requests calls.

@@ -16,8 +16,10 @@ import (
 // Due is a pending call whose turn has come, with only the columns that its start needs. It is valid only in the
 // transaction that read it.
 type Due struct {
-	Request                 agent.ToolRequest // without Idempotent
-	NeedsApproval, Approved bool              // Approved without NeedsApproval: by a user, and not by an operator
+	// The field Idempotent of Request is not set.
+	Request agent.ToolRequest
+	// A call that is Approved without NeedsApproval was approved by a user, not by an operator.
+	NeedsApproval, Approved bool
 
 	row, run                int64
 	repeatRisk, restoreMark int64

@@ -129,7 +129,8 @@ func ReadSmallState(ctx context.Context, from sqlite.Querier, checkpoint, limit 
 // Encoded is a state in the form that a checkpoint stores.
 type Encoded struct {
 	delta.Stored
-	bases []Base // excluding its own checkpoint
+	// bases are the checkpoints that the state is built from, without its own.
+	bases []Base
 }
 
 // BaseID returns the ID of the checkpoint that s builds on, or nil.

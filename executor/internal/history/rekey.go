@@ -137,7 +137,7 @@ func lastSafeLSN(ctx context.Context, tx *sqlite.Tx, b *branchRow) (int64, error
 // cut moves the part of one run's history that follows an LSN.
 type cut struct {
 	lsn      int64           // the last LSN that keeps its key
-	shift    int64           // number of records inserted after it
+	shift    int64           // number of records inserted after lsn
 	oldest   int64           // run.oldest
 	replaced map[int64]int64 // new branch.id by old
 }

@@ -18,9 +18,10 @@ var ErrRefused = errors.New("the node is not accepting inputs")
 // other limit. Zero turns a limit off.
 type Limits struct {
 	// Free bytes on the disk, capped at a quarter of its size; see DiskLevel.
-	MinFree          int64
-	MaxBacklog       int64 // pending records
-	MaxTenantBacklog int64 // pending records of one tenant; applies to Submit but not to Receive
+	MinFree    int64
+	MaxBacklog int64 // pending records
+	// MaxTenantBacklog limits the pending records of one tenant. It applies to Submit, but not to Receive.
+	MaxTenantBacklog int64
 	MaxWAL           int64 // bytes of the WAL, which cannot be truncated while a reader stalls
 }
 
@@ -60,7 +61,8 @@ const (
 type Disk struct {
 	Level         DiskLevel
 	Free, Reserve float64
-	Room          float64 // see sqlite.Store.Room; set from DiskLow on
+	// Room is the result of sqlite.Store.Room. It is set only from DiskLow on.
+	Room float64
 }
 
 // MeasureDisk returns the state of the store's disk under these limits.

@@ -11,37 +11,47 @@ import (
 // Arrival is an input that is about to be stored, from any source.
 type Arrival struct {
 	Tenant, Run, Agent string
-	OriginalName       string // see record.OriginalName, and original_name.go
-	Node               string // an explicit @node
-	ID                 string
-	ExplicitID         bool // the sender chose the ID and may repeat it
-	Type, Source       string
-	Topic              string // see ingress.Inbound
-	Data               []byte
-	Attributes         string        // see ingress.Attributes
-	CloudEvent         bool          // a repeat may have its data in another encoding; see ingress.SameContent
-	Webhook            bool          // a repeat may have any data
-	In                 time.Duration // delay until it is due
-	AtUS               int64         // due time by the wall clock; if In is also 0, it is due now
-	Expires            int64         // steady time; 0: never
-	Hops               int64
-	Correlation        string
-	Causation          string
-	Trace              string
-	CreatedBranch      int64 // branch of the step that created it; 0: an outside input
-	CreatedStep        int64
-	CreatedUS          int64 // when a step here or on another node created the command; 0: unknown or not needed
-	CommandID          string
-	RestoreMark        int64 // of the step or call that causes the input; see package restored
+	// OriginalName is the text from which Run was derived, if it was; see original_name.go.
+	OriginalName string
+	Node         string // an explicit @node
+	ID           string
+	ExplicitID   bool // the sender chose the ID and may repeat it
+	Type, Source string
+	// Topic is the MQTT topic. It is set only if a subscription rule has matched the message.
+	Topic      string
+	Data       []byte
+	Attributes string // the stored form of ingress.Attributes
+	// CloudEvent means that a repeat may have its data in another encoding; see ingress.SameContent.
+	CloudEvent bool
+	// Webhook means that a repeat may have any data.
+	Webhook       bool
+	In            time.Duration // delay until it is due
+	AtUS          int64         // due time by the wall clock; if In is also 0, it is due now
+	Expires       int64         // steady time; 0: never
+	Hops          int64
+	Correlation   string
+	Causation     string
+	Trace         string
+	CreatedBranch int64 // branch of the step that created it; 0: an outside input
+	CreatedStep   int64
+	// CreatedUS is when a step here or on another node created the command. It is 0 if that is unknown or not needed.
+	CreatedUS int64
+	CommandID string
+	// RestoreMark is the mark of the step or call that causes the input; see package restored.
+	RestoreMark int64
 	// By the wall clock, the creation time of a command or tick that may be redelivered after a restore.
 	OriginUS int64
-	TickUS   int64 // the steady time of a tick; see position.go
-	Queued   bool  // it goes before the run's overdue timers; likewise
-	Routed   bool  // a step's command that may have to go to another node
-	waiting  bool  // a received command that waits for a predecessor
-	rearmed  bool  // a timer that takes over its ID; see rearm.go
+	// TickUS is the steady time of a tick. A tick that is stored late still gets this position in its run's queue.
+	TickUS int64
+	// Queued means that the input goes before the run's overdue timers, as a message that a broker has queued does; see
+	// position.go.
+	Queued  bool
+	Routed  bool // a step's command that may have to go to another node
+	waiting bool // a received command that waits for a predecessor
+	rearmed bool // a timer that takes over its ID; see rearm.go
 
-	awaitsTopic bool // see topic_wait.go
+	// awaitsTopic marks a timer as its run's wait for a topic; see topic_wait.go.
+	awaitsTopic bool
 }
 
 // due returns max(arrival, due) in steady time.

@@ -83,7 +83,7 @@ func AbortRun(ctx context.Context, tx *sqlite.Tx, run, branch, step int64, reaso
 
 // cancelData is the data of a TypeCancelChild.
 type cancelData struct {
-	ID     string `json:"id"` // of the question
+	ID     string `json:"id"` // the ID of the question
 	Reason string `json:"reason"`
 }
 

@@ -30,7 +30,7 @@ var ErrNotCaughtUp = errors.New("a broker has not sent its queue in time, or age
 const (
 	feedUplink uint32 = 1 << iota
 	feedDevice
-	feedForwarded // as the commands of an agent that has a rule
+	feedForwarded // the commands of an agent that has a rule
 )
 
 // CatchUp makes the timers from before the node's start wait for the messages that the brokers have queued meanwhile.
@@ -42,7 +42,7 @@ type CatchUp struct {
 	deadline   time.Time
 	lastInput  int64             // the highest inbox.id at the start
 	agentFeeds map[string]uint32 // the feeds of the agents that have rules
-	ruleFeeds  uint32            // the union of those
+	ruleFeeds  uint32            // the union of agentFeeds
 	topicFeed  uint32            // the feed of the waits for topics; 0: no workflow listens
 
 	awaited atomic.Uint32 // the feeds that have not caught up; see release

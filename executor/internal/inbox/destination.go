@@ -14,8 +14,9 @@ import (
 
 // Route names the node that hosts an agent which this node does not.
 type Route struct {
-	Node       string
-	BestEffort bool // bypass the outbox: an input is sent before it is marked as handed over, so it may be sent twice
+	Node string
+	// BestEffort bypasses the outbox. An input is sent before it is marked as handed over, so it may be sent twice.
+	BestEffort bool
 }
 
 // Destination is where an input belongs.
@@ -24,9 +25,10 @@ type Destination struct {
 	bestEffort bool
 	limit      int // maximum bytes of data for another node
 
-	run     int64 // only from resolveOpenRun: the run that takes the input
-	running bool  // that run has a step in flight
-	named   bool  // that run has an original name
+	// run is the run that takes the input. Only resolveOpenRun sets it and the two fields that describe it.
+	run     int64
+	running bool // the run has a step in flight
+	named   bool // the run has an original name
 }
 
 // Local reports whether the input stays on this node.

@@ -49,8 +49,8 @@ type Stop struct {
 // The kinds of a Stop say how the run continues after its step.
 const (
 	StopPause = "pause" // an operator's pause takes effect
-	StopForce = "force" // it ends as failed
-	StopReset = "reset" // it takes its next input
+	StopForce = "force" // the run ends as failed
+	StopReset = "reset" // the run takes its next input
 )
 
 // ParseStop reads the data of a run's cancellation, which may be nil.

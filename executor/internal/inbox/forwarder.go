@@ -12,9 +12,10 @@ import (
 
 // Forwarder sends the due inputs of best-effort routes over a connection that its caller provides.
 type Forwarder struct {
-	store  *sqlite.Store
-	node   string
-	branch string // branch ID in the commands' keys; no outbox record uses it
+	store *sqlite.Store
+	node  string
+	// branch is the branch ID in the commands' keys. No outbox record uses it.
+	branch string
 	epoch  int64
 	lsn    int64
 	cursor cursor

@@ -22,7 +22,8 @@ import (
 // SkippedStart is the warning about a skipped start. The store counts it.
 const SkippedStart = "start skipped because the previous run of its schedule or topic is unfinished"
 
-const seriesTime = "20060102-150405.000" // in a name, the point becomes a hyphen
+// seriesTime is the layout of the time in a run's name, where the point becomes a hyphen.
+const seriesTime = "20060102-150405.000"
 
 // seriesKey returns a as table seen knows it. trigger is a topic, or the spec of a schedule.
 func seriesKey(a Arrival, trigger string) Arrival {

@@ -16,7 +16,8 @@ import (
 // claimed, so no step starts with a stale input, and by the Sweeper, so stale inputs do not wait on disk. They
 // apply to whatever is pending, whichever process received it and whenever it did.
 type SkipRules struct {
-	Skips  []setup.Skip  // of several maximum ages that match, the shortest applies
+	// If several of the Skips give an input a maximum age, the shortest applies.
+	Skips  []setup.Skip
 	Topics record.Topics // the node's own topics, to which no rule applies
 }
 
@@ -82,9 +83,11 @@ func (q *queued) olderThan(maxAge time.Duration, steadyUS int64) bool {
 
 // Verdict is the result of SkipRules.Apply.
 type Verdict struct {
-	Matches bool  // a rule applies to the input's topic
-	Skipped int   // inputs that were deleted; if there are any, the input is among them
-	WaitUS  int64 // if not 0, the input's age is unknown, and it waits for the clock until this steady time
+	Matches bool // a rule applies to the input's topic
+	// Skipped counts the deleted inputs. If there are any, the examined input is among them.
+	Skipped int
+	// WaitUS is set if the input's age is unknown. The input then waits for the clock until this steady time.
+	WaitUS int64
 }
 
 // Apply skips the input that a run is about to claim, if it is stale. For a topic of Latest, it also skips a batch of

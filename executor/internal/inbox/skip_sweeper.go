@@ -17,7 +17,7 @@ type Sweeper struct {
 	store *sqlite.Store
 	rules *SkipRules
 	pass  sweepPass
-	last  sweepResult // of the last complete pass
+	last  sweepResult // the result of the last complete pass
 }
 
 // sweepResult says for how long a further pass would find nothing new: until a commit, or until an input becomes too old.

@@ -12,9 +12,10 @@ import (
 
 // Upcoming describes the input of a run's next step. It is zero if that step has none.
 type Upcoming struct {
-	Row    int64
-	DueUS  int64
-	Topic  string // "" unless a subscription rule has matched the input, and it has not been requeued
+	Row   int64
+	DueUS int64
+	// Topic is set only if a subscription rule has matched the input, and the input has not been requeued.
+	Topic  string
 	Type   string
 	Urgent bool // a timer, a delayed input, a tick or a cancellation
 }

@@ -31,9 +31,11 @@ type Input struct {
 
 	Correlation, Causation, Trace string // optional; Correlation defaults to the ID
 
-	CloudEvent bool   // a repeat is a duplicate even if its data is encoded differently; see ingress.SameContent
-	Webhook    bool   // a repeat with the same agent and type is a duplicate whatever its data
-	Attributes string // see ingress.Attributes
+	// CloudEvent means that a repeat is a duplicate even if its data is encoded differently; see ingress.SameContent.
+	CloudEvent bool
+	// Webhook means that a repeat with the same agent and type is a duplicate whatever its data.
+	Webhook    bool
+	Attributes string // the stored form of ingress.Attributes
 	ExpiresUS  int64  // by the wall clock; 0: never
 }
 

@@ -11,16 +11,20 @@ import (
 
 // Values of call.repeat_risk: what the lost history may have done with the call.
 const (
-	NoRisk       = 0
-	RiskSameKey  = 1 // it may have performed this very call
-	RiskOtherKey = 2 // it may have performed the same action under another key, so no retry is safe
+	NoRisk      = 0
+	RiskSameKey = 1 // the lost history may have performed this very call
+	// With RiskOtherKey, the lost history may have performed the same action under another key, so no retry is safe.
+	RiskOtherKey = 2
 )
 
 // CallRules is what Decide has found out about a step's calls. With the zero value, the step's mark alone decides.
 type CallRules struct {
-	repeatsUpTo int64    // see Restore.repeatsUpTo
-	undos       []string // see backupUndos
-	restsDevice bool     // see Step.RestsDevice
+	// repeatsUpTo is the last step whose uncertain calls this step may repeat, or 0.
+	repeatsUpTo int64
+	// undos has the IDs of the calls that reverse an action of the backup, which the lost history may have reversed
+	// too.
+	undos       []string
+	restsDevice bool // Step.RestsDevice
 }
 
 // Call is a call that a step is about to store.
@@ -28,7 +32,7 @@ type Call struct {
 	agent.Call
 	Run         int64
 	Correlation string
-	Mark        int64 // of its step
+	Mark        int64 // the restore mark of the call's step
 }
 
 // NewCall returns the mark and the risk of a new call. With any risk, it starts as uncertain.
@@ -53,8 +57,10 @@ func (r CallRules) NewCall(ctx context.Context, tx *sqlite.Tx, c Call) (mark, ri
 
 // Limits of repeatsUncertain.
 const (
-	maxUncertain = 16   // calls of one tool in one chain, if their arguments keep changing
-	maxSearched  = 1000 // the newest calls of a run
+	// maxUncertain limits the calls of one tool in one chain, if their arguments keep changing.
+	maxUncertain = 16
+	// maxSearched limits the search to that many of a run's newest calls.
+	maxSearched = 1000
 )
 
 // repeatsUncertain reports whether a marked step repeats a call that an unattended agent's run has given up since the

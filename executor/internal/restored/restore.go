@@ -15,7 +15,7 @@ const redoPeriod = 24 * time.Hour
 // Restore describes the last restore or copy of the database. The zero value means that there was none.
 type Restore struct {
 	steadyUS  int64
-	lastInput int64 // highest inbox.id at that time
+	lastInput int64 // highest inbox.id at the time of the restore
 }
 
 // Note records that the database was restored or copied now. It also marks the runs that may take a step without
@@ -63,10 +63,12 @@ func (r Restore) InputMark(row, dueUS, stored int64) int64 {
 
 // Input is an input that has just been stored.
 type Input struct {
-	Row      int64
-	Mark     int64 // of its cause
-	DueUS    int64 // steady time
-	OriginUS int64 // by the wall clock, when a command or tick that may be redelivered was created; otherwise 0
+	Row   int64
+	Mark  int64 // the restore mark of the input's cause
+	DueUS int64 // steady time
+	// OriginUS is when a command or tick that may be redelivered was created, by the wall clock. It is 0 for other
+	// inputs.
+	OriginUS int64
 }
 
 // MarkInput stores the mark of a new input, if it has one.

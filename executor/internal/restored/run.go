@@ -16,7 +16,8 @@ import (
 type fork struct {
 	atUS int64 // recorded time
 	step int64 // the backup had at least the steps up to this one
-	mark int64 // for a decision about the run: the time between its last change and the restore
+	// mark is the mark for a decision about the run: the time between its last change and the restore.
+	mark int64
 }
 
 // readFork finds the branch that the restore has opened. The reason alone could be that of a rewind.

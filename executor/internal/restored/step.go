@@ -12,8 +12,8 @@ import (
 // Step is a step whose agent has replied, and that is not yet committed.
 type Step struct {
 	Run, Branch, Number int64
-	Mark                int64  // of its cause
-	State               []byte // before the step
+	Mark                int64  // the restore mark of the step's cause
+	State               []byte // the state before the step
 	Effects             agent.Effects
 
 	InputRow, InputDueUS int64 // 0 without an input
@@ -22,7 +22,8 @@ type Step struct {
 	Cancelled            bool // the input is the run's cancellation
 	Grouped              bool // earlier steps of the run may be uncommitted too
 	Unattended, Workflow bool
-	OpenTx               *sqlite.Hold // not nil if the step has started before its claim was committed
+	// OpenTx is set if the step has started before its claim was committed.
+	OpenTx *sqlite.Hold
 
 	// RestsDevice is set if the step commands a device's rest for an operator. That call is safe to repeat, and the run may
 	// take no further step.

@@ -44,14 +44,17 @@ type Cleaner struct {
 	payloads     outbox.PayloadTrimmer
 	throttle     retry.Throttle
 
-	space       space
-	movedAt     time.Time // when the horizon last moved
-	earlier     [2]space  // for the rate of growth
-	budget      setup.Budget
-	stored      *setup.Budget // as last read or saved; nil: not read yet
-	exhaustedAt int64         // size of the data after the last pass, if that could free no more
-	refusedAt   int64         // size of the data when the disk began to refuse inputs
-	diskFull    bool          // a transaction of this pass or the last did not fit on the disk
+	space   space
+	movedAt time.Time // when the horizon last moved
+	// earlier has two earlier measurements, the older first, which give the rate of growth.
+	earlier [2]space
+	budget  setup.Budget
+	// stored is the budget as it was last read or saved. It is nil before the first read.
+	stored *setup.Budget
+	// exhaustedAt is the size of the data after the last pass, if that pass could free no more.
+	exhaustedAt int64
+	refusedAt   int64 // size of the data when the disk began to refuse inputs
+	diskFull    bool  // a transaction of this pass or the last did not fit on the disk
 	warning     atomic.Value
 }
 
@@ -60,7 +63,7 @@ type passState struct {
 	stage   int
 	next    time.Time     // when the pass may start
 	took    time.Duration // time spent so far on batches that found no work
-	removed int           // rows so far
+	removed int           // rows deleted so far
 	run     int64         // last run that the stage has examined
 	skipped pendingDelete // last pending delete that was skipped because of damage
 	input   int64         // last ended input deleted
@@ -74,12 +77,13 @@ type passState struct {
 	failed               bool // a stage has failed
 	damaged              bool // rows stay because of damage
 	overBudget           bool // the pass deletes for the disk budget
-	exhausted            bool // its horizon has reached the present
+	exhausted            bool // the horizon has reached the present
 	deadInputs, deadWork deadScan
 
-	receiptsUS  int64           // observed time after which a receipt keeps its command
-	otherData   int64           // see Cleaner.otherData; 0: not estimated in this stage
-	pins        []pendingDelete // those that the stage has found and not yet unpinned
+	receiptsUS int64 // observed time after which a receipt keeps its command
+	// otherData caches the result of Cleaner.otherData. It is 0 until the stage has called that.
+	otherData   int64
+	pins        []pendingDelete // the pins that the stage has found and not yet unpinned
 	unconfirmed bool            // the last batch has deleted unconfirmed records
 }
 

@@ -17,7 +17,8 @@ import (
 // newest of a cause are history. The reason of the first counts them, so the count shows wherever dead letters are listed.
 
 const (
-	maxDeadCauses = 256 // of an agent; further ones count as one
+	// maxDeadCauses limits the causes that are told apart for one agent. Further ones count as one.
+	maxDeadCauses = 256
 	countPrefix   = "[+"
 	countSuffix   = " similar, deleted for --max-disk] "
 )
@@ -27,7 +28,8 @@ type deadLetter struct {
 	id, size                    int64
 	tenant, agent, run, inputID string
 	reason                      string
-	work                        bool // a timer, a command or the result of a call, for which no later report makes up
+	// work is set for a timer, a command or the result of a call. No later report makes up for one of those.
+	work bool
 }
 
 // deadScan is the progress of one search for repeated dead letters.
@@ -35,7 +37,7 @@ type deadScan struct {
 	tenant    string
 	id        int64
 	causes    map[deadOwner]map[string]*deadCause
-	workBytes int64 // of the dead letters that were passed over because they are work
+	workBytes int64 // size of the dead letters that were passed over as work
 }
 
 type deadOwner struct{ tenant, agent string }

@@ -24,13 +24,15 @@ import (
 // inputs that arrive meanwhile. If no history is left, the pass goes on to dead timers, and then to recovery.go.
 
 const (
-	minDisk    = 1_000_000 // bytes; an empty database and the smallest WAL take about a quarter of it
-	unlimited  = 1 << 62
-	smallShare = 16 // a limit divided by this is too little to matter
+	minDisk   = 1_000_000 // bytes; an empty database and the smallest WAL take about a quarter of it
+	unlimited = 1 << 62
+	// A limit divided by smallShare is too little to matter.
+	smallShare = 16
 
 	measureInterval = 20 * time.Millisecond
 	readerPause     = 500 * time.Millisecond
-	exhaustedPause  = 15 * time.Second // between passes while nothing is left to delete
+	// exhaustedPause separates the passes while nothing is left to delete.
+	exhaustedPause = 15 * time.Second
 )
 
 // space is one measurement of the database and its disk, in bytes.
@@ -43,10 +45,14 @@ type space struct {
 
 	budget, wal int64 // 0 without a budget
 	walLimit    int64 // the part of wal that is in effect
-	inBudget    marks // ignores the disk
-	intake      marks // ignores the budget, and leaves enough of the disk free that no input is refused
-	lastResort  marks // the lower of those two
-	history     marks // also leaves enough of the disk free that health reports nothing
+	// inBudget follows from the budget, and ignores the disk.
+	inBudget marks
+	// intake ignores the budget, and leaves enough of the disk free that no input is refused.
+	intake marks
+	// lastResort is the lower of inBudget and intake.
+	lastResort marks
+	// history also leaves enough of the disk free that the health check reports nothing.
+	history marks
 }
 
 // marks are the sizes in the drawing above.

@@ -17,7 +17,7 @@ import (
 type shipment struct {
 	seq, branch, run int64 // branch 0: its run was removed
 	from, upto       int64
-	tenant, name     string // of the run
+	tenant, name     string // the run's tenant and name
 
 	to      int64           // the last LSN that this batch covers
 	records []int64         // rows to delete

@@ -16,7 +16,8 @@ const (
 	// again. So a fold gets the time for a poll, or for catching up with the backlog of an outage.
 	pollGrace    = 2 * time.Minute
 	backlogGrace = time.Hour
-	backlogAge   = 10 * time.Second // of a pending record that shows an outage
+	// backlogAge is the age from which a pending record shows an outage.
+	backlogAge = 10 * time.Second
 )
 
 // These queries for sumRows estimate the bytes of each branch's shipped records, and of each block that only receipted

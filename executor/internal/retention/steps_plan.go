@@ -19,7 +19,8 @@ type prunePlan struct {
 	run, live int64
 	oldest    int64
 	limit     int64 // steps from this one on are kept
-	steps     int64 // the most to prune in this round, if more than a block
+	// steps is the most steps to prune in this round, if that is more than a block.
+	steps int64
 
 	to       int64 // the new run.oldest
 	deletes  []pendingDelete

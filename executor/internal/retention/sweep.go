@@ -14,12 +14,18 @@ import (
 
 // Kinds of pending deletes, stored in remains.what.
 const (
-	kindSteps          = 1 // checkpoints, with the inputs that their steps consumed or cancelled
-	kindAbandonedSteps = 2 // likewise, but inputs from another run stay, because its rewind must free their IDs
+	// kindSteps deletes checkpoints, with the inputs that their steps consumed or cancelled.
+	kindSteps = 1
+	// kindAbandonedSteps is like kindSteps, but inputs from another run stay, because that run's rewind must free their
+	// IDs.
+	kindAbandonedSteps = 2
 	kindRecords        = 3
-	kindPinnedRecords  = 4 // records kept for one that is still needed; see neededRecordsSQL
-	kindRunInputs      = 5 // inputs of a removed run, with their IDs and its calls
-	kindStepInputs     = 6 // only the inputs of steps whose checkpoints stay as bases of later states
+	// kindPinnedRecords deletes records that were kept for one that is still needed; see neededRecordsSQL.
+	kindPinnedRecords = 4
+	// kindRunInputs deletes the inputs of a removed run, with their IDs and its calls.
+	kindRunInputs = 5
+	// kindStepInputs deletes only the inputs of steps whose checkpoints stay as bases of later states.
+	kindStepInputs = 6
 )
 
 // pendingDelete is a row of table remains.

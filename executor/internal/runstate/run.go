@@ -69,7 +69,7 @@ type row struct {
 	cancelInput           int64 // 0: none
 	step                  int64
 	head                  outbox.Head
-	cause                 Cause // from the claimed input
+	cause                 Cause // the cause of the claimed input
 }
 
 func read(ctx context.Context, tx *sqlite.Tx, run int64) (*row, error) {

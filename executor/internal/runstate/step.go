@@ -41,12 +41,15 @@ func Claim(ctx context.Context, tx *sqlite.Tx, t Token, s Step, boot string) err
 
 // Outcome is what follows a successful step.
 type Outcome struct {
-	Status    string // not Paused; use Ready, and then Pause
-	Next      Step   // if Running; it is claimed under the next number
-	WakeUS    int64  // if Ready or Waiting
-	Continues int64  // consecutive steps that have requested a step without input
+	// Status must not be Paused. To pause the run, use Ready and then call Pause.
+	Status string
+	// Next applies if Status is Running. That step is claimed under the next claim number.
+	Next Step
+	// WakeUS applies if Status is Ready or Waiting.
+	WakeUS    int64
+	Continues int64 // consecutive steps that have requested a step without input
 
-	Cancellable bool // the step is the run's first to declare that
+	Cancellable bool // the step is the run's first to declare that it handles a cancellation
 	Cancelled   bool // the step has consumed the run's cancellation
 }
 
@@ -77,8 +80,9 @@ func Commit(ctx context.Context, tx *sqlite.Tx, t Token, o Outcome) (err error) 
 
 // Failure says why a step has not succeeded.
 type Failure struct {
-	Reason string // for this node's operator
-	Detail string // the traceback, also only for the operator
+	// Reason and its traceback in Detail are only for this node's operator.
+	Reason string
+	Detail string
 }
 
 // Retry ends a claim whose step has failed, and schedules the next attempt. attempts counts the failed ones. Pause,

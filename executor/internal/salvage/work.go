@@ -20,7 +20,7 @@ const (
 	Cancellation = "cancellation"
 	Calls        = "calls"
 	DeadLetters  = "dead letters"
-	State        = "state" // the last one, without which the run takes no step
+	State        = "state" // a run's last state, without which it takes no step
 )
 
 // Work is pending work of one kind that a run has lost.

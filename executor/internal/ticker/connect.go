@@ -34,15 +34,17 @@ type Connector struct {
 	throttle retry.Throttle
 	connects []Connect
 
-	created      time.Time
-	wait         time.Duration
-	deadline     time.Time // of that wait; set by the first round, because a node starts its apps before its relay
+	created time.Time
+	wait    time.Duration
+	// deadline ends the wait for the first connection. The first round sets it, because a node starts its apps before
+	// its relay.
+	deadline     time.Time
 	started      bool      // the input for the start is pending or stored
 	subscribedUS int64     // identifies the last connection that was seen
 	readAt       time.Time // when the relay's report was last read
-	unread       bool      // a round has been left out since then
+	unread       bool      // a round has been left out since readAt
 
-	pending, deferred []recipient // of this round, and of the next
+	pending, deferred []recipient // the recipients of this round, and those of the next
 }
 
 type recipient struct {

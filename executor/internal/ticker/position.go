@@ -30,11 +30,13 @@ type position struct {
 	loaded    bool
 	announced bool  // the start is logged
 	due       int64 // ticks since the last one that was stored
-	latest    int64 // the last of those; if there are none, the stored position
-	next      int64 // the tick after latest
-	counting  bool  // more ticks are due than advance has counted
-	ahead     int64 // the stored position, while the schedule ticks by a clock that is far behind it; otherwise 0
-	triedUS   int64 // steady time of the first attempt to start a run for the due tick; 0: none
+	// latest is the last of the due ticks. If none is due, it is the stored position.
+	latest   int64
+	next     int64 // the tick after latest
+	counting bool  // more ticks are due than advance has counted
+	// ahead is the stored position while the schedule ticks by a clock that is far behind it. Otherwise it is 0.
+	ahead   int64
+	triedUS int64 // steady time of the first attempt to start a run for the due tick; 0: none
 }
 
 // Register deletes the positions of schedules that are no longer configured.

@@ -27,8 +27,9 @@ import (
 
 // Schedule sends an input to a run of the default tenant at each tick.
 type Schedule struct {
-	Spec       schedule.Spec
-	Agent, Run string // with ingress.ModeStart or ModeOverlap for Run, each tick starts a run
+	Spec schedule.Spec
+	// If Run is ingress.ModeStart or ModeOverlap, each tick starts a run.
+	Agent, Run string
 
 	OriginalName string // optional: the text from which Run was derived
 }
@@ -41,7 +42,7 @@ type Ticker struct {
 	throttle  retry.Throttle
 	ticks     *prometheus.CounterVec
 	positions []*position
-	basis     basis                         // of the positions
+	basis     basis
 	unstored  atomic.Pointer[unstoredTicks] // nil before the first Tick
 }
 
@@ -229,7 +230,7 @@ func (t *Ticker) warn(p *position, reason string) {
 // basis is what the positions assume about the downtime before the boot. They are loaded again when it changes.
 type basis struct {
 	revisions int
-	waiting   bool // for the clock
+	waiting   bool // the node waits for the clock to be synchronized
 }
 
 func basisOf(d sqlite.Downtime) basis { return basis{d.Revisions(), d.WaitUS() != 0} }

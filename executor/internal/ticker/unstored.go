@@ -13,7 +13,8 @@ import (
 
 // unstored is the earliest time, on its schedule's clock, that the schedule's next input can have.
 type unstored struct {
-	of *position // only for its Spec
+	// Only the Spec of this position may be used.
+	of *position
 	us int64
 }
 

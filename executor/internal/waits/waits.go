@@ -46,7 +46,8 @@ const (
 
 // failure is the report in a row.
 type failure struct {
-	Text string // is published
+	// Text is published.
+	Text string
 	Ask  string // the ID of the ask whose answer was refused; "": the state declares the failure
 }
 

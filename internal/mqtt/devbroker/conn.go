@@ -10,9 +10,11 @@ import (
 var writeTimeout = 30 * time.Second
 
 const (
-	closeTimeout = time.Second // to flush queued data after mochi closes a connection
+	// closeTimeout is the time to flush queued data after mochi closes a connection.
+	closeTimeout = time.Second
 	writeChunk   = 64 << 10
-	maxQueue     = 256 << 20 // bytes; beyond this Write blocks mochi, and with it every publisher to this client
+	// Beyond maxQueue bytes, Write blocks mochi, and with it every publisher to this client.
+	maxQueue = 256 << 20
 )
 
 // conn is one client's connection. Its Write queues data instead of waiting for the network. mochi writes while holding a

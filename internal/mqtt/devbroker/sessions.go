@@ -35,10 +35,11 @@ import (
 //     The hook makes them wait for the SUBSCRIBE (TestSubscribeWhileRetainedMessagesChange).
 type sessions struct {
 	mochi.HookBase
-	server   *mochi.Server
-	log      *slog.Logger
-	counter  atomic.Int64
-	routing  sync.RWMutex // read-locked to publish a message or will; write-locked to take over a session or subscribe
+	server  *mochi.Server
+	log     *slog.Logger
+	counter atomic.Int64
+	// routing is read-locked to publish a message or a will, and write-locked to take over a session or to subscribe.
+	routing  sync.RWMutex
 	warnMu   sync.Mutex
 	throttle retry.Throttle
 	dropped  int64 // droppedTotal at the last warning

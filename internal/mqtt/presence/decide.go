@@ -25,8 +25,11 @@ const StartupWait = 5 * time.Second
 // Self describes the database on whose behalf the broker is read.
 type Self struct {
 	control.Birth
-	Origin string // instance that the database was copied from together with its epoch file; empty if none is known
-	New    bool   // it has never shipped, and never subscribed to inputs
+	// Origin is the instance that the database was copied from together with its epoch file. It is empty if none is
+	// known.
+	Origin string
+	// New means that the database has never shipped, and has never subscribed to inputs.
+	New bool
 }
 
 // Decision is the result of Decide.

@@ -25,7 +25,8 @@ const (
 
 // Query configures Read.
 type Query struct {
-	Broker mqtt.Options // needs a client ID that no other connection uses
+	// Broker needs a client ID that no other connection uses.
+	Broker mqtt.Options
 	Topics record.Topics
 	Self   Self // only Node is required
 	Claim  bool // the database connects next, so the probes announce it
@@ -47,7 +48,7 @@ type State struct {
 type Report struct {
 	EchoedAt time.Time // when the first probe came back
 	States   []State
-	Claims   []control.Birth // of other databases that are about to connect
+	Claims   []control.Birth // the states of other databases that are about to connect
 	Retained *control.Birth  // the retained state; nil if there is none
 	Invalid  error           // why the retained message is not a state of this node
 
@@ -85,15 +86,17 @@ type lookup struct {
 	Query
 	Report
 	conn     *mqtt.Observer
-	state    string // topic
-	progress string // topic; empty if it is not used
+	state    string // the node's state topic
+	progress string // the node's progress topic; empty if it is not used
 
-	probes    map[string]time.Time // when each was sent, by ID
-	ackedAt   time.Time            // of the first probe
-	echoed    bool
-	waited    time.Duration // since the echo; counted in ticks, so that a stalled process does not use it up
+	probes  map[string]time.Time // when each probe was sent, by ID
+	ackedAt time.Time            // when the first probe was acknowledged
+	echoed  bool
+	// waited is the time since the echo. It is counted in ticks, so that a stalled process does not use it up.
+	waited    time.Duration
 	roundTrip time.Duration
-	prompt    bool // the retained state came before the echo, so this broker does not delay retained messages
+	// prompt means that the retained state came before the echo, so this broker does not delay retained messages.
+	prompt bool
 }
 
 func (l *lookup) run(ctx context.Context) (err error) {

@@ -14,15 +14,16 @@ const Release = "0.6.0"
 
 // Inventory is the part of a node's state that says what the node runs, and how many dead letters it has.
 type Inventory struct {
-	Release     string   `json:"release"`      // of Postrider; empty from a node before 0.6.0
-	AppVersions []string `json:"app_versions"` // those that the node's apps declare
-	DeadLetters int64    `json:"dead_letters"` // inputs and records
+	// Release is the version of Postrider. It is empty from a node before 0.6.0.
+	Release     string   `json:"release"`
+	AppVersions []string `json:"app_versions"` // the versions that the node's apps declare
+	DeadLetters int64    `json:"dead_letters"` // dead inputs and dead records
 }
 
 // These limits keep the inventory within a control message, beside the problems and the URL.
 const (
 	maxVersionBytes  = 128
-	maxVersionsBytes = 512 // of the JSON of all app versions
+	maxVersionsBytes = 512 // size of the JSON of all app versions
 )
 
 // InventoryOf returns the inventory in a state. The field is not exported, because Birth is part of the public API.

@@ -21,13 +21,17 @@ import (
 type Inbound struct {
 	Tenant, Agent string // may be empty only if Fault is set
 	Run           string // empty starts a new run
-	OriginalName  string // see record.OriginalName; that of another node's command is in Attributes
-	ID            string // input ID; empty if the sender gave none, in which case a redelivery counts as a new input
-	Type, Source  string // Source is a CloudEvents source, or mqtt:<topic>
-	Data          []byte // the original JSON bytes; if Fault is set, the MQTT payload
-	Attributes    string // the stored form of type Attributes
-	Topic         string // set only if a Rule matched it; unlike Source, the sender's payload cannot change it
-	Mode          string // of that Rule, if it has one; Run then applies only to a dead letter
+	// OriginalName is the text from which Run was derived. For another node's command, it is in Attributes instead.
+	OriginalName string
+	// ID is the input ID. It is empty if the sender gave none, and a redelivery then counts as a new input.
+	ID           string
+	Type, Source string // Source is a CloudEvents source, or mqtt:<topic>
+	Data         []byte // the original JSON bytes; if Fault is set, the MQTT payload
+	Attributes   string // the stored form of type Attributes
+	// Topic is set only if a Rule has matched the message. Unlike Source, the sender's payload cannot change it.
+	Topic string
+	// Mode is the mode of the matching Rule, if it has one. Run then applies only to a dead letter.
+	Mode string
 
 	Correlation, Causation, Trace string
 	Hops                          int64 // number of hand-overs so far
@@ -38,19 +42,22 @@ type Inbound struct {
 	From     record.BranchKey
 	LSN      int64 // 0 if the sender is not a node
 	Occurred int64 // time attribute of the command, in microseconds since 1970; see OtherID
-	Named    bool  // the command arrived on the named inbox topic, so its receipt uses the named topic too
+	// Named means that the command arrived on the named inbox topic, so its receipt uses the named topic too.
+	Named bool
 
 	Order *record.Order // nil unless the sending node ordered the command
 
 	Fault string // why the message is a dead letter; empty for a valid input
 	Stale string // why a valid input is a dead letter; the inbox sets it
 
-	CatchingUp bool          // the receiver has not yet reached the end of the broker's queue since it started
-	Gap        time.Duration // the gap in reception during which the broker may have queued the message; 0: it is live
-	State      bool          // its rule asks for the retained value, so Gap does not make it stale
+	CatchingUp bool // the receiver has not yet reached the end of the broker's queue since it started
+	// Gap is the gap in reception during which the broker may have queued the message. It is 0 for a live message.
+	Gap time.Duration
+	// State means that the message's rule asks for the retained value, so Gap does not make it stale.
+	State bool
 
 	Arrived   time.Time // when the receiver read the message from its connection
-	ArrivedUS int64     // likewise in steady time; 0: now
+	ArrivedUS int64     // Arrived in steady time; 0: now
 
 	Match Match
 }
@@ -71,7 +78,7 @@ func (i *Inbound) nameRun(text string) {
 type Waiting struct {
 	record.Position
 	Node  string // the sender
-	Named bool   // as in Inbound
+	Named bool   // Inbound.Named of the command
 }
 
 // TypeRaw is the type of an input that was not a CloudEvent, and of an invalid message.
@@ -93,19 +100,21 @@ const inputPrefix = "pr:"
 
 // inboundMessage is an MQTT message with the cached result of parsing it.
 type inboundMessage struct {
-	topic    string
-	payload  []byte
-	size     int // of the whole payload; larger than len(payload) if only a prefix was kept
+	topic   string
+	payload []byte
+	// size is the size of the whole payload. It exceeds len(payload) if only a prefix was kept.
+	size     int
 	retained bool
 	parsed   bool
 	event    *externalEvent // nil if the payload is not a CloudEvent
 	parseErr error          // why event is nil
 
-	served  []Rule   // see DecodeStored
-	filters []string // for the input that is being built; see handlerFilters
+	// served has the rules that have already had the stored messages of the broker's session; see DecodeStored.
+	served  []Rule
+	filters []string // the result of handlerFilters for the input that is being built
 
-	elements []inboundMessage // if it is a batch of events
-	batchErr error            // why such a batch cannot be read
+	elements []inboundMessage // the events, if the message is a batch
+	batchErr error            // why the batch cannot be read
 }
 
 // deadLetter converts an invalid message. to is its destination, as far as that is known.

@@ -10,8 +10,9 @@ import (
 // filterIndex finds filters in a list. Each device of an app has a rule with an exact filter, so only the few filters
 // with wildcards are compared one by one.
 type filterIndex struct {
-	filters   []string
-	exact     map[string][]int // positions in filters, as in wildcards
+	filters []string
+	// exact and wildcards have positions in filters.
+	exact     map[string][]int
 	wildcards []int
 }
 
@@ -52,7 +53,7 @@ func hasWildcard(filter string) bool { return strings.ContainsAny(filter, "+#") 
 
 // ruleIndex keeps the work for a message independent of the number of rules.
 type ruleIndex struct {
-	filters filterIndex // of Ingress.Rules
+	filters filterIndex // the filters of Ingress.Rules
 	merged  map[Rule]bool
 }
 

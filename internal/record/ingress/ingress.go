@@ -51,7 +51,8 @@ type Ingress struct {
 	Topics record.Topics
 	Node   string
 	Public []string // names of the public agents
-	Rules  []Rule   // their inputs belong to record.DefaultTenant
+	// The inputs of Rules belong to record.DefaultTenant.
+	Rules  []Rule
 	Ignore []string // filters for the topics to which no rule applies
 
 	// Merged lists those of the Rules that an app has declared. They add no input for a run that another rule gives the

@@ -35,11 +35,12 @@ type Attributes struct {
 	// Extensions is a JSON object with the sender's values, byte for byte; nil if there are none.
 	Extensions json.RawMessage `json:"extensions"`
 
-	Form bool `json:"form,omitempty"` // see agent.Input
+	Form bool `json:"form,omitempty"` // the data is the object of an HTTP form's fields
 
-	From    *Sender         `json:"from,omitempty"`
-	ReplyTo string          `json:"reply_to,omitempty"`
-	Types   json.RawMessage `json:"types,omitempty"` // counts toward MaxAttributes only between nodes
+	From    *Sender `json:"from,omitempty"`
+	ReplyTo string  `json:"reply_to,omitempty"`
+	// Types counts toward MaxAttributes only between nodes.
+	Types json.RawMessage `json:"types,omitempty"`
 
 	// RestoreMark is not for the agent. It marks the command of a step that a restored node may have taken before.
 	RestoreMark int64 `json:"replay_us,omitempty"`

@@ -12,9 +12,10 @@ import (
 
 // RunSource is a rule or a schedule, both of which choose the runs of their inputs.
 type RunSource struct {
-	Rule            // a schedule has no Filter, and its Run is no template
+	// For a schedule, Rule has no Filter, and its Run is not a template.
+	Rule
 	Schedule string // the schedule's times
-	Node     string // to which the agent's inputs are routed; "": none
+	Node     string // the node to which the agent's inputs are routed; "": none
 }
 
 // String returns the source as the value of its flag.

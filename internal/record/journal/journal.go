@@ -27,8 +27,10 @@ const Abort = "abort"
 type Journal struct {
 	Summary
 	Entries []Entry `json:"journal"`
-	Next    Entry   // committed, but not yet applied; after ctx.restart, it is the new start
-	Undo    []Undo  // version 1 has none
+	// Next is committed, but not yet applied. After ctx.restart, it is the new start.
+	Next Entry
+	// Undo is empty in a journal of version 1.
+	Undo []Undo
 }
 
 // Asker identifies the question that has started a workflow.
@@ -89,12 +91,13 @@ func (j *Journal) StoppedAt() int64 {
 
 // Undo is an item of the undo list.
 type Undo struct {
-	Field  string // of the reply
+	Field  string // the field of the reply that the effect belongs in
 	Effect struct {
 		Tool string
 		Args json.RawMessage
 	}
-	After string // of an unattended workflow: the call or the ask that the item probably reverses
+	// After is set in an unattended workflow. It is the call or the ask that the item probably reverses.
+	After string
 }
 
 // UndoCalls returns the calls in the undo list. Once the code is given up, that list is in an entry.
@@ -127,7 +130,7 @@ type Summary struct {
 	Unread  map[string]int64
 	Outcome Outcome
 
-	Progress json.RawMessage // from ctx.status
+	Progress json.RawMessage // the value of ctx.status
 	Usage    *Usage          // nil unless a model has replied
 }
 
@@ -152,14 +155,15 @@ func (s *Summary) known() bool { return s.Version >= 1 && s.Version <= newestVer
 
 // Entry records one input, and the operations that it has caused.
 type Entry struct {
-	Step  int64
-	Now   time.Time
-	Data  json.RawMessage
-	Ops   []string
-	Waits []string   // of a message: the IDs of the operations that have taken it
-	Asker *Asker     // of a start or an abort
-	Open  []Leftover // of an abort
-	Undo  []Undo     // of an abort
+	Step int64
+	Now  time.Time
+	Data json.RawMessage
+	Ops  []string
+	// Waits is set for a message. It has the IDs of the operations that have taken the message.
+	Waits []string
+	Asker *Asker     // set for a start or an abort
+	Open  []Leftover // set for an abort
+	Undo  []Undo     // set for an abort
 
 	Tag, Kind, Type, Op, Status, Error, Reason, Cause string
 }
@@ -168,7 +172,8 @@ type Entry struct {
 type Leftover struct {
 	ID, Kind, Name           string
 	Compensation, Cancelling bool
-	Child                    struct{ Agent, Run string } // of an ask that has started a workflow, unless that is detached
+	// Child is set for an ask that has started a workflow, unless that workflow is detached.
+	Child struct{ Agent, Run string }
 }
 
 // OpenAsks returns the asks that a workflow waits for.

@@ -29,11 +29,11 @@ type Operation struct {
 	Kind    string   // start, cancel, abort, call, run, sleep, receive, select, message, ask, send, publish, resume or turn
 	Name    string   // a tool, a function, an input's type, a topic, or an agent and a type
 	Types   []string // the input types of a receive, a select or a message
-	Timed   bool     // it has a timer
-	Undo    bool     // it belongs to the compensation
+	Timed   bool     // the operation has a timer
+	Undo    bool     // the operation belongs to the compensation
 	Started *Entry
 
-	Cancelling bool // it is an ask whose child is being cancelled
+	Cancelling bool // the operation is an ask whose child is being cancelled
 
 	Status string
 	Result *Entry // the entry that has ended it, with any data or error; nil: none

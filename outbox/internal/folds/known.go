@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxFoldTenants = control.MaxPositionTenants // for each fold
+	maxFoldTenants = control.MaxPositionTenants // tenants per fold
 	// scopeWindow is how long a 0.1.0 fold must have stopped asking about a partition, while it asks about others,
 	// before that partition no longer counts. Folds ask once a minute.
 	scopeWindow = 5 * time.Minute
@@ -43,17 +43,18 @@ type foldRow struct {
 type knownFold struct {
 	foldRow
 	foldPositions
-	stored  foldRow // as last read or written; zero if the fold is not stored yet
-	changed bool    // foldPositions differs from foldRow.positions
-	heard   bool    // during the current refresh
-	warned  bool    // this process has logged that the fold does not support expiry
+	// stored is the row as it was last read or written. It is zero if the fold is not stored yet.
+	stored  foldRow
+	changed bool // foldPositions differs from foldRow.positions
+	heard   bool // the fold has sent a message during the current refresh
+	warned  bool // this process has logged that the fold does not support expiry
 
 	asked   map[string]uint16 // the scope of the requests since askedUS
 	askedUS int64
 
 	scanned  bool            // the tracker has searched the current scope for unconfirmed events
 	polledUS int64           // observed time of the last request for heads
-	pauses   []time.Duration // between the last poll rounds, oldest first
+	pauses   []time.Duration // the pauses between the last poll rounds, oldest first
 }
 
 // foldMessage is the part of a sync request that concerns this node.

@@ -21,14 +21,17 @@ const (
 	minConfirmTimeout = 5 * time.Minute
 	timeoutRounds     = 3
 	recentPauses      = 16
-	minPollRound      = 30 * time.Second // requests that are closer together belong to one round
-	maxPollRound      = 24 * time.Hour
-	checkDelay        = time.Minute // from a shipment until the fold can confirm it, with a margin
+	// Requests that are closer together than minPollRound belong to one round.
+	minPollRound = 30 * time.Second
+	maxPollRound = 24 * time.Hour
+	// checkDelay is the time from a shipment until the fold can confirm it, with a margin.
+	checkDelay = time.Minute
 
 	// maxRefreshGap is the longest pause between refreshes that counts as waiting. A node that is suspended or stopped
 	// cannot receive a confirmation.
 	maxRefreshGap = time.Minute
-	waitSpacing   = 30 * time.Second // shipments within this time share the wait of the last one
+	// Shipments within waitSpacing share the wait of the last one.
+	waitSpacing = 30 * time.Second
 )
 
 // eventWait is a shipment with events that no fold has confirmed.
@@ -37,7 +40,7 @@ type eventWait struct {
 	Part    int           `json:"part"`
 	Seq     int64         `json:"seq"`
 	SinceUS int64         `json:"since_us"`  // recorded time at which the wait began
-	Waited  time.Duration `json:"waited_ns"` // while a tracker was running
+	Waited  time.Duration `json:"waited_ns"` // time waited while a tracker was running
 }
 
 type tenantPartition struct {
@@ -51,7 +54,7 @@ func (w *eventWait) partition() tenantPartition { return tenantPartition{w.Tenan
 type eventWaits struct {
 	lists    map[tenantPartition][]eventWait // oldest first, and never empty
 	scanned  int64                           // the last shipment that was examined
-	steadyUS int64                           // of the last refresh
+	steadyUS int64                           // time of the last refresh
 }
 
 // eventShipmentsQuery selects the branches that have shipped an event after shipment ?1. It seeks once per tenant.

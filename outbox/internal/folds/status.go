@@ -11,12 +11,16 @@ import (
 // Status is how far one known fold has confirmed the node's shipments in its tenants and partitions. Times are in
 // microseconds since 1970.
 type Status struct {
-	Name         string
-	SeenUS       int64 // its last sync request; up to an hour too early if it was read from the database
+	Name string
+	// SeenUS is the time of the fold's last sync request. It is up to an hour too early if it was read from the
+	// database.
+	SeenUS       int64
 	ConfirmedSeq int64 // no shipment up to this one that the node still has is unconfirmed
 	ShipSeq      int64 // the node's last shipment
 	OldestUS     int64 // when the oldest unconfirmed shipment was made; 0 if there is none
-	AtRisk       bool  // that shipment is past half of its retention, and a poll could have confirmed it
+	// AtRisk means that the oldest unconfirmed shipment is past half of its retention, and a poll could have confirmed
+	// it.
+	AtRisk bool
 	// LostUS is when retention began to delete unconfirmed records; 0 if it has not, or the fold has caught up since.
 	LostUS int64
 	Keep   time.Duration // retention of shipped records; 0 means forever

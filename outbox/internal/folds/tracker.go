@@ -24,10 +24,12 @@ import (
 )
 
 const (
-	maxKnownFolds   = 32
-	maxFoldMessages = 1 << 16 // between two refreshes; folds repeat the dropped ones
+	maxKnownFolds = 32
+	// maxFoldMessages limits the messages that are kept between two refreshes. Folds repeat the dropped ones.
+	maxFoldMessages = 1 << 16
 	refreshInterval = 2 * time.Second
-	seenInterval    = time.Hour // between writes that only record that a fold is still there
+	// seenInterval separates the writes that only record that a fold is still there.
+	seenInterval = time.Hour
 	// A fold is forgotten after being silent for this long plus the retention period, unless its confirmation is
 	// overdue: the node would then look healthy while nothing arrives.
 	forgetMargin = 7 * 24 * time.Hour
@@ -39,14 +41,16 @@ type Tracker struct {
 	node     string
 	log      *slog.Logger
 	throttle retry.Throttle
-	folds    map[string]*knownFold // owned by the caller of Refresh
-	waits    *eventWaits           // likewise; nil until then, so that Read reports only the stored waits
+	// Only the caller of Refresh uses folds and waits.
+	folds map[string]*knownFold
+	// waits is nil before the first Refresh, so that Read reports only the stored waits.
+	waits *eventWaits
 
 	mu        sync.Mutex
 	messages  []foldMessage
 	statuses  []Status
 	refreshed bool  // statuses is set
-	err       error // of the last refresh
+	err       error // the error of the last refresh
 }
 
 // NewTracker returns a tracker for a node and its database. It does no I/O.
