@@ -125,9 +125,11 @@ func decodeMessage(path string, raw json.RawMessage) (m Message, err error) {
 	if err != nil {
 		return m, err
 	}
+
 	if isNull(data) && (seen["text"] || seen["base64"]) {
 		delete(seen, "data") // null is the payload only if there is no other
 	}
+
 	switch [3]bool{seen["data"], seen["text"], seen["base64"]} {
 	case [3]bool{true, false, false}:
 		m.Payload = data

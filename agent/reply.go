@@ -79,6 +79,7 @@ func decodeReply(b []byte) (Reply, error) {
 		r.Error, err = decodeError(path, raw)
 		return err
 	}
+
 	seen, err := document(b, f)
 	if err == nil {
 		err = r.check(seen)
@@ -86,6 +87,7 @@ func decodeReply(b []byte) (Reply, error) {
 	if err != nil {
 		return Reply{ID: r.ID}, err
 	}
+
 	if r.Log != nil || r.Heartbeat || r.Error != nil {
 		r.Effects = Effects{} // drop a null state
 	}

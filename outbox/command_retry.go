@@ -92,6 +92,7 @@ func (o *Outbox) dueCommands(ctx context.Context, tx *sql.Tx, limit int) ([]Unre
 			if err != nil {
 				return err
 			}
+
 			u.Over = u.LSN > exportable
 			due = append(due, u)
 			return nil

@@ -263,6 +263,7 @@ func readRunStatus(ctx context.Context, tx *sql.Tx, tenant, run string) (id int6
 	if err != nil {
 		return 0, Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
+
 	return id, t, nil
 }
 

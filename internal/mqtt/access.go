@@ -80,6 +80,7 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 	if err != nil || !granted {
 		return t.failed(SubscribeDenied, err)
 	}
+
 	arrived := false
 	t.conn.onMessage = func(gotTopic string, got []byte) { arrived = arrived || gotTopic == topic && bytes.Equal(got, payload) }
 	// The message is repeated, because a subscription may take effect after its SUBACK.
@@ -94,6 +95,7 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 		}
 		return err
 	}
+
 	err = echo(echoInterval)
 	missing := AccessUnknown
 	if err == nil && !arrived && t.version == version5 {
@@ -106,6 +108,7 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 	if err == nil {
 		err = echo(echoTimeout)
 	}
+
 	switch {
 	case err != nil:
 		return t.failed(PublishDenied, err)

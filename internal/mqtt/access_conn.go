@@ -76,11 +76,13 @@ func (c *accessConn) connect(ctx context.Context, o Options) error {
 		flags, payload = flags|hasPassword, appendMQTTString(payload, o.Password)
 	}
 	body := append(appendMQTTString(nil, "MQTT"), c.version, flags, 0, keepAliveSeconds)
+
 	var connack []byte
 	err := c.request(ctx, packets.Connect<<4, append(c.noProperties(body), payload...), func(p accessPacket) bool {
 		connack = p.body
 		return p.kind == packets.Connack
 	})
+
 	switch {
 	case err != nil:
 		return err
@@ -120,6 +122,7 @@ func (c *accessConn) readLimits(properties []byte) {
 		if size > len(value) {
 			return
 		}
+
 		switch id {
 		case maximumQoS:
 			c.maxQoS = 1 // the other valid value is 0, which Postrider cannot work with
@@ -188,6 +191,7 @@ func (c *accessConn) await(ctx context.Context, timeout time.Duration, done func
 			if !open || p.kind == packets.Disconnect {
 				return ErrPeerClosed
 			}
+
 			if p.kind == packets.Publish { // at QoS 0, so it has no packet ID
 				topic, payload := cutMQTTString(p.body)
 				if c.version == version5 {
@@ -195,6 +199,7 @@ func (c *accessConn) await(ctx context.Context, timeout time.Duration, done func
 				}
 				c.onMessage(topic, payload)
 			}
+
 			if done(p) {
 				return nil
 			}

@@ -117,12 +117,14 @@ func (s networkReader) Read(p []byte) (int, error) {
 func (c *conn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.err != nil {
 		return 0, c.err
 	}
 	if c.draining {
 		return len(p), nil // no packet may follow a DISCONNECT
 	}
+
 	start := len(c.buf)
 	c.buf = append(c.buf, p...)
 	switch p[0] >> 4 {
@@ -143,6 +145,7 @@ func (c *conn) Write(p []byte) (int, error) {
 		c.admitted--
 		c.hasCapacity.Broadcast()
 	}
+
 	c.queued += len(p)
 	c.lastSend, c.readAtSend = time.Now(), c.received.Load()
 	c.markActive()
@@ -179,10 +182,12 @@ func (c *conn) flush() {
 	defer c.tasks.Done()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for {
 		for len(c.buf) == 0 && c.err == nil && !c.draining {
 			c.hasData.Wait()
 		}
+
 		// With several messages in flight, more are likely to follow, so wait briefly for them. A write(2) for every few
 		// messages costs a tenth of the relay's throughput.
 		if len(c.inFlight.packets) >= lingerInFlight && len(c.buf) < writeChunk && c.err == nil && !c.draining {
@@ -190,6 +195,7 @@ func (c *conn) flush() {
 			c.hasData.Wait()
 			limit.Stop()
 		}
+
 		if c.err != nil {
 			return
 		}
@@ -199,6 +205,7 @@ func (c *conn) flush() {
 			c.mu.Lock()
 			return
 		}
+
 		b := c.buf
 		c.buf = c.spare[:0]
 		for rest := b; len(rest) > 0; {
@@ -212,6 +219,7 @@ func (c *conn) flush() {
 			if err != nil {
 				return
 			}
+
 			rest = rest[n:]
 			c.queued -= n
 			c.lastFlush = time.Now()
@@ -219,6 +227,7 @@ func (c *conn) flush() {
 				c.hasCapacity.Broadcast()
 			}
 		}
+
 		if c.spare = b; cap(b) > spareBuffer {
 			c.spare = nil
 		}

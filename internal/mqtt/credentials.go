@@ -32,6 +32,7 @@ func (o *Options) loadCredentials(u *url.URL) error {
 			return fmt.Errorf("%s is not a regular file; it must be readable again for every connection", path)
 		}
 	}
+
 	if o.PasswordFile != "" {
 		password, err := secret.ReadLine(o.PasswordFile)
 		switch {
@@ -44,6 +45,7 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		}
 		o.Password = string(password)
 	}
+
 	o.tls = &tls.Config{ServerName: u.Hostname()}
 	if o.CAFile == "" && o.CertFile == "" {
 		return nil
@@ -51,6 +53,7 @@ func (o *Options) loadCredentials(u *url.URL) error {
 	if !encrypted(u) {
 		return fmt.Errorf("certificates require tls:// or wss://; %s:// is not encrypted", u.Scheme)
 	}
+
 	if o.CAFile != "" {
 		pool, err := secret.ReadCertPool(o.CAFile)
 		if err != nil {
@@ -58,6 +61,7 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		}
 		o.tls.RootCAs = pool
 	}
+
 	if o.CertFile != "" {
 		pair, err := secret.ReadKeyPair(o.CertFile, o.KeyFile)
 		if err != nil {

@@ -75,18 +75,21 @@ func FirstWorking[T any](ctx context.Context, o Options, try func(Options) (T, e
 			return try(o)
 		}
 	}
+
 	var failures clusterError
 	first, n := f.current.Load(), int32(len(f.addresses))
 	for i := range n {
 		s := &server{f, (first + i) % n}
 		o.Broker, o.Failover, o.server = f.addresses[s.index].String(), nil, s
 		o.Throttle = nil // a leader election looks like a quota, and would slow the node when it has to catch up
+
 		if result, err = try(o); err == nil {
 			if f.used.Swap(s.index) != s.index {
 				f.log.Info("using a broker address", "address", s.host())
 			}
 			return result, nil
 		}
+
 		if ctx.Err() != nil {
 			return result, s.named(context.Cause(ctx))
 		}

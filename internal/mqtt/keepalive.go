@@ -44,22 +44,27 @@ func (c *conn) startKeepAlive(roundTrip time.Duration) {
 // keepAlive sends pings and ends the connection if a ping times out. It returns when the connection ends.
 func (c *conn) keepAlive() {
 	defer c.tasks.Done()
+
 	var pingSent, confirmed time.Time // when the unanswered ping was sent; when the peer last acknowledged bytes in TCP
 	queue := -1
 	var discards discardWatch
 	if c.o.Throttle != nil {
 		defer c.finishDiscards(&discards)
 	}
+
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for c.awaitPingCheck(timer, !pingSent.IsZero()) {
 		if c.o.Throttle != nil {
 			c.checkDiscards(&discards)
 		}
+
 		now, received := time.Now(), c.lastReadTime()
 		if received.After(pingSent) {
 			pingSent = time.Time{} // any received data shows that the broker is alive
 		}
+
 		c.mu.Lock()
 		sent, lastProgress, queued, inFlight := c.lastSend, c.lastFlush, c.queued, c.inFlight.bytes
 		maxSilence := c.o.KeepAlive
@@ -67,11 +72,13 @@ func (c *conn) keepAlive() {
 			maxSilence = min(maxSilence, activePingDelay)
 		}
 		c.mu.Unlock()
+
 		q := c.tcp.sendQueue()
 		if q >= 0 && q < queue {
 			confirmed = now
 		}
 		queue = q
+
 		// If paho is not reading, the consumer is slow. The ping response may be waiting unread, and the broker still
 		// expects pings, so keep sending them.
 		reading := c.readingSince.Load()
@@ -84,6 +91,7 @@ func (c *conn) keepAlive() {
 			}
 			continue
 		}
+
 		if pingSent.IsZero() || reading == 0 || queued > 0 {
 			continue // no ping to time out, or the write timeout applies
 		}

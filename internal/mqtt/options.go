@@ -133,6 +133,7 @@ func (o *Options) prepareFor(u *url.URL) error {
 	if err := o.loadCredentials(u); err != nil {
 		return fmt.Errorf("%w: %w", ErrCredentials, err)
 	}
+
 	if o.ALPN != "" {
 		if !encrypted(u) {
 			return fmt.Errorf("ALPN requires tls:// or wss://; %s:// is not encrypted", u.Scheme)
@@ -142,6 +143,7 @@ func (o *Options) prepareFor(u *url.URL) error {
 		}
 		o.tls.NextProtos = []string{o.ALPN}
 	}
+
 	if o.Password != "" && o.Username == "" {
 		return errors.New("a broker password needs a user name")
 	}
@@ -172,6 +174,7 @@ func ParseBroker(s string) (*url.URL, error) {
 	if s == "" {
 		return nil, errEmptyAddress
 	}
+
 	shown := s // the part of the address that is safe to show in an error
 	if i := strings.LastIndexByte(s, '@'); i >= 0 {
 		shown = "…" + s[i:]
@@ -180,6 +183,7 @@ func ParseBroker(s string) (*url.URL, error) {
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("broker address %q: %s", shown, fmt.Sprintf(format, args...))
 	}
+
 	for _, r := range s {
 		if r <= ' ' || r == 0x7f {
 			if strings.Contains(s, ",") && strings.Contains(s, "@") {
@@ -191,6 +195,7 @@ func ParseBroker(s string) (*url.URL, error) {
 	if strings.EqualFold(s, "off") {
 		return nil, bad("only a node's --broker can be off, and then has no other address; for a host of that name, write tcp://off")
 	}
+
 	scheme, rest, ok := strings.Cut(s, "://")
 	if !ok {
 		scheme, rest = "tcp", s
@@ -204,6 +209,7 @@ func ParseBroker(s string) (*url.URL, error) {
 		// Omit err: url.Error repeats the whole address, and its cause may contain part of a password.
 		return nil, bad("must be host:port or a URL (percent-encode special characters in a password; write IPv6 as [::1]:1883)")
 	}
+
 	host, port := u.Hostname(), u.Port()
 	switch {
 	case host == "":
@@ -219,9 +225,11 @@ func ParseBroker(s string) (*url.URL, error) {
 			return nil, bad("port must be between 1 and 65535")
 		}
 	}
+
 	if isWebsocket := known.scheme == "ws" || known.scheme == "wss"; !isWebsocket && (strings.Trim(u.Path, "/") != "" || u.RawQuery != "") || u.Fragment != "" {
 		return nil, bad("unexpected path, query or fragment")
 	}
+
 	u.Host = net.JoinHostPort(host, port)
 	if known.scheme == "tcp" || known.scheme == "tls" {
 		u.Path = ""

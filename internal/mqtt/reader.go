@@ -42,6 +42,7 @@ func (c *conn) readPacket() error {
 	if connected := c.connack.Load() != 0; connected == (kind == packetConnack) {
 		return protocolError("unexpected packet of type %d; the first packet, and no other, must be a CONNACK", kind)
 	}
+
 	length, err := readLength(c.in)
 	if err != nil {
 		return err
@@ -49,6 +50,7 @@ func (c *conn) readPacket() error {
 	if kind == packetPublish {
 		return c.readMessage(first, length)
 	}
+
 	if length > maxReply {
 		return protocolError("packet of type %d has %d bytes", kind, length)
 	}
@@ -57,6 +59,7 @@ func (c *conn) readPacket() error {
 	if _, err := io.ReadFull(c.in, body); err != nil {
 		return err
 	}
+
 	forward, err := c.checkReply(kind, body)
 	if forward {
 		c.reply = c.replyBuffer[:len(packet)+length]
@@ -68,6 +71,7 @@ func (c *conn) readPacket() error {
 func (c *conn) checkReply(kind byte, body []byte) (forward bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	switch {
 	case kind == packetConnack && len(body) >= 2: // an MQTT 5 broker may refuse the connection with a longer CONNACK
 		c.connack.Store(int32(body[1]) + 1)
@@ -103,6 +107,7 @@ func (c *conn) readMessage(first byte, length int) error {
 	if qos > 1 {
 		return protocolError("PUBLISH has QoS %d, but no subscription is above QoS 1", qos)
 	}
+
 	if length < 2 {
 		return protocolError("PUBLISH has no topic")
 	}
@@ -115,6 +120,7 @@ func (c *conn) readMessage(first byte, length int) error {
 	if size < 0 {
 		return protocolError("PUBLISH of %d bytes is too short for its topic of %d bytes", length, topicSize)
 	}
+
 	kept := size
 	if size > MaxPayload {
 		kept = truncatedPayload
@@ -126,6 +132,7 @@ func (c *conn) readMessage(first byte, length int) error {
 		// A burst of such payloads outpaces the concurrent collector, and several dead ones would add to the peak memory.
 		runtime.GC()
 	}
+
 	if c.in.Buffered() < headSize+size {
 		c.setPartialRead(true)
 		defer c.setPartialRead(false)
@@ -137,6 +144,7 @@ func (c *conn) readMessage(first byte, length int) error {
 	if _, err := c.in.Discard(size - kept); err != nil {
 		return err
 	}
+
 	m := Message{Topic: string(body[:topicSize]), Payload: body[headSize:], Size: size, Retained: first&1 != 0, Duplicate: first&8 != 0, Ack: func() {}}
 	if qos == 1 {
 		m.Ack = c.acknowledge(body[topicSize], body[topicSize+1])

@@ -59,6 +59,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, deliver 
 	o.handshake = startHandshake(parent, o.ConnectTimeout)
 	defer o.handshake.stop()
 	ctx := o.handshake.ctx
+
 	// explain returns the caller's cancellation cause or the timeout, if either applies, instead of the resulting I/O error.
 	explain := func(err error) error {
 		switch {
@@ -69,6 +70,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, deliver 
 		}
 		return err
 	}
+
 	l, err := openTransport(ctx, u, o)
 	if err != nil {
 		if timeout := net.Error(nil); !errors.As(err, &timeout) || !timeout.Timeout() {
@@ -78,6 +80,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, deliver 
 		}
 		return nil, explain(err)
 	}
+
 	s := &session{host: u.Host, server: o.server, stopped: make(chan struct{}), lost: make(chan struct{})}
 	s.conn = newConn(l, o, s.fail)
 	if o.subscriber != nil {
@@ -85,6 +88,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, deliver 
 	}
 	s.conn.deliver = func(m Message) { deliver(s, m) }
 	s.paho = paho.NewClient(s.pahoOptions(u, o, clean))
+
 	o.handshake.progress()
 	start := time.Now()
 	token := s.paho.Connect().(*paho.ConnectToken)
@@ -94,6 +98,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, deliver 
 		s.conn.abort() // ends paho's wait for the CONNACK
 		<-token.Done()
 	}
+
 	err = token.Error()
 	if code := byte(max(s.conn.connack.Load()-1, 0)); code != packets.Accepted {
 		if err == nil { // paho treats an unknown return code as success
@@ -103,6 +108,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, deliver 
 	} else if reason := s.Err(); err != nil && reason != nil {
 		err = reason
 	}
+
 	switch {
 	case err != nil:
 		s.conn.abort()
@@ -120,6 +126,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, deliver 
 		s.Kill()
 		return nil, explain(ErrTimeout)
 	}
+
 	s.present = token.SessionPresent()
 	s.conn.startKeepAlive(time.Since(start))
 	return s, nil

@@ -33,11 +33,13 @@ func SharesClientID(ctx context.Context, a, b Options, onlyIfStored bool) (share
 		return false, nil
 	}
 	defer first.leave(ctx, a)
+
 	second, err := resume(ctx, b)
 	if err != nil {
 		return false, err
 	}
 	defer second.leave(ctx, b)
+
 	for range takeoverTicks {
 		select {
 		case <-first.Lost():

@@ -29,6 +29,7 @@ func openWebsocket(ctx context.Context, u *url.URL, o Options) (*transport, erro
 			return tcp, nil
 		},
 	}
+
 	ws, response, err := d.DialContext(ctx, u.String(), nil)
 	if alive := stopWatching(); err == nil && !alive {
 		err = context.Cause(ctx)
@@ -41,6 +42,7 @@ func openWebsocket(ctx context.Context, u *url.URL, o Options) (*transport, erro
 		}
 		return nil, err
 	}
+
 	return &transport{Conn: &wsConn{Conn: ws}, tcp: tcp, closeWrite: func() {
 		closeFrame := websocket.FormatCloseMessage(websocket.CloseNormalClosure, "")
 		_ = ws.WriteControl(websocket.CloseMessage, closeFrame, time.Now().Add(o.WriteTimeout))

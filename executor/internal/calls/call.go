@@ -107,6 +107,7 @@ func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read call %d: %w", row, err)
 	}
+
 	return &c, nil
 }
 

@@ -88,6 +88,7 @@ func readBranch(ctx context.Context, tx *sqlite.Tx, clause string, args ...any) 
 	if err != nil {
 		return nil, fmt.Errorf("read branch: %w", err)
 	}
+
 	return &b, nil
 }
 

@@ -65,6 +65,7 @@ func readUnassigned(ctx context.Context, tx *sqlite.Tx, row int64) (*unassigned,
 	if err != nil {
 		return nil, fmt.Errorf("read input %d: %w", row, err)
 	}
+
 	return &in, nil
 }
 

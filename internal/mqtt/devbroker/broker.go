@@ -47,6 +47,7 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	log = log.With("component", "devbroker")
+
 	var err error
 	releasePort := func() {}
 	if addr == "" {
@@ -54,6 +55,7 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 			return nil, fmt.Errorf("start broker: %w", err)
 		}
 	}
+
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, fmt.Errorf("broker address %q: %w", addr, err)
@@ -61,6 +63,7 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 	if host == "" {
 		host = "127.0.0.1" // omitting the host must not expose an unauthenticated broker to the network
 	}
+
 	limits := mochi.NewDefaultServerCapabilities()
 	limits.MaximumInflight = math.MaxUint16
 	limits.ReceiveMaximum = math.MaxUint16
@@ -72,11 +75,13 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 		ClientNetWriteBufferSize: 16 << 10,
 		Logger:                   slog.New(slog.DiscardHandler), // mochi would log payloads
 	})
+
 	b := &Broker{server: server, releasePort: releasePort, sessions: &sessions{server: server, log: log}}
 	if err := server.AddHook(b.sessions, nil); err != nil {
 		releasePort()
 		return nil, fmt.Errorf("start broker: %w", err)
 	}
+
 	// server.Serve is not called. Its listeners have data races, and every second its event loop stops the world to collect
 	// $SYS statistics and sorts the queued messages of every session.
 	b.listener = newListener(net.JoinHostPort(host, port), func(c net.Conn) { _ = server.EstablishConnection("gate", c) })
@@ -84,6 +89,7 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 		b.Close()
 		return nil, err
 	}
+
 	log.Info("broker listening", "addr", b.Addr())
 	if ip := net.ParseIP(host); host != "localhost" && !ip.IsLoopback() {
 		log.Warn("broker is open to the network without authentication", "addr", b.Addr())

@@ -63,9 +63,11 @@ func (c *conn) Write(p []byte) (int, error) {
 func (c *conn) flush() {
 	defer close(c.flushed)
 	defer c.Conn.Close()
+
 	var spare []byte
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for {
 		for len(c.queue) == 0 && !c.closing && c.err == nil {
 			c.change.Wait()
@@ -77,15 +79,18 @@ func (c *conn) flush() {
 			c.queue = nil // free the buffer, because mochi's stored session still refers to this conn
 			return
 		}
+
 		writing := c.queue
 		c.queue = spare[:0]
 		c.change.Broadcast()
+
 		c.mu.Unlock()
 		err := write(c.Conn, writing)
 		if spare = writing; cap(spare) > 1<<20 {
 			spare = nil
 		}
 		c.mu.Lock()
+
 		if err != nil {
 			c.err = err
 			c.change.Broadcast()

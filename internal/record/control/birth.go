@@ -79,6 +79,7 @@ func (m *Birth) Append(dst []byte) []byte {
 	dst = rawjson.AppendBool(dst, `,"online":`, m.Online)
 	dst = rawjson.AppendList(dst, `,"tenants":`, m.Tenants, rawjson.AppendString)
 	dst = rawjson.AppendList(dst, `,"public":`, m.Public, rawjson.AppendString)
+
 	dst = rawjson.AppendOptional(dst, `,"db":`, m.DB)
 	dst = rawjson.AppendNonzero(dst, `,"first_epoch":`, m.FirstEpoch)
 	dst = rawjson.AppendNonzero(dst, `,"backup_epoch":`, m.BackupEpoch)
@@ -88,6 +89,7 @@ func (m *Birth) Append(dst []byte) []byte {
 	}
 	dst = rawjson.AppendNonzero(dst, `,"batch_seconds":`, m.BatchSeconds)
 	dst = rawjson.AppendOptional(dst, `,"url":`, m.URL)
+
 	dst = m.inventory.append(dst)
 	dst = appendProblems(dst, m.Problems)
 	if len(m.Last) > 0 {
