@@ -106,8 +106,8 @@ func (o *workflowOptions) declareTriggers(p *program) error {
 		mode = ingress.ModeOverlap
 	}
 	for _, spec := range slices.Compact(slices.Sorted(slices.Values(o.schedules))) {
-		_, misfit := o.bind(sampleTick, true)
-		if err := p.schedule(node.Schedule{Spec: spec, Agent: o.name, Run: mode}, misfit); err != nil {
+		_, tickErr := o.bind(sampleTick, true)
+		if err := p.schedule(node.Schedule{Spec: spec, Agent: o.name, Run: mode}, tickErr); err != nil {
 			return err
 		}
 	}

@@ -66,7 +66,7 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 		a.traits = e.traitsOf(c.agent)
 	})
 	if c.input != nil { // the wait for a slot does not count, because the steps ahead of this one share the commit
-		w.pool.quick.Store(!a.begin.IsZero() && time.Since(a.begin) < sqlite.MaxHold)
+		w.pool.quick.Store(!a.begin.IsZero() && time.Since(a.begin) < sqlite.SuccessorTimeout)
 	}
 
 	if a.begin.IsZero() || a.err != nil {

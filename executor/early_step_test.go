@@ -196,7 +196,7 @@ func TestQueuedStepsStillStartEarly(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
 		n.pools["a"].resize(1)
-		n.stepTime.Store(int64(sqlite.MaxHold / 2))
+		n.stepTime.Store(int64(sqlite.SuccessorTimeout / 2))
 		for run := range 6 {
 			n.begin(fmt.Sprint("r", run), 0)
 		}
@@ -248,7 +248,7 @@ func TestSlowSuccessorDelaysOneCommit(t *testing.T) {
 			if n.begin("r", 1); stored("r") {
 				t.Error("the transaction is not held")
 			}
-			if advance(sqlite.MaxHold); !stored("r") {
+			if advance(sqlite.SuccessorTimeout); !stored("r") {
 				t.Error("the transaction is held for too long")
 			}
 
@@ -321,11 +321,11 @@ func TestEndOfEarlyWorkWakesWhatWaitsForItsPlace(t *testing.T) {
 	})
 	runInBubble(t, "call", func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 1)
-		n.readyTime.Store(int64(2 * sqlite.MaxHold))
+		n.readyTime.Store(int64(2 * sqlite.SuccessorTimeout))
 		n.begin("r", 1)
 		n.begin("s", 1)
 
-		advance(4 * sqlite.MaxHold)
+		advance(4 * sqlite.SuccessorTimeout)
 		n.mustHavePerformed("s", 1)
 	})
 }

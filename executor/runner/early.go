@@ -62,7 +62,7 @@ func (r *Runner) allowEarlyStarts(launch func(*slot)) {
 
 // notePreparation remembers whether a tool takes too long to get ready for a transaction to wait for it.
 func (r *Runner) notePreparation(key string, took time.Duration) {
-	if took < sqlite.MaxHold {
+	if took < sqlite.SuccessorTimeout {
 		r.slow.Delete(key)
 	} else if r.hasKey(key) {
 		r.slow.Store(key, true)

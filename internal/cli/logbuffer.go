@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// bufferWarnings returns a logger that holds warnings until flush, so that a command that then fails prints only its
+// bufferWarnings returns a logger that buffers warnings until flush, so that a command that then fails prints only its
 // error. Other levels pass through.
-func bufferWarnings(log *slog.Logger) (held *slog.Logger, flush func()) {
+func bufferWarnings(log *slog.Logger) (buffered *slog.Logger, flush func()) {
 	kept := &logBuffer{}
 	return slog.New(bufferingHandler{log.Handler(), kept}), kept.flush
 }

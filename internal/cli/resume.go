@@ -79,24 +79,24 @@ at which it paused, run postrider inbox drop N instead.`,
 			if err := a.printResumed(resumed, r.DropOlder != nil); err != nil {
 				return err
 			}
-			return a.noteHeldRuns(ctx, store, r.Agents)
+			return a.notePausedRuns(ctx, store, r.Agents)
 		})
 	}
 	return c
 }
 
-// noteHeldRuns says how many runs --all has left paused. No agents means all.
-func (a *app) noteHeldRuns(ctx context.Context, store *sqlite.Store, agents []string) error {
+// notePausedRuns says how many runs --all has left paused. No agents means all.
+func (a *app) notePausedRuns(ctx context.Context, store *sqlite.Store, agents []string) error {
 	counts, err := query.CountHeld(ctx, store, a.tenant)
 
-	var held int64
+	var paused int64
 	for agent, n := range counts {
 		if agents == nil || slices.Contains(agents, agent) {
-			held += n
+			paused += n
 		}
 	}
-	if held > 0 {
-		fmt.Fprintf(a.Stderr, "runs left paused because an operator has paused them: %d; resume each by its name\n", held)
+	if paused > 0 {
+		fmt.Fprintf(a.Stderr, "runs left paused because an operator has paused them: %d; resume each by its name\n", paused)
 	}
 	return err
 }

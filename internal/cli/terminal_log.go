@@ -48,7 +48,7 @@ func isDetail(a slog.Attr) bool {
 }
 
 // tint passes escape sequences on to the terminal, even those that are written as \x1b, and may end a value at U+FFFD.
-var defuser = strings.NewReplacer("\x1b", `\u001b`, `\x1b`, `\u001b`, "\uFFFD", `\ufffd`)
+var terminalEscaper = strings.NewReplacer("\x1b", `\u001b`, `\x1b`, `\u001b`, "\uFFFD", `\ufffd`)
 
 // plainAttr shortens an error, and keeps a value from controlling the terminal.
 func plainAttr(a slog.Attr) slog.Attr {
@@ -61,7 +61,7 @@ func plainAttr(a slog.Attr) slog.Attr {
 	if a.Key == "err" || a.Key == "reason" {
 		text = ops.WithoutCode(text)
 	}
-	return slog.String(a.Key, defuser.Replace(strings.ToValidUTF8(text, "\uFFFD")))
+	return slog.String(a.Key, terminalEscaper.Replace(strings.ToValidUTF8(text, "\uFFFD")))
 }
 
 // terminalHandler prints an agent's output and a suggested command without quotes, so that they can be read and copied.

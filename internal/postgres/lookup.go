@@ -59,7 +59,7 @@ const (
 	absent match = iota
 	same
 	different
-	outranked // the fold has only a mark, and PostgreSQL has the event
+	onlyMarkInFold // the fold has only a mark, and PostgreSQL has the event
 )
 
 // lookUp compares encoded events with PostgreSQL. Only digests cross the network.
@@ -82,7 +82,7 @@ func lookUp(ctx context.Context, tx pgx.Tx, events []*fold.Event) ([]match, erro
 			case bytes.Equal(stored, digest(&e)), encodeIfDeep(&e) && bytes.Equal(stored, digest(&e)):
 				matches[i] = same
 			case e.Type == record.TypeRecordDead && !isMark:
-				matches[i] = outranked
+				matches[i] = onlyMarkInFold
 			default:
 				matches[i] = different
 			}

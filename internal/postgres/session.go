@@ -25,7 +25,7 @@ type session struct {
 	// inserting means that row-level security applies to postrider.events, so PostgreSQL refuses COPY.
 	inserting bool
 
-	witnesses testimony
+	witnesses witnessSet
 	horizon   horizon // as of the last transaction
 
 	stored                         fold.Cursor // in the fold
@@ -112,7 +112,7 @@ func (s *session) follow(ctx context.Context) (err error) {
 		if b, err = s.step(ctx, b); err != nil {
 			break
 		}
-		if s.witnesses.vacant || b == nil && len(s.witnesses.stored) > 1 {
+		if s.witnesses.needsNew || b == nil && len(s.witnesses.stored) > 1 {
 			err = s.settleWitnesses(ctx)
 		}
 		if err == nil && time.Since(s.storedAt) >= s.timing.store {
@@ -206,7 +206,7 @@ func (s *session) check(ctx context.Context) error {
 		}
 		return err
 	})
-	if err == nil && s.witnesses.vacant { // the horizon has passed the witness
+	if err == nil && s.witnesses.needsNew { // the horizon has passed the witness
 		if err := s.settleWitnesses(ctx); err != nil {
 			return err
 		}

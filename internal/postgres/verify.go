@@ -223,7 +223,7 @@ func (v *verifier) compareEvents(ctx context.Context, tx pgx.Tx, events []*fold.
 		switch {
 		case m == same:
 			v.result.Same++
-		case m == outranked:
+		case m == onlyMarkInFold:
 			v.result.Marks++
 		case v.horizon.excludes(events[i].Time.UnixMicro()):
 			v.result.Deleted++

@@ -48,45 +48,45 @@ func (w witness) isIn(ranges []lsnRange) bool {
 // errEditing delays a retraction that would remove the only evidence of a DELETE that is still running.
 var errEditing = errors.New("another session is changing postrider.events; waiting for its transaction to end")
 
-// errVacant delays a write until the sink has replaced the witness that the horizon has passed. The new rows could hide
+// errNoWitness delays a write until the sink has replaced the witness that the horizon has passed. The new rows could hide
 // a loss otherwise.
-var errVacant = errors.New("the sink has no witness")
+var errNoWitness = errors.New("the sink has no witness")
 
-// testimony is a session's witnesses.
-type testimony struct {
-	list   []witness // at most two, the older one first
-	stored []witness // in postrider.partitions
-	editor bool      // another program was changing the table when the sink last looked
-	doomed bool      // the batch that is being written retracts the older witness
-	vacant bool      // the list has become empty, so the sink must look for another witness
+// witnessSet is a session's witnesses.
+type witnessSet struct {
+	list       []witness // at most two, the older one first
+	stored     []witness // in postrider.partitions
+	editor     bool      // another program was changing the table when the sink last looked
+	retracting bool      // the batch that is being written retracts the older witness
+	needsNew   bool      // the list has become empty, so the sink must look for another witness
 }
 
 // remove removes the witnesses whose rows may be absent.
-func (t testimony) remove(excused func(witness) bool) testimony {
-	had := len(t.list) > 0
-	t.list = slices.DeleteFunc(slices.Clone(t.list), excused)
-	t.vacant = t.vacant || had && len(t.list) == 0
-	return t
+func (ws witnessSet) remove(mayBeAbsent func(witness) bool) witnessSet {
+	had := len(ws.list) > 0
+	ws.list = slices.DeleteFunc(slices.Clone(ws.list), mayBeAbsent)
+	ws.needsNew = ws.needsNew || had && len(ws.list) == 0
+	return ws
 }
 
 // add makes w the newest witness, and keeps the oldest.
-func (t testimony) add(w witness) testimony {
-	t.list, t.vacant = append(slices.Clone(t.list[:min(len(t.list), 1)]), w), false
-	return t
+func (ws witnessSet) add(w witness) witnessSet {
+	ws.list, ws.needsNew = append(slices.Clone(ws.list[:min(len(ws.list), 1)]), w), false
+	return ws
 }
 
 // afterWrite returns the witnesses after a transaction has deleted ranges, inserted some events, and found others.
-func (t testimony) afterWrite(deleted []lsnRange, inserted, found []*fold.Event) testimony {
-	t = t.remove(func(w witness) bool { return w.isIn(deleted) })
-	t.doomed = false
+func (ws witnessSet) afterWrite(deleted []lsnRange, inserted, found []*fold.Event) witnessSet {
+	ws = ws.remove(func(w witness) bool { return w.isIn(deleted) })
+	ws.retracting = false
 
 	if w, ok := latest(inserted); ok {
-		return t.add(w)
+		return ws.add(w)
 	}
-	if w, ok := latest(found); ok && (len(t.list) == 0 || w.TimeUS >= t.list[len(t.list)-1].TimeUS) {
-		return t.add(w)
+	if w, ok := latest(found); ok && (len(ws.list) == 0 || w.TimeUS >= ws.list[len(ws.list)-1].TimeUS) {
+		return ws.add(w)
 	}
-	return t
+	return ws
 }
 
 // latest returns the event that a DELETE of old rows would reach last.
@@ -112,15 +112,15 @@ const editorSQL = `SELECT EXISTS (SELECT FROM pg_locks GROUP BY virtualtransacti
 // checkWitnesses reads the horizon, and returns a witness that is gone, or nil. The order of its queries matters. A
 // DELETE that has ended by the first is visible to the second, and the horizon of that DELETE is visible to the third.
 func (s *session) checkWitnesses(ctx context.Context, tx pgx.Tx) (gone *witness, err error) {
-	t := &s.witnesses
-	if t.editor = false; len(t.list) > 1 || t.doomed {
-		if err := tx.QueryRow(ctx, editorSQL, partitionLock).Scan(&t.editor); err != nil {
+	ws := &s.witnesses
+	if ws.editor = false; len(ws.list) > 1 || ws.retracting {
+		if err := tx.QueryRow(ctx, editorSQL, partitionLock).Scan(&ws.editor); err != nil {
 			return nil, fmt.Errorf("read pg_locks: %w", err)
 		}
 	}
 
 	var keys []lsnRange
-	for _, w := range t.list {
+	for _, w := range ws.list {
 		keys = append(keys, w.key())
 	}
 	counts, err := queryRanges(ctx, tx, hasEventSQL, keys)
@@ -131,15 +131,15 @@ func (s *session) checkWitnesses(ctx context.Context, tx pgx.Tx) (gone *witness,
 	if s.horizon, err = readHorizon(ctx, tx); err != nil {
 		return nil, err
 	}
-	for i, w := range t.list {
+	for i, w := range ws.list {
 		if counts[i] == 0 && !s.horizon.excludes(w.TimeUS) {
 			return &w, nil
 		}
 	}
 
-	*t = t.remove(func(w witness) bool { return s.horizon.excludes(w.TimeUS) })
-	if !t.editor && len(t.list) > 1 {
-		t.list = t.list[1:]
+	*ws = ws.remove(func(w witness) bool { return s.horizon.excludes(w.TimeUS) })
+	if !ws.editor && len(ws.list) > 1 {
+		ws.list = ws.list[1:]
 	}
 	return nil, nil
 }
@@ -164,8 +164,8 @@ func (s *session) loadWitnesses(ctx context.Context, tx pgx.Tx) error {
 
 // settleWitnesses checks the witnesses, replaces them if none is left, and stores them if they have changed.
 func (s *session) settleWitnesses(ctx context.Context) error {
-	for settled := false; !settled; settled = !s.witnesses.vacant {
-		if s.witnesses.vacant {
+	for settled := false; !settled; settled = !s.witnesses.needsNew {
+		if s.witnesses.needsNew {
 			if err := s.findWitness(ctx); err != nil {
 				return err
 			}
@@ -188,7 +188,7 @@ func (s *session) settleWitnesses(ctx context.Context) error {
 // findWitness chooses a witness if the sink has none: after an upgrade, a rewind or a loss, or when the horizon has
 // passed the last one. Only a fold that expects no event in PostgreSQL stays without one.
 func (s *session) findWitness(ctx context.Context) error {
-	s.witnesses.vacant = false
+	s.witnesses.needsNew = false
 	w, err := s.lastWritten(ctx)
 	if err == nil && w == nil {
 		w, err = s.latestPruned(ctx)

@@ -54,12 +54,12 @@ func (s *session) read(ctx context.Context, after fold.Cursor) (_ *batch, err er
 	return b, nil
 }
 
-// write commits a batch with its cursor. It handles errVacant and the two errors that the content can cause.
+// write commits a batch with its cursor. It handles errNoWitness and the two errors that the content can cause.
 func (s *session) write(ctx context.Context, b *batch) error {
 	for {
 		err := s.commit(ctx, b)
 		switch {
-		case errors.Is(err, errVacant):
+		case errors.Is(err, errNoWitness):
 			if err := s.settleWitnesses(ctx); err != nil {
 				return err
 			}
@@ -84,14 +84,14 @@ func (b *batch) encodeDeepData() (changed bool) {
 func (s *session) commit(ctx context.Context, b *batch) error {
 	var wanted, skipped, events []*fold.Event
 	var deleted int64
-	var witnesses testimony
-	s.witnesses.doomed = len(s.witnesses.list) > 0 && s.witnesses.list[0].isIn(b.undone)
+	var witnesses witnessSet
+	s.witnesses.retracting = len(s.witnesses.list) > 0 && s.witnesses.list[0].isIn(b.undone)
 	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
-		if s.witnesses.doomed && s.witnesses.editor {
+		if s.witnesses.retracting && s.witnesses.editor {
 			return errEditing
 		}
-		if s.witnesses.vacant {
-			return errVacant
+		if s.witnesses.needsNew {
+			return errNoWitness
 		}
 
 		wanted, skipped = splitAt(s.horizon, b.events)
@@ -172,7 +172,7 @@ func merge(ctx context.Context, tx pgx.Tx, events []*fold.Event) (write []*fold.
 	seen := map[lsnRange]bool{}
 	for i, e := range events {
 		key := keyOf(e)
-		if seen[key] || matches[i] == same || matches[i] == outranked { // an event that became visible twice is in the feed twice
+		if seen[key] || matches[i] == same || matches[i] == onlyMarkInFold { // an event that became visible twice is in the feed twice
 			continue
 		}
 		if write, seen[key] = append(write, e), true; matches[i] == different {

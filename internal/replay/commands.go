@@ -88,7 +88,7 @@ func (s *step) readCommands(ctx context.Context, tx *sqlite.Snapshot, r *run, fa
 				c.pending = span{possibly: forever}
 			case endBranch == 0 && !ended:
 				c.pending = span{certainly: forever, possibly: forever}
-			case endBranch == 0 || !r.holds(endBranch, endStep) || !cancelled && receiver != r.id:
+			case endBranch == 0 || !r.hasStep(endBranch, endStep) || !cancelled && receiver != r.id:
 				c.pending = span{possibly: forever}
 			case cancelled:
 				c.pending = span{certainly: endStep, possibly: endStep}

@@ -67,7 +67,7 @@ func (c *comparison) compareRecords(e agent.Effects) {
 	stored := &c.step.records
 	if !stored.pauseKnown {
 		c.gap(NoRecords)
-	} else if !stored.held { // otherwise the agent's pause has no effect
+	} else if !stored.pausedByOperator { // otherwise the agent's pause has no effect
 		c.diff(root("pause"), quote(stored.pause), quote(strings.ToValidUTF8(record.Truncate(e.Pause, 1024), "\uFFFD")))
 	}
 

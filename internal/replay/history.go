@@ -100,8 +100,8 @@ func (r *run) branchOf(step int64) branch {
 	return r.lineage[slices.IndexFunc(r.lineage, func(b branch) bool { return step <= b.lastStep })]
 }
 
-// holds reports whether the live lineage has a step of a branch, or will have it when the run goes on.
-func (r *run) holds(branchID, step int64) bool {
+// hasStep reports whether the live lineage has a step of a branch, or will have it when the run goes on.
+func (r *run) hasStep(branchID, step int64) bool {
 	return r.branchOf(min(step, r.head)).id == branchID || step > r.head && r.lineage[len(r.lineage)-1].id == branchID
 }
 

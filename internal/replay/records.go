@@ -19,9 +19,9 @@ type records struct {
 	messages []agent.Message // ExpiresIn says only whether the message expires
 	commands []outboxRow
 
-	pause      string
-	pauseKnown bool
-	held       bool // an operator's pause has taken the place of the agent's
+	pause            string
+	pauseKnown       bool
+	pausedByOperator bool // an operator's pause has taken the place of the agent's
 }
 
 // outboxRow is a row of table outbox.
@@ -159,7 +159,7 @@ func (r *records) setPause(event []byte) {
 	}
 	err := json.Unmarshal(event, &data)
 
-	r.pauseKnown, r.held = err == nil, strings.HasPrefix(data.Reason, "paused by an operator")
+	r.pauseKnown, r.pausedByOperator = err == nil, strings.HasPrefix(data.Reason, "paused by an operator")
 	if !tooManySteps.MatchString(data.Reason) {
 		r.pause = data.Reason
 	}

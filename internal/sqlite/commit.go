@@ -35,7 +35,7 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 	}
 
 	begun := time.Now()
-	t := &transaction{mayHold: w.capacity > 0 && !begun.Before(w.noHoldUntil)} // a rerun has no capacity
+	t := &transaction{mayStayOpen: w.capacity > 0 && !begun.Before(w.noSuccessorsUntil)} // a rerun has no capacity
 	w.tx.current = t
 	defer w.endTransaction(t, false)
 

@@ -10,17 +10,17 @@ import (
 	"postrider/internal/retry"
 )
 
-// MaxHold is how long a transaction waits for the successors of its units, counted from its start.
-const MaxHold = 10 * time.Millisecond
+// SuccessorTimeout is how long a transaction waits for the successors of its units, counted from its start.
+const SuccessorTimeout = 10 * time.Millisecond
 
 const (
-	// holdPause follows a rollback that has wasted a successor's work. That work is then repeated in transactions of its
+	// rollbackPause follows a rollback that has wasted a successor's work. That work is then repeated in transactions of its
 	// own, so it makes progress even if it has caused the rollback itself.
-	holdPause = time.Second
+	rollbackPause = time.Second
 
-	// Held transactions can follow each other almost without a gap. So after heldPerGap of waiting, the writer leaves the
+	// Transactions that stay open can follow each other almost without a gap. So after waitPerGap, the writer leaves the
 	// write lock free for longer than another process sleeps between its attempts.
-	heldPerGap = 200 * time.Millisecond
+	waitPerGap = 200 * time.Millisecond
 	lockGap    = maxBusyDelay + time.Millisecond
 )
 
@@ -46,29 +46,29 @@ type Hold struct {
 
 // transaction is one run of a group, from BEGIN to its outcome.
 type transaction struct {
-	mayHold bool
-	holds   []*Hold
-	joins   int
-	urgent  bool       // a unit has neither a Hold nor a predecessor, so nothing may delay its commit
-	ready   time.Time  // when the first successor ended a chain of holds
-	settled retry.Wake // signalled by Settle
+	mayStayOpen bool
+	successors  []*Hold
+	joins       int
+	urgent      bool       // a unit has neither a Hold nor a predecessor, so nothing may delay its commit
+	ready       time.Time  // when the first successor ended a chain
+	settled     retry.Wake // signalled by Settle
 
-	done      chan struct{} // closed at the outcome; nil without holds
+	done      chan struct{} // closed at the outcome; nil without successors
 	committed bool          // valid after done
 }
 
 // Hold returns nil if the successor must wait for the commit, as it must whenever a unit is repeated.
 func (tx *Tx) Hold() *Hold {
 	t := tx.current
-	if t == nil || !t.mayHold {
+	if t == nil || !t.mayStayOpen {
 		return nil
 	}
 
 	if t.done == nil {
 		t.done, t.settled = make(chan struct{}), retry.NewWake()
 	}
-	t.holds = append(t.holds, &Hold{of: t})
-	return t.holds[len(t.holds)-1]
+	t.successors = append(t.successors, &Hold{of: t})
+	return t.successors[len(t.successors)-1]
 }
 
 // Join returns ErrLost unless the transaction of h is this one or was committed. Use WriteAfter, which also settles h.
@@ -91,7 +91,7 @@ func (tx *Tx) Join(h *Hold) error {
 	return nil
 }
 
-// WriteAfter is Write for the successor of h. The unit joins the held transaction if that is still open. If that
+// WriteAfter is Write for the successor of h. The unit joins the transaction of h if that is still open. If that
 // transaction is lost, the unit changes nothing and the error is ErrLost. After any other result, h is committed.
 func (s *Store) WriteAfter(ctx context.Context, h *Hold, unit Unit) error {
 	if h == nil {
@@ -141,11 +141,11 @@ func (h *Hold) Committed() bool {
 
 // runInChain is runUnit, and notes whether the unit can wait for the successors of others.
 func (w *writer) runInChain(t *transaction, r *request, savepoint bool) error {
-	holds, joins := len(t.holds), t.joins
+	successors, joins := len(t.successors), t.joins
 	err := w.runUnit(r, savepoint)
 
 	switch {
-	case len(t.holds) > holds || r.deferred:
+	case len(t.successors) > successors || r.deferred:
 	case t.joins == joins:
 		t.urgent = true
 	case t.ready.IsZero():
@@ -154,22 +154,22 @@ func (w *writer) runInChain(t *transaction, r *request, savepoint bool) error {
 	return err
 }
 
-// awaitSuccessor adds the next request to the group, if the transaction is worth holding for one. A chain that is complete
+// awaitSuccessor adds the next request to the group, if the transaction is worth keeping open for one. A chain that is complete
 // waits for the others at most as long as a commit takes, which is all that they could save.
 func (w *writer) awaitSuccessor(t *transaction, group []*request, start time.Time) []*request {
-	if len(t.holds) == 0 || t.urgent || w.capacity <= 0 {
+	if len(t.successors) == 0 || t.urgent || w.capacity <= 0 {
 		return group
 	}
 
 	now := time.Now()
-	left := MaxHold - now.Sub(start)
+	left := SuccessorTimeout - now.Sub(start)
 	if !t.ready.IsZero() {
 		left = min(left, w.commitTook-now.Sub(t.ready))
 	}
 	timer := time.NewTimer(left)
-	defer func() { timer.Stop(); w.held += time.Since(now) }()
+	defer func() { timer.Stop(); w.waited += time.Since(now) }()
 
-	for n := len(group); len(group) == n && slices.ContainsFunc(t.holds, func(h *Hold) bool { return !h.ended.Load() }); {
+	for n := len(group); len(group) == n && slices.ContainsFunc(t.successors, func(h *Hold) bool { return !h.ended.Load() }); {
 		select {
 		case r := <-w.queue:
 			group = w.addToGroup(group, r)
@@ -185,20 +185,20 @@ func (w *writer) awaitSuccessor(t *transaction, group []*request, start time.Tim
 
 // endTransaction gives the successors the outcome, unless they have one.
 func (w *writer) endTransaction(t *transaction, committed bool) {
-	if len(t.holds) == 0 {
+	if len(t.successors) == 0 {
 		return
 	}
 	if !committed {
-		w.noHoldUntil = time.Now().Add(holdPause)
+		w.noSuccessorsUntil = time.Now().Add(rollbackPause)
 	}
-	t.holds, t.committed = nil, committed
+	t.successors, t.committed = nil, committed
 	close(t.done)
 }
 
-// leaveGap lets other processes write; see heldPerGap.
+// leaveGap lets other processes write; see waitPerGap.
 func (w *writer) leaveGap() {
-	if w.held >= heldPerGap {
-		w.held = 0
+	if w.waited >= waitPerGap {
+		w.waited = 0
 		w.sleep(lockGap)
 	}
 }

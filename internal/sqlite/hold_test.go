@@ -26,7 +26,7 @@ func writeHeld(t *testing.T, s *Store, row int64) (h *Hold, written chan error) 
 func TestLateSuccessorEndsNoHold(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const fsync = MaxHold / 2
+		const fsync = SuccessorTimeout / 2
 		s := newStore(t, Options{})
 		late, written := writeHeld(t, s, 1)
 		if err := <-written; err != nil {
@@ -57,7 +57,7 @@ func TestHoldEnds(t *testing.T) {
 		"with its successor": {end: func(s *Store, h *Hold) error { return s.WriteAfter(context.Background(), h, insert(2)) }},
 		"with another write": {end: func(s *Store, _ *Hold) error { return s.Write(context.Background(), insert(2)) }},
 		"with Settle":        {end: func(_ *Store, h *Hold) error { return h.Settle() }},
-		"if nobody comes":    {end: func(*Store, *Hold) error { return nil }, after: MaxHold},
+		"if nobody comes":    {end: func(*Store, *Hold) error { return nil }, after: SuccessorTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestHoldIsLostWithItsTransaction(t *testing.T) {
 					if <-written; (next != nil) != want {
 						t.Errorf("after %d pauses, Hold returned %v", i, next)
 					}
-					<-time.After(holdPause)
+					<-time.After(rollbackPause)
 				}
 			})
 		})
@@ -135,7 +135,7 @@ func TestHeldTransactionsLetOtherProcessesWrite(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, Options{})
-		other := open(t, s.Path(), Options{BusyTimeout: 2 * heldPerGap})
+		other := open(t, s.Path(), Options{BusyTimeout: 2 * waitPerGap})
 
 		result := make(chan error, 1)
 		time.AfterFunc(time.Nanosecond, func() { result <- other.Write(t.Context(), insert(1)) })

@@ -93,11 +93,11 @@ func (s *Store) Room(ctx context.Context) (float64, error) {
 		return 0, err
 	}
 
-	held := l.free*l.pageSize + max(0, spareSize(s.path)-spareForStart)
+	reserved := l.free*l.pageSize + max(0, spareSize(s.path)-spareForStart)
 	if wal, err := os.Stat(s.path + "-wal"); err == nil && wal.Size() <= walLimit { // a larger one is held by a reader
-		held += max(0, wal.Size()-minWALLimit)
+		reserved += max(0, wal.Size()-minWALLimit)
 	}
-	return free + float64(held-workingBytes), nil
+	return free + float64(reserved-workingBytes), nil
 }
 
 // makeRoom empties the WAL and releases spare space, after a transaction has failed on a full disk.

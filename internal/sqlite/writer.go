@@ -92,9 +92,9 @@ type writer struct {
 	walLimit        atomic.Int64 // see Store.LimitWAL
 	walLimitChanged chan struct{}
 
-	commitTook  time.Duration // by the last COMMIT
-	held        time.Duration // spent waiting for successors since the last gap
-	noHoldUntil time.Time
+	commitTook        time.Duration // by the last COMMIT
+	waited            time.Duration // spent waiting for successors since the last gap
+	noSuccessorsUntil time.Time
 
 	unrevisable [len(revisionStatements)]bool // see revise
 

@@ -169,10 +169,10 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []Finding {
 		box.State, box.Hint = StateWarn,
 			"run postrider outbox ls --tenant '' to see the causes, then outbox requeue or outbox drop"
 	}
-	if held, _, err := outbox.New(store, "").EarlierBacklog(ctx); err != nil {
+	if earlier, _, err := outbox.New(store, "").EarlierBacklog(ctx); err != nil {
 		box = failedCheck("outbox", err)
-	} else if held > 0 {
-		box.Detail += fmt.Sprint(", runs with a backlog from before --broker off: ", held)
+	} else if earlier > 0 {
+		box.Detail += fmt.Sprint(", runs with a backlog from before --broker off: ", earlier)
 		box.State, box.Hint = StateWarn, strings.TrimPrefix(box.Hint+"; "+setup.BacklogHint, "; ")
 	}
 	return []Finding{checkQueues(ctx, store, runs), box}

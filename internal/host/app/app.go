@@ -70,7 +70,7 @@ type App struct {
 	current generation
 	hosted  Layout // what the running node was started with
 	wanted  int    // the newest version of the code that has taken a step
-	held    bool   // the files are being checked or were refused, so no process may start from them
+	blocked bool   // the files are being checked or were refused, so no process may start from them
 	failure *failure
 	all     []*tool.AppProcess // current and retired ones
 }
@@ -303,11 +303,11 @@ func (a *App) processes() []*tool.AppProcess {
 func (a *App) replace(next generation) {
 	a.mu.Lock()
 	previous, failed := a.current, a.failure != nil
-	edited := a.held || next.version != previous.version
+	edited := a.blocked || next.version != previous.version
 	if next.former = previous.former; edited {
 		next.former = previous.Layout
 	}
-	a.current, a.failure, a.held = next, nil, false
+	a.current, a.failure, a.blocked = next, nil, false
 	a.mu.Unlock()
 
 	if edited {

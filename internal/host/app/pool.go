@@ -17,7 +17,7 @@ type gate struct{ *App }
 func (g gate) Admits(version int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.held && version <= max(g.wanted, g.current.version)
+	return !g.blocked && version <= max(g.wanted, g.current.version)
 }
 
 func (g gate) Waiting() {
@@ -31,12 +31,12 @@ func (g gate) Running(version int, forced bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	if forced && g.held {
+	if forced && g.blocked {
 		g.log.Warn("no agent process of the old code is left, so steps use the app's current files")
-		g.held, g.failure = false, nil
+		g.blocked, g.failure = false, nil
 		g.current.version = min(g.current.version, version-1) // the edit may be in a file that is not watched
 	}
-	if !g.held {
+	if !g.blocked {
 		g.wanted = max(g.wanted, version)
 	}
 	if forced {

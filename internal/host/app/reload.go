@@ -52,7 +52,7 @@ func (a *App) try(ctx context.Context, decide func(context.Context, *trial) erro
 	a.pool.collect(map[runKey]reply{})
 	defer a.pool.collect(nil)
 
-	wasHeld := a.hold(true)
+	wasBlocked := a.setBlocked(true)
 	err := a.load(ctx, func(next generation) error {
 		if t.next = next; len(next.Agents) > 0 {
 			if err := t.candidate.Start(ctx); err != nil {
@@ -63,8 +63,8 @@ func (a *App) try(ctx context.Context, decide func(context.Context, *trial) erro
 		t.version = a.pool.Version()
 		return decide(ctx, t)
 	})
-	if !wasHeld && !isRefusal(err) {
-		a.hold(false)
+	if !wasBlocked && !isRefusal(err) {
+		a.setBlocked(false)
 	}
 	return err
 }
@@ -111,10 +111,10 @@ func (a *App) recheckFiles(ctx context.Context) {
 	})
 }
 
-func (a *App) hold(held bool) (before bool) {
+func (a *App) setBlocked(blocked bool) (before bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	before, a.held = a.held, held
+	before, a.blocked = a.blocked, blocked
 	return before
 }
 

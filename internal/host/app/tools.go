@@ -86,7 +86,7 @@ func (s *Set) Bind(ctx context.Context, name string, unattended func() bool) (ag
 		return nil, err
 	}
 
-	// The turn comes first, because a call that holds a process keeps it from being stopped.
+	// The turn comes first, because a call that has acquired a process keeps it from being stopped.
 	endTurn, err := a.takeTurn(ctx, name, unattended)
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (s *Set) bindProcess(ctx context.Context, name string, unattended func() bo
 
 		g := a.generation()
 		t := g.tool(name)
-		if t == nil || !g.process.Hold() {
+		if t == nil || !g.process.Acquire() {
 			err = fmt.Errorf("app %s: its tool process has ended", a.Name)
 			continue
 		}

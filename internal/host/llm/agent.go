@@ -115,7 +115,7 @@ func (a *Agent) Step(ctx context.Context, in agent.Step) (agent.Effects, error) 
 	case in.Input.Type == agent.TypeCallResult:
 		s.takeResult(in.Input.Data)
 	default:
-		s.hold(in.Input, in.Traceparent)
+		s.enqueue(in.Input, in.Traceparent)
 	}
 	if s.Cancelling {
 		s.windDown()

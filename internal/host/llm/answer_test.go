@@ -79,10 +79,10 @@ func TestCancellationAnswersEveryQuestion(t *testing.T) {
 	c.command("ask:1", "queued")
 
 	s, _ := parseState(c.state)
-	s.Held = slices.Repeat(s.Held, maxHeld)
+	s.Queued = slices.Repeat(s.Queued, maxQueued)
 	c.state = encode(s)
 
 	c.run(&agent.Input{Source: "cancel"})
 	c.finishCall(0, agent.CallRejected, "cancelled")
-	c.expectReplies(slices.Repeat([]string{`ask:1 reply.failure {"error":"an operator cancelled the run"}`}, maxHeld+1)...)
+	c.expectReplies(slices.Repeat([]string{`ask:1 reply.failure {"error":"an operator cancelled the run"}`}, maxQueued+1)...)
 }

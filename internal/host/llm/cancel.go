@@ -23,13 +23,13 @@ func (s *step) windDown() {
 	if s.Current != nil {
 		s.fail(reason, nil)
 	}
-	for _, in := range s.Held[:min(len(s.Held), maxHeld/4)] { // a step can have only so many events and commands
+	for _, in := range s.Queued[:min(len(s.Queued), maxQueued/4)] { // a step can have only so many events and commands
 		s.emitError(in.start(), reason)
-		s.Held = s.Held[1:]
+		s.Queued = s.Queued[1:]
 	}
 
 	s.effects.Next = agent.Continue
-	if len(s.Held) == 0 {
+	if len(s.Queued) == 0 {
 		s.Cancelling, s.effects.Next = false, agent.Fail
 	}
 }

@@ -178,8 +178,8 @@ func (c *client) readResponse(ctx context.Context, resp *http.Response) ([]byte,
 		}
 	}()
 
-	return readBody(resp.Body, func(held int) error {
-		if hasSlot || !resp.Uncompressed || held <= largeResponse {
+	return readBody(resp.Body, func(inMemory int) error {
+		if hasSlot || !resp.Uncompressed || inMemory <= largeResponse {
 			return nil
 		}
 

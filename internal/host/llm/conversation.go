@@ -37,8 +37,8 @@ func Conversation(state []byte) (messages []Message, ok bool) {
 			}
 		}
 	}
-	for _, held := range s.Held {
-		messages = append(messages, Message{Role: RoleUser, Text: held.Text, Pending: true})
+	for _, queued := range s.Queued {
+		messages = append(messages, Message{Role: RoleUser, Text: queued.Text, Pending: true})
 	}
 	return messages, true
 }

@@ -144,7 +144,7 @@ func (t *attempt) ask(ctx context.Context, h history, d dialect) (*reply, *failu
 			return r, nil
 		}
 		t.warn("doubt", "discarded a doubtful reply of the model; asking again without streaming", "reason", doubt)
-		t.distrustStream()
+		t.fallBackFromStream()
 	}
 
 	if t.unstreamed {
@@ -157,7 +157,7 @@ func (t *attempt) ask(ctx context.Context, h history, d dialect) (*reply, *failu
 	return t.send(ctx, req, d)
 }
 
-func (t *attempt) distrustStream() {
+func (t *attempt) fallBackFromStream() {
 	t.doubted, t.unstreamed = true, !t.client.dialect().has(noStream)
 }
 

@@ -20,9 +20,9 @@ type state struct {
 	// BudgetFrom is the total of tokens at which the current token allowance started.
 	BudgetFrom int64 `json:"budget_from,omitempty"`
 
-	Current *progress   `json:"current,omitempty"` // if set, the last exchange of History is unfinished
-	Held    []heldInput `json:"held,omitempty"`    // inputs that wait for Current to finish, oldest first
-	History history     `json:"history"`
+	Current *progress     `json:"current,omitempty"` // if set, the last exchange of History is unfinished
+	Queued  []queuedInput `json:"held,omitempty"`    // inputs that wait for Current to finish, oldest first
+	History history       `json:"history"`
 
 	Cancelling bool `json:"cancelling,omitempty"` // the run fails once the results of its calls have arrived
 }
@@ -69,7 +69,7 @@ func (p *progress) note() string {
 		"Try again, with only the listed tools and arguments that match their schemas. The error: %s]", r.Count, r.Reason)
 }
 
-type heldInput struct {
+type queuedInput struct {
 	ID    string          `json:"id"`
 	Text  string          `json:"text"`
 	Asker *ingress.Sender `json:"asker,omitempty"`
@@ -77,7 +77,7 @@ type heldInput struct {
 	Traceparent string `json:"traceparent,omitempty"`
 }
 
-func (in heldInput) start() *progress {
+func (in queuedInput) start() *progress {
 	return &progress{Input: in.ID, Asker: in.Asker, Traceparent: in.Traceparent}
 }
 

@@ -13,10 +13,10 @@ import (
 	"postrider/internal/record/ingress"
 )
 
-// Limits of the inputs that a run holds while it waits for calls.
+// Limits of the inputs that a run queues while it waits for calls.
 const (
-	maxHeld      = 1000
-	maxHeldBytes = 2 << 20
+	maxQueued      = 1000
+	maxQueuedBytes = 2 << 20
 )
 
 // commitMargin is the part of a step's time that requests may not use. A step that returns late is a failed attempt.
@@ -33,27 +33,27 @@ type step struct {
 
 // hasWork reports whether the model can take a turn.
 func (s *step) hasWork() bool {
-	return !s.Cancelling && !s.awaitsResults() && (s.Current != nil || len(s.Held) > 0)
+	return !s.Cancelling && !s.awaitsResults() && (s.Current != nil || len(s.Queued) > 0)
 }
 
-// hold queues a user's input.
-func (s *step) hold(in *agent.Input, traceparent string) {
-	held := heldInput{ID: in.ID, Text: userText(in.Data), Traceparent: traceparent}
+// enqueue queues a user's input.
+func (s *step) enqueue(in *agent.Input, traceparent string) {
+	queued := queuedInput{ID: in.ID, Text: userText(in.Data), Traceparent: traceparent}
 	if in.From != nil && ingress.IsQuestion(in.From.ID) {
-		held.Asker = (*ingress.Sender)(in.From)
+		queued.Asker = (*ingress.Sender)(in.From)
 	}
 
-	if size := textSize(held.Text); size > s.file.maxHistory {
+	if size := textSize(queued.Text); size > s.file.maxHistory {
 		// An answer to a part of the input would pass for an answer to all of it.
-		s.emitError(held.start(), fmt.Sprintf("the input has %d bytes, but max_history allows %d", size, s.file.maxHistory))
+		s.emitError(queued.start(), fmt.Sprintf("the input has %d bytes, but max_history allows %d", size, s.file.maxHistory))
 		return
 	}
-	if len(s.Held) >= maxHeld || len(encode(s.Held)) > maxHeldBytes {
-		s.emitError(held.start(), fmt.Sprintf(
-			"the input was not answered, because %d earlier inputs already wait for an unfinished call", len(s.Held)))
+	if len(s.Queued) >= maxQueued || len(encode(s.Queued)) > maxQueuedBytes {
+		s.emitError(queued.start(), fmt.Sprintf(
+			"the input was not answered, because %d earlier inputs already wait for an unfinished call", len(s.Queued)))
 		return
 	}
-	s.Held = append(s.Held, held)
+	s.Queued = append(s.Queued, queued)
 }
 
 // userText returns an input's JSON, or only its text if it is a string or has no other field than text.
@@ -73,8 +73,8 @@ func userText(data []byte) string {
 // advance lets the model take one turn, unless a budget is exhausted.
 func (s *step) advance(ctx context.Context, id string) error {
 	if s.Current == nil {
-		next := s.Held[0]
-		s.Held, s.Current, s.History = s.Held[1:], next.start(), append(s.History, exchange{User: next.Text})
+		next := s.Queued[0]
+		s.Queued, s.Current, s.History = s.Queued[1:], next.start(), append(s.History, exchange{User: next.Text})
 	}
 	if s.unattended && s.Current.Turns >= s.file.maxTurns {
 		s.fail(fmt.Sprintf("no answer after %d turns (max_turns)", s.Current.Turns), nil)
@@ -111,7 +111,7 @@ func (s *step) takeTurn(ctx, requestCtx context.Context, id string, tools toolse
 	s.Current.Called = s.Current.Called || slices.ContainsFunc(s.openCalls(), call.wasMade)
 	t := &attempt{Agent: s.Agent, history: whole, note: s.Current.note(), hasCalled: s.Current.Called}
 	if s.Current.Invalid != nil { // the server's parser may fail only on a stream
-		t.distrustStream()
+		t.fallBackFromStream()
 	}
 	if saved, ok := s.attempts.LoadAndDelete(id); ok {
 		t = saved.(savedAttempt).attempt

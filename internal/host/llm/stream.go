@@ -24,17 +24,17 @@ var errOversized = fmt.Errorf("the response is longer than %d bytes", maxRespons
 // servers and proxies get it wrong. Without an error, exactly one of the results describes the response.
 //
 // As it reads, it passes the number of bytes that it holds to reserve, which may block or fail.
-func readBody(r io.Reader, reserve func(held int) error) (plain []byte, _ *stream, _ error) {
+func readBody(r io.Reader, reserve func(inMemory int) error) (plain []byte, _ *stream, _ error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxResponse)
 
 	var s *stream
 	lines.Split(func(buffered []byte, atEOF bool) (int, []byte, error) {
-		held := len(buffered) + len(plain)
+		inMemory := len(buffered) + len(plain)
 		if s != nil {
-			held += s.size + len(s.data)
+			inMemory += s.size + len(s.data)
 		}
-		if err := reserve(held); err != nil {
+		if err := reserve(inMemory); err != nil {
 			return 0, nil, err
 		}
 		return bufio.ScanLines(buffered, atEOF)

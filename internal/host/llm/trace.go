@@ -10,15 +10,15 @@ func traceparentOf(ctx context.Context) string {
 	return traceparent
 }
 
-// NextTraceparent tells the executor the trace of the input that a step without input works on. That may be a held input,
+// NextTraceparent tells the executor the trace of the input that a step without input works on. That may be a queued input,
 // whose calls and answer must not join the trace of the input before it.
 func (*Agent) NextTraceparent(state []byte) string {
 	switch s, err := parseState(state); {
 	case err != nil:
 	case s.Current != nil:
 		return s.Current.Traceparent
-	case len(s.Held) > 0:
-		return s.Held[0].Traceparent
+	case len(s.Queued) > 0:
+		return s.Queued[0].Traceparent
 	}
 	return ""
 }

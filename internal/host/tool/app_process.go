@@ -30,7 +30,7 @@ var ErrNoApp = errors.New("the program is not an app")
 // AppProcess is one process of an app in the role of a stdio MCP server. Unlike other servers, it is never restarted, so
 // its declarations apply to every call that it gets. It also keeps track of the functions that are still running.
 //
-//	StartApp ── Hold, Call, Release … ── Retire ── last Release and last response ── stdin is closed ── Done
+//	StartApp ── Acquire, Call, Release … ── Retire ── last Release and last response ── stdin is closed ── Done
 type AppProcess struct {
 	Meta  json.RawMessage   // postrider/app in the result of initialize
 	Tools []json.RawMessage // the entries of tools/list
@@ -43,9 +43,9 @@ type AppProcess struct {
 	logExceptions bool
 
 	mu          sync.Mutex
-	holders     int
+	users       int
 	running     map[string]*function // by idempotency key
-	idle        chan struct{}        // signalled when holders or running shrinks
+	idle        chan struct{}        // signalled when users or running shrinks
 	startup     []string             // the last output before the declarations were read
 	connected   bool
 	terminating bool
@@ -195,9 +195,9 @@ func agentReplyID(line []byte) string {
 // Usable reports whether the process takes calls.
 func (p *AppProcess) Usable() bool { return !closed(p.session.ended) && !p.session.child.HasExited() }
 
-// Hold keeps a usable process from being stopped until Release, and reports whether it is usable. It retires a process
+// Acquire keeps a usable process from being stopped until Release, and reports whether it is usable. It retires a process
 // that has run out of descriptors or memory.
-func (p *AppProcess) Hold() bool {
+func (p *AppProcess) Acquire() bool {
 	p.session.retireIfExhausted()
 
 	p.mu.Lock()
@@ -205,15 +205,15 @@ func (p *AppProcess) Hold() bool {
 	if !p.Usable() {
 		return false
 	}
-	p.holders++
+	p.users++
 	return true
 }
 
-// Release undoes a successful Hold.
+// Release undoes a successful Acquire.
 func (p *AppProcess) Release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.holders--
+	p.users--
 	p.signalIdle()
 }
 
@@ -233,7 +233,7 @@ func (p *AppProcess) CheckAlive(ctx context.Context) error {
 	return p.session.checkAlive(ctx)
 }
 
-// CallDeferred performs a call in a process that is held.
+// CallDeferred performs a call in a process that the caller has acquired.
 func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
 	s, c := p.server, p.session
 	args, err := objectArgs(r.Args)
@@ -357,11 +357,11 @@ func (p *AppProcess) TimedOut() (tools []string) {
 func (p *AppProcess) drain(c *session) {
 	for {
 		p.mu.Lock()
-		held, running, terminating := p.holders > 0, len(p.running) > 0, p.terminating
+		inUse, running, terminating := p.users > 0, len(p.running) > 0, p.terminating
 		p.mu.Unlock()
 
 		switch {
-		case held:
+		case inUse:
 		case !running:
 			return
 		case terminating:
@@ -381,7 +381,7 @@ func (p *AppProcess) drain(c *session) {
 
 var errRetired = errors.New("the process was replaced")
 
-// Retire stops the process once it is no longer held and its functions have returned. It does not wait.
+// Retire stops the process once it is no longer in use and its functions have returned. It does not wait.
 func (p *AppProcess) Retire() { p.server.end(p.session, errRetired) }
 
 // Terminate is Retire, but does not let the functions return that have timed out.

@@ -38,7 +38,7 @@ func (c *Console) attention(ctx context.Context, n *counts) (items g.Group, err 
 		{int64(len(n.behind)), lagItems(n.behind), "", "slow agent"},
 		{n.leftovers.Runs, leftoverItems(n.leftovers.Newest), "", "ended run"},
 		{n.deadLetters(), c.deadItems, "/dead", "dead letter"},
-		{n.Held, c.heldItems, "", "held record"},
+		{n.Held, c.probationItems, "", "held record"},
 		{n.Unreceipted, c.unreceiptedItems, "", "overdue command"},
 		{n.WaitingCommands, c.waitingItems, "", "waiting command"},
 	} {
@@ -144,7 +144,7 @@ func (c *Console) deadItems(ctx context.Context) (items g.Group, covered int64, 
 	return items, covered, err
 }
 
-func (c *Console) heldItems(ctx context.Context) (g.Group, int64, error) {
+func (c *Console) probationItems(ctx context.Context) (g.Group, int64, error) {
 	records, err := c.outbox().Held(ctx, attentionItems)
 	return recordItems(records, "held", func(r *outbox.Listed) string {
 		return "The run's later records wait until the broker accepts this one. Last error: " + record.Shorten(r.LastError, 300)

@@ -94,25 +94,25 @@ func nodeHealth(n *counts, checks []httpapi.CheckResult, node *Node) (tone, summ
 	if failing := subjectsWith("failing", checks); len(failing) > 0 {
 		return "bad", "The node is not working: there is a problem with " + joinWords(failing) + "."
 	}
-	var troubles []string
+	var problems []string
 	switch degraded := subjectsWith("degraded", checks); {
 	case hasRelay && !passes(checks, "relay"):
-		troubles = append(troubles, "the broker is unavailable"+when(n.Pending > 0, " ("+plural(n.Pending, "record")+" waiting in the outbox)"))
+		problems = append(problems, "the broker is unavailable"+when(n.Pending > 0, " ("+plural(n.Pending, "record")+" waiting in the outbox)"))
 		if slices.Contains(degraded, checkSubject("device")) {
-			troubles = append(troubles, "there is a problem with the device broker")
+			problems = append(problems, "there is a problem with the device broker")
 		}
 	case len(degraded) > 0:
-		troubles = append(troubles, "there is a problem with "+joinWords(degraded))
+		problems = append(problems, "there is a problem with "+joinWords(degraded))
 	}
 	if n.Retrying > 0 {
-		troubles = append(troubles, plural(n.Retrying, "failed step")+" will be retried")
+		problems = append(problems, plural(n.Retrying, "failed step")+" will be retried")
 	}
 	if total := n.needAttention(); total > 0 {
-		troubles = append(troubles, fmt.Sprintf("%s need%s your attention", plural(total, "item"), when(total == 1, "s")))
+		problems = append(problems, fmt.Sprintf("%s need%s your attention", plural(total, "item"), when(total == 1, "s")))
 	}
 	switch {
-	case len(troubles) > 0:
-		return "warn", "The node is running, but " + joinWords(troubles) + "."
+	case len(problems) > 0:
+		return "warn", "The node is running, but " + joinWords(problems) + "."
 	case !hasRelay && n.Pending > 0:
 		return "", "The node is running, with " + plural(n.Pending, "record") + " waiting for a separate relay."
 	case n.Pending > 0 && node.Batch > 0:

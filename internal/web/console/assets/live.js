@@ -26,7 +26,7 @@
   const clicked = new WeakSet();
 
   let paused = false;
-  let onHold = false; // the last refresh was skipped, because the page was in use
+  let skipped = false; // the last refresh was skipped, because the page was in use
   let pressed = false;
   let lastUpdate = new Date();
   let slowTimer = 0;
@@ -43,7 +43,7 @@
 
   /** @param {string} problem why the page is out of date; "" if it is not */
   function showConnection(problem) {
-    const live = "static" in connection.dataset ? "Snapshot" : onHold ? "On hold" : "Live";
+    const live = "static" in connection.dataset ? "Snapshot" : skipped ? "On hold" : "Live";
     const state = problem ? "Disconnected" : paused ? "Paused" : live;
     setText("connection", state);
     document.body.dataset.connection = state.toLowerCase();
@@ -135,8 +135,8 @@
 
   on("htmx:beforeSwap", (event) => {
     if (event.detail.requestConfig.elt !== poller || !event.detail.shouldSwap) return;
-    onHold = isInUse(event.detail.xhr.responseText);
-    if (paused || onHold) {
+    skipped = isInUse(event.detail.xhr.responseText);
+    if (paused || skipped) {
       event.detail.shouldSwap = false;
       return;
     }

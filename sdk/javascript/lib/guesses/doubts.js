@@ -4,7 +4,7 @@ import { unstable } from "../agents/statevalues.js";
 import * as json from "../base/json.js";
 import { warn } from "../base/warnings.js";
 import { compare, get, kindOf, touching } from "../values/places.js";
-import { isDiscreet, isText } from "./originals.js";
+import { isText, revealsNothing } from "./originals.js";
 
 /** @import { Note } from "../values/notes.js" */
 /** @import { Reading } from "../values/values.js" */
@@ -28,7 +28,7 @@ export function warnOfDoubts(reading, owner, sent = reading.data) {
     );
   }
 
-  for (const { at } of used.filter((note) => isText(get(data, note.at)) && !isDiscreet(note, data))) {
+  for (const { at } of used.filter((note) => isText(get(data, note.at)) && !revealsNothing(note, data))) {
     warn(
       `${name(at)} is stored with its original input; if that is secret, remove the transform from this validator; ` +
         STRICT_HINT,

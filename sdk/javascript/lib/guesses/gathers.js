@@ -1,15 +1,15 @@
 // Interrupts the branches of ctx.gather once a failure seems certain to end the workflow.
 //
 // A gather throws its error only when all branches have ended, so the workflow cannot fail earlier by itself. A step
-// therefore tries out what that error would do; see trial.js. If the workflow would fail, the next entry has the kind DOOMED.
+// therefore tries out what that error would do; see trial.js. If the workflow would fail, the next entry has the kind WILL_FAIL.
 //
 // An interruption is a stop that ends when nothing is open any more. The gather then throws its error in a running
 // workflow, whose catch and finally blocks can still make calls.
 
 import { warn } from "../base/warnings.js";
-import { DOOMED, Gathers, INTERRUPTED, failureOf } from "../workflow/gathers.js";
+import { Gathers, INTERRUPTED, WILL_FAIL, failureOf } from "../workflow/gathers.js";
 import { Operation } from "../workflow/scheduler.js";
-import { isDoomed } from "./trial.js";
+import { willFail } from "./trial.js";
 
 /** @import { Gather } from "../workflow/gathers.js" */
 
@@ -22,23 +22,23 @@ const GUESSED =
 export class PredictingGathers extends Gathers {
   strict = false;
   /** @type {Gather[]} */
-  #doomed = [];
+  #unhandled = [];
   /** @type {Operation | undefined} */
   #interruption;
 
-  get doom() {
-    return failureOf(this.#doomed.find(({ operation }) => !operation.done));
+  get predictedFailure() {
+    return failureOf(this.#unhandled.find(({ operation }) => !operation.done));
   }
 
   get isDue() {
-    return super.isDue || this.doom !== undefined;
+    return super.isDue || this.predictedFailure !== undefined;
   }
 
   /** @type {Gathers["results"]} */
   results(branches, failFast) {
     const results = () => super.results(branches, failFast);
-    const held = this.#doomed.some((gather) => gather.branches === branches) && this.#interruption;
-    return held ? held.settled().then(results) : results();
+    const interruption = this.#unhandled.some((gather) => gather.branches === branches) && this.#interruption;
+    return interruption ? interruption.settled().then(results) : results();
   }
 
   /**
@@ -47,10 +47,10 @@ export class PredictingGathers extends Gathers {
    */
   async afterInput(step) {
     const { stopped, canWithdraw, journal, reply } = this.execution;
-    if (stopped !== undefined || this.doom || !canWithdraw || this.failing().length === 0) return;
+    if (stopped !== undefined || this.predictedFailure || !canWithdraw || this.failing().length === 0) return;
 
-    if (await isDoomed(step.agent.fn, (body) => step.tryOut(body))) {
-      journal.next = { kind: DOOMED };
+    if (await willFail(step.agent.fn, (body) => step.tryOut(body))) {
+      journal.next = { kind: WILL_FAIL };
       reply.fields.withdraw = this.#withdrawal();
     }
   }
@@ -61,24 +61,24 @@ export class PredictingGathers extends Gathers {
 
   /** The branches continue, but nobody may approve them. */
   afterStep() {
-    if (this.doom && this.execution.stopped === undefined) this.execution.reply.fields.withdraw = "unapproved";
+    if (this.predictedFailure && this.execution.stopped === undefined) this.execution.reply.fields.withdraw = "unapproved";
   }
 
-  markDoomed() {
-    this.#doomed = this.failing();
+  markUnhandled() {
+    this.#unhandled = this.failing();
   }
 
-  /** Returns the reply's field withdraw for the step that dooms the workflow. Only unapproved covers its own calls. */
+  /** Returns the reply's field withdraw for the step that finds the failure. Only unapproved covers its own calls. */
   #withdrawal() {
     const { execution } = this;
     const hasNewCall = [...execution.open].some(([id, { kind }]) => kind === "call" && execution.isNew(id));
     return !hasNewCall && (this.#hasUndo() || this.#isUntouched()) ? "unstarted" : "unapproved";
   }
 
-  /** Stops the branches of a doomed workflow, unless their later lines may be its only way to clean up. */
+  /** Stops the branches of a workflow that will fail, unless their later lines may be its only way to clean up. */
   #interrupt() {
     const { execution } = this;
-    if (execution.stopped !== undefined || !this.doom) return;
+    if (execution.stopped !== undefined || !this.predictedFailure) return;
 
     const acting = [...execution.open.values()].some(({ kind, child }) => ["call", "ask"].includes(kind) && !child);
     if (!execution.journal.adopt("interrupt", this.#hasUndo() || (!acting && this.#isUntouched()))) return;
@@ -100,7 +100,7 @@ export class PredictingGathers extends Gathers {
     if (execution.open.size > 0) return;
 
     if (execution.stopped === INTERRUPTED) {
-      if (scheduler.earlierCancellation) this.interruptedBy = this.doom;
+      if (scheduler.earlierCancellation) this.interruptedBy = this.predictedFailure;
       execution.resume();
     }
     this.#interruption.resolve(undefined);

@@ -40,12 +40,12 @@ export function prune(reading) {
 }
 
 /**
- * Returns the notes that the validator has needed, and those that a later one may need if they are discreet and small.
+ * Returns the notes that the validator has needed, and those that a later one may need if they reveal nothing and are small.
  * @param {Reading} reading
  * @param {Note[]} spare
  */
 export function withSpare({ data, used }, spare) {
-  const inputs = spare.filter((note) => note.from && isDiscreet(note, data));
+  const inputs = spare.filter((note) => note.from && revealsNothing(note, data));
   return json.stringify(inputs).length > MAX_SPARE_BYTES ? used : [...new Set([...used, ...inputs])];
 }
 
@@ -54,7 +54,7 @@ export function withSpare({ data, used }, spare) {
  * @param {Note} note
  * @param {unknown} data
  */
-export function isDiscreet({ at, from }, data) {
+export function revealsNothing({ at, from }, data) {
   const output = get(data, at);
   return [from?.value, ...Object.values(from?.siblings ?? {})].every((input) => {
     if (input == null || typeof input === "boolean") return true;

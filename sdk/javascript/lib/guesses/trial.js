@@ -22,7 +22,7 @@ const FAILS = Symbol();
  * @param {Function} workflow
  * @param {(body: (lifecycle: Lifecycle) => Promise<void>) => Promise<void>} afterReplay Runs the body in a new step.
  */
-export async function isDoomed(workflow, afterReplay) {
+export async function willFail(workflow, afterReplay) {
   const literals = [...String(workflow).matchAll(COMPARED)].map(([, , text, other]) => {
     return text ?? (/\d/.test(other) ? Number(other) : other === "true");
   });

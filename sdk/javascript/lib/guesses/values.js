@@ -9,7 +9,7 @@ import { Reading } from "../values/values.js";
 import { at, withValue } from "../workflow/edits/defaults.js";
 import { Conversions } from "./conversions.js";
 import { warnOfDoubts } from "./doubts.js";
-import { isDiscreet, prune, withSpare } from "./originals.js";
+import { prune, revealsNothing, withSpare } from "./originals.js";
 import { convertRaw, readBack } from "./states.js";
 
 export class GuessingRules extends ValueRules {
@@ -65,16 +65,16 @@ export class GuessingRules extends ValueRules {
     // Even without notes, types tell a later receive that the sender has had converted values.
     if (notes.length === 0) return this.#conversions.any() ? [] : undefined;
 
-    const discreet = notes.filter((note) => isDiscreet(note, data));
-    if (!local || discreet.length === notes.length) return discreet;
+    const safe = notes.filter((note) => revealsNothing(note, data));
+    if (!local || safe.length === notes.length) return safe;
 
     const reader = this.agents.get(agent)?.readerOf(type);
     if (reader === undefined) return notes;
     try {
       const { used } = prune(new Reading(reader.validator, { data, notes, lenient: true }, "data"));
-      return [...new Set([...discreet, ...used])];
+      return [...new Set([...safe, ...used])];
     } catch {
-      return discreet; // the receiver reports the invalid input
+      return safe; // the receiver reports the invalid input
     }
   }
 
@@ -88,7 +88,7 @@ export class GuessingRules extends ValueRules {
   /** @type {ValueRules["resultNotes"]} */
   resultNotes({ data, notes }, tool) {
     const reading = tool.readResult({ data, notes });
-    if (reading === undefined) return notes.filter((note) => isDiscreet(note, data));
+    if (reading === undefined) return notes.filter((note) => revealsNothing(note, data));
 
     warnOfDoubts(prune(reading), tool.name);
     const certain = notes.filter((note) => !note.guess);

@@ -365,7 +365,7 @@ export class SimNode {
    * @param {import("../agents/subscription.js").Rule & { agent: string }} schedule
    * @param {Input} [previous]
    */
-  #planTick(schedule, previous, held = false) {
+  #planTick(schedule, previous, postponed = false) {
     const { rule, agent, run = "", mode } = schedule;
     this.at(nextTick(rule, this.now), () => {
       const receiver = this.runs.get(`${runName(run)}@${NODE}`);
@@ -380,7 +380,7 @@ export class SimNode {
 
       const inbox = receiver?.inbox ?? [];
       const waiting = previous !== undefined && inbox.includes(previous);
-      if (waiting && held) {
+      if (waiting && postponed) {
         data.missed = previous.fields.data.missed + 1;
         inbox.splice(inbox.indexOf(previous), 1);
       }

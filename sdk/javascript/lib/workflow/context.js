@@ -410,7 +410,7 @@ export class Workflow extends Effects {
     if (!scheduler.halted) return scheduler.guard(body);
 
     if (scheduler.ended) {
-      scheduler.flow.disturbed = true;
+      scheduler.flow.needsReplay = true;
       log(`${location(new Error()) ?? "the workflow"} uses ctx after its step has ended, which has no effect`);
     }
     return undefined;

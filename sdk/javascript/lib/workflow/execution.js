@@ -16,7 +16,7 @@ import { decodeEntry } from "./edits/defaults.js";
 import { Fingerprints } from "./edits/fingerprints.js";
 import { Signatures } from "./edits/signatures.js";
 import { TIMER, cancellationText } from "./entries.js";
-import { DOOMED, INTERRUPTED, WITHDRAW, failureOf } from "./gathers.js";
+import { INTERRUPTED, WILL_FAIL, WITHDRAW, failureOf } from "./gathers.js";
 import { Inputs } from "./inputs.js";
 import { deliver } from "./messages.js";
 import { Combinators } from "./runtime/combinators.js";
@@ -400,7 +400,7 @@ export class Execution {
     if (entry.kind === "input") return this.inputs.deliver(entry);
     if (entry.kind === "message") return deliver(this, entry);
     if (entry.kind === "cancel") return this.#cancel(entry.reason);
-    if (entry.kind === DOOMED) return this.gathers.markDoomed();
+    if (entry.kind === WILL_FAIL) return this.gathers.markUnhandled();
     if (entry.kind === WITHDRAW) return;
     if (entry.op === CHILDREN) return this.children.cancelling.forEach((id) => this.children.end(id, false));
 
@@ -514,7 +514,7 @@ export class Execution {
   pendingFailure() {
     const { failures, unawaited } = this.scheduler;
     if (failures.size + unawaited.length === 0 || this.stopped !== undefined) return undefined;
-    if (this.journal.next?.kind === DOOMED) return undefined; // the next step may interrupt the gather
+    if (this.journal.next?.kind === WILL_FAIL) return undefined; // the next step may interrupt the gather
 
     const gathers = this.gathers.failing().filter(({ operation }) => !this.races.isIgnored(operation));
     const error = [...gathers.map(failureOf), ...this.branches.unawaitedErrors(), ...unawaited].find(isFailed);

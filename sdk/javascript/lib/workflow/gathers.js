@@ -22,7 +22,7 @@ import { Extent } from "./runtime/extent.js";
  */
 
 // The kind of an entry and a value of Execution.stopped, which only guesses/gathers.js writes.
-export const DOOMED = "doomed";
+export const WILL_FAIL = "doomed";
 export const INTERRUPTED = "a parallel branch has failed";
 
 /** The kind of the entry for a parent's command. */
@@ -188,7 +188,7 @@ export class Gathers {
   // Only an app that is not strict has a use for these.
 
   /** @returns {Error | undefined} The failure that the workflow is waiting to throw. */
-  get doom() {
+  get predictedFailure() {
     return undefined;
   }
 
@@ -196,7 +196,7 @@ export class Gathers {
 
   afterUndo() {}
 
-  markDoomed() {}
+  markUnhandled() {}
 }
 
 /**

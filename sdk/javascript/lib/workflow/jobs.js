@@ -52,7 +52,7 @@ export class Jobs {
   /** @type {Map<string, () => void>} The runs that have a place reserved, each with a function that cancels its timer. */
   #reserved = new Map();
   /** @type {(() => void)[] | undefined} The starts and wakes that wait until a step's reply is written. */
-  #held;
+  #deferred;
 
   /**
    * @param {Host} host
@@ -74,7 +74,7 @@ export class Jobs {
    * @returns {{ starts: Record<string, number>, pause?: string, defer?: boolean, jobs?: Map<string, Job> }}
    */
   conclude(step) {
-    this.#held ??= [];
+    this.#deferred ??= [];
     const { request, journal } = step;
     const open = [...step.execution.open].filter(([, { kind }]) => kind === "run").map(([id]) => id);
     const run = this.#prune(step);
@@ -106,9 +106,9 @@ export class Jobs {
 
   /** Follows the writing of a reply. The node would ignore a wake that came before it. */
   replied() {
-    const held = this.#held ?? [];
-    this.#held = undefined;
-    for (const action of held) action();
+    const deferred = this.#deferred ?? [];
+    this.#deferred = undefined;
+    for (const action of deferred) action();
     this.#reportFull();
   }
 
@@ -178,7 +178,7 @@ export class Jobs {
     this.#inFlight++;
     this.#leaveQueue(run.key);
 
-    this.#held?.push(async () => {
+    this.#deferred?.push(async () => {
       job.outcome = await job.run(task, starts).catch((error) => ({ error }));
       task.scope.output?.end();
       this.#end(run, id, job);
@@ -240,7 +240,7 @@ export class Jobs {
     this.#queue.delete(key);
     this.#reserved.get(key)?.();
     if (this.#reserved.delete(key)) this.#offerPlaces();
-    if (!this.#held) this.#reportFull(); // a step may join the queue again
+    if (!this.#deferred) this.#reportFull(); // a step may join the queue again
   }
 
   #reportFull() {
@@ -254,7 +254,7 @@ export class Jobs {
    * @param {Fields} [entry]
    */
   #wake(key, entry) {
-    if (this.#held) this.#held.push(() => this.#host.wake(key, entry));
+    if (this.#deferred) this.#deferred.push(() => this.#host.wake(key, entry));
     else this.#host.wake(key, entry);
   }
 }

@@ -116,7 +116,7 @@ export class Lifecycle {
     } else if (error instanceof Error) {
       // A race passes on the Cancelled of an interrupted member before the gather throws.
       const cause =
-        (error instanceof Cancelled && execution.stopped === INTERRUPTED && execution.gathers.doom) || error;
+        (error instanceof Cancelled && execution.stopped === INTERRUPTED && execution.gathers.predictedFailure) || error;
       this.error = cause;
       execution.record("fail", where);
       await this.#compensate(cause);
@@ -222,7 +222,7 @@ export class Lifecycle {
     if (!this.started || this.ending || this.restart) return;
 
     const { gathers, stopped } = this.execution;
-    const awaitsAll = this.returned || this.scheduler.fatal || (gathers.doom && stopped !== undefined);
+    const awaitsAll = this.returned || this.scheduler.fatal || (gathers.predictedFailure && stopped !== undefined);
     for (const { operation } of this.execution.open.values()) if (awaitsAll || operation.waiters > 0) return;
     throw new Untraced(`after ${this.scheduler.promisedAt()}: ${FOREIGN_AWAIT}`);
   }

@@ -88,7 +88,7 @@ export class Operation {
     this.onWait = undefined;
     this.observed = true;
     this.waiters++;
-    if (this.#scheduler.ended) this.#scheduler.flow.disturbed = true;
+    if (this.#scheduler.ended) this.#scheduler.flow.needsReplay = true;
     if (isStop(this.error)) this.#scheduler.cancelled.push(this);
     if (onWait && !this.#scheduler.halted) this.#scheduler.guard(onWait);
     return this.#scheduler.halted ? new Promise(ignore) : this.promise;
@@ -244,7 +244,7 @@ export class Scheduler {
 
   /** @param {unknown} error */
   halt(error) {
-    this.halted = this.flow.disturbed = true;
+    this.halted = this.flow.needsReplay = true;
     this.#bug ??= { error };
   }
 
@@ -302,7 +302,7 @@ export class Scheduler {
 
   /** @param {unknown} error */
   uncaught(error) {
-    this.flow.disturbed = true; // only a replay tells whether a later step has handled the rejection
+    this.flow.needsReplay = true; // only a replay tells whether a later step has handled the rejection
     if (this.#reported) log(`code that a workflow has left behind threw ${detail(error)}`.trimEnd());
     else if (isFailed(error)) this.unawaited.push(error);
     else if (!isExpected(error)) this.halt(error);

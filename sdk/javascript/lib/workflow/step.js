@@ -67,7 +67,7 @@ export class Step {
     const { started, ending, restart } = this.lifecycle;
     // A second execution of the run in this step may have changed the state of a module.
     const isIntact = this.agent.concurrent || this.start === this.agent.starts;
-    return started && !ending && !restart && isIntact && !this.scheduler.flow.disturbed;
+    return started && !ending && !restart && isIntact && !this.scheduler.flow.needsReplay;
   }
 
   /** Whether the next step may be a long time away. */
@@ -342,7 +342,7 @@ export class Step {
    * @param {string} [known] A library that acts after an await has no line of the app on its stack.
    */
   #warnSideEffect(action, known) {
-    this.scheduler.flow.disturbed = true;
+    this.scheduler.flow.needsReplay = true;
     const line = known ?? this.scheduler.waitingAt();
     if (this.scheduler.ended || this.#sideEffects.has(line) || (!known && this.#sideEffects.size > 0)) return;
     this.#sideEffects.add(line);
@@ -396,7 +396,7 @@ export class Step {
       this.journal.next = await execute(task, task.scope);
     } finally {
       clearInterval(timer);
-      if (instances && instances !== json.canonicalText(task.args)) this.scheduler.flow.disturbed = true;
+      if (instances && instances !== json.canonicalText(task.args)) this.scheduler.flow.needsReplay = true;
     }
   }
 
@@ -410,9 +410,9 @@ export class Step {
     const { flow } = this.scheduler;
 
     // A replay discards what the function does to the workflow's variables, and to instances among its arguments.
-    if (fn && changesCaller(fn, this.agent.fn)) flow.disturbed = true;
-    if (this.jobs && !isPlain(args)) flow.disturbed = true;
-    if (!this.agent.concurrent && seeds(this.agent.fn)) flow.disturbed = true;
+    if (fn && changesCaller(fn, this.agent.fn)) flow.needsReplay = true;
+    if (this.jobs && !isPlain(args)) flow.needsReplay = true;
+    if (!this.agent.concurrent && seeds(this.agent.fn)) flow.needsReplay = true;
     this.execution.noteSite(`end of ${label}`, operation.origin);
 
     const scope = { runOf: this.lifecycle.context, journalShare: this.journal.entries.length / MAX_ENTRIES };

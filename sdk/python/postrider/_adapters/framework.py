@@ -187,7 +187,7 @@ class AgentRun:
 
         async def observed() -> Any:
             if execution.callbacks:  # each would take the other's changes for the original values
-                execution.journal.faithful = False
+                execution.journal.matches_replay = False
             execution.callbacks += 1  # a step meanwhile replays, so the callback has this copy of the context to itself
             snapshot.mark()
             try:

@@ -29,7 +29,7 @@ class Connection:
         list_tools: Callable[[Any], Awaitable[Object]],
     ) -> None:
         self._name, self._connect, self._list_tools = name, connect, list_tools
-        self._holder: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
         self._client: Any = None
         self._users = 0
         self._check: asyncio.Task[Object | Exception] | None = None
@@ -62,16 +62,16 @@ class Connection:
 
     async def _reopen(self) -> Object:
         self._client = None
-        if self._holder is not None:
-            self._holder.cancel()
-            await asyncio.wait([self._holder])
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.wait([self._task])
 
         opened = asyncio.get_running_loop().create_future()
-        self._holder = asyncio.create_task(self._hold(opened))
+        self._task = asyncio.create_task(self._keep_open(opened))
         self._client = await opened
         return await self._list_tools(self._client)
 
-    async def _hold(self, opened: asyncio.Future[Any]) -> None:
+    async def _keep_open(self, opened: asyncio.Future[Any]) -> None:
         """Keeps a client open until the task is cancelled. The task that has opened a client must also close it."""
         try:
             with supervised():

@@ -31,7 +31,7 @@ class _Anything(str):
         return False
 
 
-def is_doomed(new_step: Callable[[], Step]) -> bool:
+def will_fail(new_step: Callable[[], Step]) -> bool:
     """Reports whether the workflow fails after each combination of outcomes of the operations that its errors lead to."""
     plans: list[list[int]] = [[]]
     for plan in plans:

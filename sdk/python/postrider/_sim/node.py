@@ -232,7 +232,7 @@ class Node:
     def after(self, duration: str) -> datetime:
         return self.now + timedelta(seconds=_time.seconds(duration))
 
-    def _plan_tick(self, schedule: Schedule, previous: Input | None = None, held: bool = False) -> None:
+    def _plan_tick(self, schedule: Schedule, previous: Input | None = None, postponed: bool = False) -> None:
         """A node holds a tick back while it is stopped or an earlier one is pending. The next tick replaces that one."""
         spec, agent, run, mode = schedule
 
@@ -247,7 +247,7 @@ class Node:
                 return self._plan_tick(schedule)
 
             waiting = previous if previous and previous.pending else None
-            if waiting and held:
+            if waiting and postponed:
                 waiting.pending, data["missed"] = False, waiting.fields["data"]["missed"] + 1
                 self.runs[waiting.key].inbox.remove(waiting)
 

@@ -180,17 +180,17 @@ def _keep(build: Callable[[Object], Any], values: Object, path: str, is_agent: b
 
 def _build_around(build: Callable[[Any], Any], fields: Any, path: str) -> Any:
     """Converts a dict that holds instances. Pydantic runs their model validators again, which must not change them."""
-    parts, held = [(path, fields)], []
+    parts, instances = [(path, fields)], []
     for place, part in parts:
         if _values.members(part) is not None:
-            held.append((place, part, _values.clone(part)))
+            instances.append((place, part, _values.clone(part)))
         elif isinstance(part, dict):
             parts += [(f"{place}.{key}", item) for key, item in part.items()]
         elif isinstance(part, _values.ARRAYS):
             parts += [(f"{place}[{i}]", item) for i, item in enumerate(part)]
 
     record = build(fields)
-    for place, instance, before in held:
+    for place, instance, before in instances:
         if change := _values.difference(before, instance):
             raise Invalid(place + change.partition(" ")[0], "would be converted again; do not put instances in a dict")
     return record

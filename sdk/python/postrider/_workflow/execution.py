@@ -31,7 +31,7 @@ from . import journal as _journal, messages as _messages
 from ._cache.isolation import Sites
 from ._edits import defaults as _defaults
 from ._edits.fingerprints import Fingerprints
-from .gathers import DOOMED, INTERRUPTED, WITHDRAW, Gathers
+from .gathers import INTERRUPTED, WILL_FAIL, WITHDRAW, Gathers
 from .journal import Journal
 from .scheduler import DEADLINE, Branch, Operation, Scheduler, Wait, Withdrawn, settled, source_line
 
@@ -350,7 +350,7 @@ class Execution:
         """Describes a failure that the code has not seen: a gather keeps it back, or nothing has awaited it yet."""
         if not self.scheduler.failures or self.stopped is not None:
             return None
-        if self.journal.next and self.journal.next["kind"] == DOOMED:  # the next step may interrupt the gather
+        if self.journal.next and self.journal.next["kind"] == WILL_FAIL:  # the next step may interrupt the gather
             return None
 
         errors: list[BaseException | None] = [error for gather in self.gathers.failing() for error in gather.failures]
@@ -437,11 +437,11 @@ class Execution:
 
     def holdings(self) -> list[Any]:
         """Returns the objects whose size depends on the code, and not only on the journal."""
-        held = [part for w in self.open.values() for part in (w.arguments, w.function, w.match) if part is not None]
+        waiting = [part for w in self.open.values() for part in (w.arguments, w.function, w.match) if part is not None]
         results = [operation for _, operation in self.work if operation._done]
         return [
             *(part for branch in self.scheduler.branches for part in (branch.coroutine, branch.context)),
-            *held,
+            *waiting,
             *results,
             *self.undo,
             *self.defaults.checksums.prefixes.values(),
@@ -525,8 +525,8 @@ class Execution:
             _messages.deliver(self, entry)
         elif kind == "cancel":
             self._cancel(entry["reason"])
-        elif kind == DOOMED:
-            self.gathers.mark_doomed()
+        elif kind == WILL_FAIL:
+            self.gathers.mark_unhandled()
         elif kind == WITHDRAW:
             return
         elif entry["op"] == CHILDREN:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .step import Step
 
 # The kind of an entry and a value of Execution.stopped, which only _guesses/gathers.py writes.
-DOOMED = "doomed"
+WILL_FAIL = "doomed"
 INTERRUPTED = "a parallel branch has failed"
 
 WITHDRAW = "withdraw"  # the kind of the entry for a parent's command
@@ -200,7 +200,7 @@ class Gathers:
 
     def after_undo(self) -> None: ...
 
-    def mark_doomed(self) -> None: ...
+    def mark_unhandled(self) -> None: ...
 
     def interrupted(self) -> list[Operation[Any]]:
         return []

@@ -128,7 +128,7 @@ class Journal:
 
         self.stops = _stops(self.entries)
         self.text = bytearray()  # the JSON of the first entries
-        self.faithful = True  # a replay would give the code the values that it holds
+        self.matches_replay = True  # a replay would give the code the values that it holds
         self._encoded = self._measured = self._memory = 0  # in entries, bytes of text, and bytes of memory
         self._encoded_next = b""
 

@@ -109,7 +109,7 @@ class Step:
         journal, scheduler = self.journal, self.execution.scheduler
         if not self.started or self.outcome or self.restart or self.abandoned or journal.aborted or scheduler.halted:
             return False
-        return journal.faithful and not self._side_effects
+        return journal.matches_replay and not self._side_effects
 
     def lend(self, id: str) -> Callable[[object], None]:
         """Notes that a function is in flight, and returns the callback for its end."""
@@ -119,7 +119,7 @@ class Step:
         def end(_: object) -> None:
             self.lent.remove(changed)
             if changed():
-                self.journal.faithful = False
+                self.journal.matches_replay = False
             if not self.lent and self.on_unused is not None:
                 self.on_unused()
 
@@ -140,7 +140,7 @@ class Step:
     def resume(self, request: Object, heartbeat: Callable[[], None], head: bytes, rest: Object | None) -> bool:
         """Prepares a later step; see Journal.resume. head belongs to the last state that this workflow has returned."""
         self.request, self.heartbeat = self.agent.tools.with_plain_result(request), heartbeat
-        if not self.journal.faithful or self.execution.callbacks or any(changed() for changed in self.lent):
+        if not self.journal.matches_replay or self.execution.callbacks or any(changed() for changed in self.lent):
             return False
         if not self.journal.resume(rest):
             return False
@@ -498,7 +498,7 @@ class Step:
             _guard.active.reset(token)
 
         if changed and changed():
-            self.journal.faithful = False  # a replay would not repeat the change
+            self.journal.matches_replay = False  # a replay would not repeat the change
 
     def result_of(self, id: str, waiting: Open, value: Any) -> Object:
         """Returns the entry for the value that a function has returned."""

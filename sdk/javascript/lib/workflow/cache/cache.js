@@ -123,7 +123,7 @@ export class Cache {
   /** The first part of its growth since then, which is mostly compiled code. */
   #overhead = 0;
   /** The rest of the growth, for each workflow. */
-  #surcharge = 0;
+  #overheadPerWorkflow = 0;
   /** @type {FinalizationRegistry<void> | undefined} */
   #collections;
 
@@ -235,7 +235,7 @@ export class Cache {
     const [count, other] = [this.#slots.size + this.#pinned.size, used - this.size];
     if (count <= 1 || other < this.#baseline) this.#baseline = other;
     this.#overhead = Math.min(other - this.#baseline, this.#limit / 4);
-    this.#surcharge = (other - this.#baseline - this.#overhead) / Math.max(1, count);
+    this.#overheadPerWorkflow = (other - this.#baseline - this.#overhead) / Math.max(1, count);
     this.#evict();
   }
 
@@ -296,7 +296,7 @@ export class Cache {
   #evict() {
     for (const [key, { usedAt }] of this.#slots) {
       const count = this.#slots.size;
-      const fits = count === 1 || this.size + this.#overhead + this.#surcharge * count <= this.#limit;
+      const fits = count === 1 || this.size + this.#overhead + this.#overheadPerWorkflow * count <= this.#limit;
       if (fits && this.#now() - usedAt < MAX_IDLE_MS) return;
       this.#remove(key);
     }

@@ -104,7 +104,7 @@ export class Flow {
   /** No step is running the code. */
   suspended = false;
   /** Something besides the journal may have affected the code, so it must not continue in another step. */
-  disturbed = false;
+  needsReplay = false;
 
   /** @type {Trace | undefined} The promise whose callback is running. */
   running;
@@ -175,7 +175,7 @@ export function tracePromises(currentFlow) {
       const { flow, parent, origin } = trace;
       [running, clock] = [trace, flow.clock];
       trace.ran = true;
-      flow.disturbed ||= flow.suspended;
+      flow.needsReplay ||= flow.suspended;
       flow.running = trace;
       flow.batch = [];
       flow.untraced = false;

@@ -149,7 +149,7 @@ const hook = createHook({
     if (type === "TickObject" && workflow.streamAdvice) workflow.ticked = true;
 
     // The callback of a timer or of I/O could change the workflow's variables after the step.
-    if (type !== "TickObject") workflow.flow.disturbed = true;
+    if (type !== "TickObject") workflow.flow.needsReplay = true;
     if (!workflow.live) return;
 
     const stack = withStack(() => new Error(), 30);

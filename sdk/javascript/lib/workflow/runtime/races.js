@@ -161,7 +161,7 @@ export class Races {
     for (const callback of this.#flow.deadEnds.splice(0)) this.#checkExecutor(callback);
 
     for (const member of this.losers) {
-      const take = heldBy(member);
+      const take = takenBy(member);
       if (take && !restarting && !this.#isWanted(take.entry, member.lost)) continue;
 
       this.losers.delete(member);
@@ -325,7 +325,7 @@ function settlesAnother({ settles, readers }) {
  * Returns the input that a loser has taken, unless it has given it back or dealt with it, or other code has read it.
  * @param {Member} member
  */
-function heldBy({ ignored, lost, operation, outcome, trace: { take } }) {
+function takenBy({ ignored, lost, operation, outcome, trace: { take } }) {
   if (!take || !ignored || !outcome || "error" in outcome || operation?.onWait) return undefined;
   if (take.acted && !take.won && (outcome.value === undefined || outcome.value === take.call?.value)) return undefined;
   return take.carriers.some((trace) => trace.readers.length > 1 && trace.isReadAfter(lost)) ? undefined : take;

@@ -4,7 +4,7 @@
  */
 export function prune(reading: Reading): Reading;
 /**
- * Returns the notes that the validator has needed, and those that a later one may need if they are discreet and small.
+ * Returns the notes that the validator has needed, and those that a later one may need if they reveal nothing and are small.
  * @param {Reading} reading
  * @param {Note[]} spare
  */
@@ -14,7 +14,7 @@ export function withSpare({ data, used }: Reading, spare: Note[]): Note[];
  * @param {Note} note
  * @param {unknown} data
  */
-export function isDiscreet({ at, from }: Note, data: unknown): boolean;
+export function revealsNothing({ at, from }: Note, data: unknown): boolean;
 /**
  * Reports whether a stored value is a string other than a time.
  * @param {unknown} stored

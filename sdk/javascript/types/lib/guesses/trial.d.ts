@@ -3,5 +3,5 @@
  * @param {Function} workflow
  * @param {(body: (lifecycle: Lifecycle) => Promise<void>) => Promise<void>} afterReplay Runs the body in a new step.
  */
-export function isDoomed(workflow: Function, afterReplay: (body: (lifecycle: Lifecycle) => Promise<void>) => Promise<void>): Promise<boolean>;
+export function willFail(workflow: Function, afterReplay: (body: (lifecycle: Lifecycle) => Promise<void>) => Promise<void>): Promise<boolean>;
 import type { Lifecycle } from "../workflow/lifecycle.js";

@@ -19,7 +19,7 @@ export function isWithdrawal({ type, reply_to, data }: Fields, parent?: Fields):
  * @property {Fields} entry The one that has started it.
  * @property {boolean} failFast
  */
-export const DOOMED: "doomed";
+export const WILL_FAIL: "doomed";
 export const INTERRUPTED: "a parallel branch has failed";
 /** The kind of the entry for a parent's command. */
 export const WITHDRAW: "withdraw";
@@ -60,10 +60,10 @@ export class Gathers {
      */
     afterInput({ agent }: import("./step.js").Step): void | Promise<void>;
     /** @returns {Error | undefined} The failure that the workflow is waiting to throw. */
-    get doom(): Error | undefined;
+    get predictedFailure(): Error | undefined;
     afterStep(): void;
     afterUndo(): void;
-    markDoomed(): void;
+    markUnhandled(): void;
     #private;
 }
 export type Gather = {

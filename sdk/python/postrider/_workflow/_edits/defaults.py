@@ -133,7 +133,7 @@ class Defaults:
         elif self._journal.live:
             if self._strict and not _validators.is_plain(hint) and self._pin_instances(hint, entry, value):
                 return value
-            self._journal.faithful &= self._pin_value(hint, entry, value)
+            self._journal.matches_replay &= self._pin_value(hint, entry, value)
         elif "value" in entry:
             return self.pin(hint, entry["value"], self.decode(hint, entry["value"], "data"))
 

@@ -79,7 +79,7 @@ export class Flow {
     /** No step is running the code. */
     suspended: boolean;
     /** Something besides the journal may have affected the code, so it must not continue in another step. */
-    disturbed: boolean;
+    needsReplay: boolean;
     /** @type {Trace | undefined} The promise whose callback is running. */
     running: Trace | undefined;
     /** @param {Promise<unknown>} promise One from outside the workflow counts as settled. */
