@@ -29,10 +29,12 @@ func (r *release) writeDeb(ctx context.Context, p platform, binary, work string)
 		}
 		contents[name] = content
 	}
+
 	dir := filepath.Join(work, "deb-"+p.debArch)
 	if err := contents.write(dir); err != nil {
 		return err
 	}
+
 	version := debVersion(r.version)
 	target, err := filepath.Abs(filepath.Join(distDir, fmt.Sprintf("postrider_%s_%s.deb", version, p.debArch)))
 	if err != nil {

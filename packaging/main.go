@@ -71,6 +71,7 @@ func build(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
+
 	var r *release
 	for _, p := range platforms {
 		fmt.Fprintln(os.Stderr, "building", p.name)
@@ -83,6 +84,7 @@ func build(ctx context.Context) (err error) {
 				return err
 			}
 		}
+
 		if err := r.writeArchive(p, binary); err != nil {
 			return fmt.Errorf("write the archive for %s: %w", p.name, err)
 		}
@@ -98,6 +100,7 @@ func build(ctx context.Context) (err error) {
 			}
 		}
 	}
+
 	return writeChecksums()
 }
 

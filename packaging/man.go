@@ -40,6 +40,7 @@ func manPage(c *cobra.Command, version string, date time.Time) (string, error) {
 	if err := c.Usage(); err != nil {
 		return "", err
 	}
+
 	fmt.Fprintf(&page, ".TH %s 1 %s \"Postrider %s\" \"Postrider Manual\"\n.nh\n.ad l\n.SH NAME\n%s \\- %s\n.SH SYNOPSIS\n.B %s\n.SH DESCRIPTION\n",
 		strings.ToUpper(pageName(c)), date.UTC().Format(time.DateOnly), version, roff(pageName(c)), roff(c.Short), roff(c.UseLine()))
 	description := c.Long
@@ -56,6 +57,7 @@ func manPage(c *cobra.Command, version string, date time.Time) (string, error) {
 	if c.Example != "" {
 		fmt.Fprintf(&page, ".SH EXAMPLES\n.nf\n%s\n.fi\n", roff(c.Example))
 	}
+
 	for section := range strings.SplitSeq(strings.TrimSpace(usage.String()), "\n\n") {
 		heading, body, _ := strings.Cut(section, ":\n")
 		if body == "" || heading == "Usage" || heading == "Examples" {
@@ -70,6 +72,7 @@ func manPage(c *cobra.Command, version string, date time.Time) (string, error) {
 			fmt.Fprintln(&page, roff(strings.TrimSpace(line)))
 		}
 	}
+
 	page.WriteString(".SH \"SEE ALSO\"\n")
 	related := c.Commands()
 	if c.HasParent() {

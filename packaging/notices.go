@@ -27,6 +27,7 @@ func licenseNotices(ctx context.Context) ([]byte, error) {
 	if _, err := os.Stat(filepath.Join(goRoot, "LICENSE")); err != nil {
 		goRoot = filepath.Dir(goRoot) // Homebrew's layout
 	}
+
 	components := map[string]*component{"Go " + goVersion: {root: goRoot, dirs: map[string]bool{goRoot: true}}}
 	for _, p := range platforms {
 		const format = "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}\t{{$.Dir}}{{end}}{{end}}"
@@ -45,6 +46,7 @@ func licenseNotices(ctx context.Context) ([]byte, error) {
 			}
 		}
 	}
+
 	out := bytes.NewBufferString("Postrider's binary includes the following third-party software, unmodified. The source code of each Go module\n" +
 		"is available with \"go mod download PATH@VERSION\".\n")
 	for _, name := range slices.Sorted(maps.Keys(components)) {

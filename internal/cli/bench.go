@@ -114,6 +114,7 @@ func (a *app) printMeasured(m bench.Result) error {
 			"commit_to_fold", latency,
 		))
 	}
+
 	lines := []string{
 		"fsync", fsync.String(),
 		"one run", fmt.Sprintf("%.0f steps/s", m.OneRun),

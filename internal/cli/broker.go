@@ -23,12 +23,14 @@ func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Con
 	if err != nil {
 		return nil, err
 	}
+
 	return func(ctx context.Context, node string, log *slog.Logger) (epoch int64, err error) {
 		o, second := o, o
 		o.ClientID = cmdkit.LookupClientID(o.ClientID, node)
 		if second.ClientID = o.ClientID + "-in"; o.HasLogin() {
 			o.KeepSession, _ = mqtt.SharesClientID(ctx, o, second, true) // Read reports a broker that cannot be reached
 		}
+
 		r, err := presence.Read(ctx, presence.Query{
 			Broker:       o,
 			Topics:       topics,
@@ -38,6 +40,7 @@ func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Con
 		if err = cmp.Or(err, r.Invalid); err != nil {
 			return 0, err
 		}
+
 		for _, s := range r.States {
 			epoch = max(epoch, s.Epoch)
 		}

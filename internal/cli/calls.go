@@ -92,6 +92,7 @@ func (a *app) printCalls(ctx context.Context, store *sqlite.Store, f query.CallF
 		}
 		f.After = call.Row
 	}
+
 	limit, printed, truncated := f.Limit, 0, false
 	err := printPages(ctx, newListing(a, a.output, callLayout), func(ctx context.Context, _ *query.CallInfo) ([]query.CallInfo, bool, error) {
 		size := callsPage
@@ -103,12 +104,14 @@ func (a *app) printCalls(ctx context.Context, store *sqlite.Store, f query.CallF
 		if err != nil {
 			return nil, false, err
 		}
+
 		if len(calls) == 0 {
 			if printed == 0 {
 				err = noRun(ops.CheckRun(ctx, store, f.Tenant, f.Run))
 			}
 			return nil, false, err
 		}
+
 		more := len(calls) > size
 		calls = calls[:min(len(calls), size)]
 		last := &calls[len(calls)-1]
@@ -119,6 +122,7 @@ func (a *app) printCalls(ctx context.Context, store *sqlite.Store, f query.CallF
 		}
 		return calls, more && !truncated, err
 	})
+
 	if err == nil && truncated {
 		fmt.Fprintf(a.Stderr, "more calls follow; list them with --after %s\n", after)
 	}

@@ -46,6 +46,7 @@ func (a *app) printCall(c *query.CallInfo) error {
 	if a.output != "table" {
 		return a.printJSON(ops.Call(c))
 	}
+
 	pairs := []string{"id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "step", number(c.Step), "call id", c.CallID,
 		"created", ops.Timestamp(c.CreatedUS), "updated", ops.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts),
 		"approved", yesNo(c.Approved), "tool", c.Tool, "args", string(c.Args), "status", c.Status}
@@ -59,6 +60,7 @@ func (a *app) printCall(c *query.CallInfo) error {
 			pairs = append(pairs, p[0], p[1])
 		}
 	}
+
 	if c.Parallel {
 		pairs = append(pairs, "parallel", "yes")
 	}
@@ -77,10 +79,12 @@ func (a *app) printCall(c *query.CallInfo) error {
 	if c.Replayed {
 		pairs = append(pairs, "replayed", "yes: the history that was lost in a restore may include this action, possibly under another ID")
 	}
+
 	label := "next"
 	for _, line := range callAdvice(c) {
 		pairs, label = append(pairs, label, a.named(line)), ""
 	}
+
 	if err := a.fields(pairs...); err != nil {
 		return err
 	}

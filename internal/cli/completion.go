@@ -41,6 +41,7 @@ func (a *app) completion(root *cobra.Command) *cobra.Command {
 			RunE:    func(*cobra.Command, []string) error { return write(a.Stdout) },
 		}
 	}
+
 	return a.group(&cobra.Command{
 		Use:   "completion",
 		Short: "Print a shell completion script",

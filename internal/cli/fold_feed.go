@@ -44,6 +44,7 @@ func (a *app) printChanges(ctx context.Context, f *fold.Fold, o eventsFlags) (er
 	if err != nil {
 		return err
 	}
+
 	format, read := a.output, f.CatchUp
 	if o.Follow {
 		var stop func()
@@ -53,6 +54,7 @@ func (a *app) printChanges(ctx context.Context, f *fold.Fold, o eventsFlags) (er
 			format = "jsonl"
 		}
 	}
+
 	out, printed := newListing(a, format, changeLayout()), 0
 	err = read(ctx, after, func(changes []fold.Change) error {
 		changes = slices.DeleteFunc(changes, func(c fold.Change) bool { return !o.Filter.Matches(&c) })
@@ -62,12 +64,14 @@ func (a *app) printChanges(ctx context.Context, f *fold.Fold, o eventsFlags) (er
 		if len(changes) == 0 {
 			return nil
 		}
+
 		err := out.print(changes)
 		if printed += len(changes); err == nil && printed == o.Limit {
 			return errLimitReached
 		}
 		return err
 	})
+
 	if err != nil && !errors.Is(err, errLimitReached) && ctx.Err() == nil {
 		return err
 	}

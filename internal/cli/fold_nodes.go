@@ -100,19 +100,23 @@ func nodeLayout() layout[fold.NodeInfo] {
 			if n.Undelivered > 0 {
 				status += ", undelivered events"
 			}
+
 			if n.Delay != nil {
 				delay = n.Delay.Round(time.Millisecond).String()
 			}
 			return []string{n.Node, status, ops.OptionalTime(n.LastSeen), delay, number(n.Unconfirmed),
 				number(n.IncompleteRuns), number(n.Parked), ops.DescribeRelease(n), ops.DescribeAppVersions(n)}
 		},
+
 		extraHead: "PROBLEM",
 		extra:     ops.DescribeHealth,
-		csvHead:   []string{"node", "status", "announced", "last_seen_at", "delay_seconds", "unconfirmed", "incomplete_runs", "parked"},
+
+		csvHead: []string{"node", "status", "announced", "last_seen_at", "delay_seconds", "unconfirmed", "incomplete_runs", "parked"},
 		csvRow: func(n *fold.NodeInfo) []string {
 			return []string{csvText(n.Node), n.Status, n.Announced, ops.OptionalTime(n.LastSeen), ops.Seconds(n.Delay),
 				number(n.Unconfirmed), number(n.IncompleteRuns), number(n.Parked)}
 		},
+
 		json: func(n *fold.NodeInfo, dst []byte) []byte {
 			return append(dst, ops.FoldNode(n)...)
 		},

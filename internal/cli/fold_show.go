@@ -80,16 +80,19 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	if err != nil {
 		return err
 	}
+
 	which := fmt.Sprintf("%d of %d with this name; select another with --history NUMBER", s.History, len(s.Histories))
 	if len(s.Histories) > 0 && history == 0 && a.output != "table" {
 		fmt.Fprintln(a.Stderr, "hint: this is history "+which)
 	}
+
 	switch a.output {
 	case "json":
 		return a.printJSON(s.AppendJSON(nil))
 	case "jsonl":
 		return printValues(a, s.Records, func(r *fold.ShownRecord) []byte { return r.AppendJSON(nil) })
 	}
+
 	fields := []string{"tenant", s.Tenant, "node", s.Node, "run", s.Run, "branch", s.Branch, "lsn", number(s.LSN)}
 	fields = withOriginalName(fields, s.OriginalName)
 	if s.Branch == "" {
@@ -111,6 +114,7 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	if err := errors.Join(a.fields(fields...), a.blank(), a.histories(s.Histories)); err != nil {
 		return err
 	}
+
 	rows := make([][]string, len(s.Records))
 	for i, r := range s.Records {
 		rows[i] = []string{number(r.LSN), r.Branch, ops.EventTime(r.Time), r.Type, record.Shorten(r.Subject, 80),
@@ -139,12 +143,14 @@ func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) 
 	if err != nil {
 		return err
 	}
+
 	switch a.output {
 	case "json":
 		return a.printJSON(all.AppendJSON(nil))
 	case "jsonl":
 		return printValues(a, all.Branches, func(b *fold.Branch) []byte { return b.AppendJSON(nil) })
 	}
+
 	fields := withOriginalName([]string{"tenant", all.Tenant, "node", all.Node, "run", all.Run}, all.OriginalName)
 	if err := a.fields(fields...); err != nil {
 		return err
@@ -152,6 +158,7 @@ func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) 
 	if err := a.blank(); err != nil {
 		return err
 	}
+
 	rows := make([][]string, len(all.Branches))
 	for i, b := range all.Branches {
 		live := yesNo(b.Live)

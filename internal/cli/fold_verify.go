@@ -222,6 +222,7 @@ func (a *app) verification(v verified) error {
 	counts = appendCount(counts, "lost", v.Lost)
 	counts = appendCount(counts, "retired_nodes", v.RetiredNodes)
 	err := a.fields(appendCount(appendCount(counts, "undelivered", v.Undelivered), "other_gaps", v.OtherGaps)...)
+
 	if err == nil && len(v.Silent) > 0 {
 		rows := make([][]string, len(v.Silent))
 		for i, s := range v.Silent {
@@ -229,6 +230,7 @@ func (a *app) verification(v verified) error {
 		}
 		err = errors.Join(a.blank(), a.fields("silent", "these nodes did not answer probes while they were online: "+fold.SilentCause), a.table([]string{"NODE", "TENANT"}, rows))
 	}
+
 	if err == nil && len(v.Databases) > 0 {
 		rows := make([][]string, len(v.Databases))
 		for i, d := range v.Databases {
@@ -237,6 +239,7 @@ func (a *app) verification(v verified) error {
 		err = errors.Join(a.blank(), a.fields("note", "more than one database has used these node names; the fold keeps all their histories"),
 			a.table([]string{"NODE", "DATABASE", "EPOCH", "RUNS"}, rows))
 	}
+
 	if err == nil && len(v.Findings) > 0 {
 		err = a.findings(v.Findings, findingLSN)
 	}
@@ -246,6 +249,7 @@ func (a *app) verification(v verified) error {
 	if err != nil || v.Against == nil {
 		return err
 	}
+
 	w := v.Against
 	counts = appendCount([]string{"against", w.Node, "same", number(w.Same), "marks", number(w.Marks), "pending", number(w.Pending),
 		"withheld", number(w.Withheld), "removed", number(w.Removed), "undone", number(w.Undone), "faults", number(w.Faults)}, "other", w.Other)
@@ -253,6 +257,7 @@ func (a *app) verification(v verified) error {
 	if err != nil || w.Faults == 0 {
 		return err
 	}
+
 	rows := make([][]string, len(w.Differences))
 	for i, d := range w.Differences {
 		rows[i] = []string{d.Kind, d.Tenant, d.Run, d.Branch, number(d.LSN), d.Detail}

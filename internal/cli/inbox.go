@@ -117,6 +117,7 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	if in.LastError != "" && reason == "" {
 		reason = ops.Cause(in.LastError)
 	}
+
 	cells := map[string]string{
 		"N":        number(in.Row),
 		"TENANT":   in.Tenant,
@@ -132,6 +133,7 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 		"DIED":     ops.Timestamp(in.EndedUS),
 		"WHY":      record.Shorten(ops.Cause(reason), 200),
 	}
+
 	row := make([]string, len(columns))
 	for i, name := range columns {
 		row[i] = cells[name]
@@ -172,6 +174,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 		if err != nil {
 			return err
 		}
+
 		for i := range inputs {
 			in := &inputs[i]
 			if a.output == "table" {
@@ -190,11 +193,13 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 		}
 		listed, left = listed+len(inputs), left-len(inputs)
 	}
+
 	if listed == 0 {
 		if err := ops.CheckRun(ctx, store, f.Tenant, f.Run); err != nil {
 			return noRun(err)
 		}
 	}
+
 	var err error
 	if a.output == "table" {
 		if f.Data {
@@ -207,6 +212,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 	} else {
 		err = out.end()
 	}
+
 	if err == nil && more {
 		fmt.Fprintf(a.Stderr, "more inputs follow; list them with --after %d\n", f.After)
 	}

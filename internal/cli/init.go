@@ -210,15 +210,18 @@ func (a *app) initAgent(dir string, language starter.Language) error {
 	if err != nil {
 		return fmt.Errorf("write the agent: %w", err)
 	}
+
 	name := agentNameFrom(filepath.Base(absolute))
 	if language.IsLLM() {
 		return a.printModelStart(name, files)
 	}
+
 	dev := fmt.Sprintf("%s dev --agent %s=exec:%s", programName(), name, shellQuote(shellCommand(language.Command(dir))))
 	send := fmt.Sprintf(`%s send %s run-1 --data '{"hello": 1}' --wait`, programName(), name)
 	if a.output != "table" {
 		return a.printJSON(ops.Object("agent", name, "lang", language.Name, "files", files, "dev", dev, "send", send))
 	}
+
 	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, send it an input:\n\n  %s\n",
 		strings.Join(files, " and "), dev, send)
 	if err == nil {

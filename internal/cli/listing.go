@@ -97,11 +97,13 @@ func (l *listing[T]) printTable(page []T) {
 		}
 		rows = append(rows, row)
 	}
+
 	for _, row := range rows {
 		for j, cell := range row {
 			l.widths[j] = max(l.widths[j], utf8.RuneCountInString(cell))
 		}
 	}
+
 	for _, row := range rows {
 		line, last := l.w.AvailableBuffer(), len(row)-1
 		for j, cell := range row[:last] {

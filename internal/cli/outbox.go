@@ -130,6 +130,7 @@ func (a *app) outboxStats() *cobra.Command {
 				if a.output != "table" {
 					return a.printJSON(ops.Stats(&s))
 				}
+
 				head := []string{"PENDING", "PENDING BYTES", "SHIPPED", "WITHHELD", "DEAD", "DROPPED", "EXPIRED",
 					"UNRECEIPTED", "SUPERSEDED", "OLDEST PENDING"}
 				row := []string{number(s.Pending), number(s.PendingBytes), number(s.Shipped), number(s.Withheld),

@@ -88,9 +88,11 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 			return epoch, err
 		}
 	}
+
 	if hint := serviceDatabaseHint(a.db); hint != "" {
 		log.Warn("restored to a new database in the current directory, which the service does not use", "db", a.db, "hint", hint)
 	}
+
 	out, err := sqlite.Restore(ctx, r.File, a.db, executor.RenewRestored, o)
 	_, backupErr := os.Stat(r.File)
 	switch {
@@ -112,11 +114,13 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	case err != nil:
 		return err
 	}
+
 	flush()
 	uncertain, err := a.countUncertain(context.WithoutCancel(ctx))
 	if err != nil { // the restore itself has succeeded
 		a.Log.Warn("cannot count the uncertain calls; list them with postrider calls ls", "err", err)
 	}
+
 	if a.output != "table" {
 		pairs := []any{"db", a.db, "node", out.Node, "epoch", out.Epoch, "backup_epoch", out.BackupEpoch, "kept", out.OldPath}
 		if out.NewKeys+out.NewIDs > 0 {
@@ -127,6 +131,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		}
 		return a.printJSON(ops.Object(pairs...))
 	}
+
 	fields := []string{"db", a.db, "node", out.Node, "epoch", number(out.Epoch), "epoch before", number(out.BackupEpoch)}
 	if out.OldPath != "" {
 		fields = append(fields, "old database", out.OldPath)

@@ -133,6 +133,7 @@ func (a *app) printRewound(out *admin.Rewound, queue string) error {
 	if out.Possibly > 0 {
 		shipped = fmt.Sprintf("%s, and possibly %d of the withheld records", shipped, out.Possibly)
 	}
+
 	pairs := []string{"tenant", out.Tenant, "run", out.Run, "branch", out.Branch, "parent", out.Parent,
 		"fork step", number(out.ForkStep), "fork lsn", number(out.ForkLSN), "steps abandoned", number(out.Abandoned),
 		"records withheld", number(out.Withheld), "records already shipped", shipped,
@@ -156,6 +157,7 @@ func (a *app) printRewound(out *admin.Rewound, queue string) error {
 	if err := a.fields(pairs...); err != nil {
 		return err
 	}
+
 	var sent, calls, inputs [][]string
 	for _, c := range out.Calls {
 		performed := "performed"
@@ -172,6 +174,7 @@ func (a *app) printRewound(out *admin.Rewound, queue string) error {
 		in := &out.Inputs[i]
 		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, record.Shorten(in.ID, 120), ops.UndoneType(in)})
 	}
+
 	if err := a.printLimited([]string{"CANNOT BE RECALLED", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
 		return err
 	}

@@ -231,6 +231,7 @@ func chainRows(links []query.Link) (rows [][]string) {
 		} else {
 			rows = append(rows, []string{step, "in", "", "", "", "", "", "", "", ""})
 		}
+
 		var to [][]string
 		if l.RecordsDeleted {
 			to = append(to, []string{step, "to", "", "", "", "", "", "deleted by retention", "", ""})
@@ -246,6 +247,7 @@ func chainRows(links []query.Link) (rows [][]string) {
 			to = append(to, []string{step, "to", "", "input", c.Type, record.Shorten(c.ID, 80), c.Agent + " " + c.Run,
 				c.State, record.Shorten(c.Correlation, 80), record.Shorten(c.Causation, 80)})
 		}
+
 		if n := len(to); n > chainWidth {
 			to = append(to[:chainWidth], []string{step, "to", "", fmt.Sprintf("and %d more", n-chainWidth), "", "", "", "", "", ""})
 		}
@@ -269,6 +271,7 @@ func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, 
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		"`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
 	config.AllowVariables(c.Flags(), "reason")
+
 	c.RunE = func(c *cobra.Command, given []string) error {
 		return a.withNodeFor(c, resumeTimeout(r.DropOlder), false, func(ctx context.Context, store *sqlite.Store) error {
 			r.Tenant, r.Run = a.tenant, given[0]
@@ -276,6 +279,7 @@ func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, 
 			if err != nil {
 				return withRemedy(err)
 			}
+
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))
 			}

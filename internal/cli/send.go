@@ -196,10 +196,12 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 		defer f.Close()
 		from = f
 	}
+
 	b, err = io.ReadAll(io.LimitReader(from, maxData+1))
 	if len(b) <= maxData {
 		b = ingress.TrimPadding(b)
 	}
+
 	switch {
 	case errors.Is(err, syscall.EISDIR):
 		return nil, cmdkit.Usagef("--%s: %s is a directory", flag, name)

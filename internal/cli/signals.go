@@ -97,6 +97,7 @@ func (a *app) watchSignals(
 	case first = <-signals:
 	case <-orphaned:
 	}
+
 	cancel()
 	start, timeout := time.Now(), time.After(limit)
 	for {

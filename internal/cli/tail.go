@@ -95,6 +95,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 		defer cancel()
 		return query.Tail(ctx, store, a.tenant, o.Run, &at, limit, o.Data)
 	}
+
 	at, err := query.TailFrom(ctx, store, a.tenant, o.Run, o.Last)
 	if err != nil {
 		return noRun(err)
@@ -104,6 +105,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 			return err
 		}
 	}
+
 	statuses := ops.StatusFilter{Skip: o.Last == 0}
 	poll := time.NewTicker(tailPoll)
 	defer poll.Stop()
@@ -112,6 +114,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 		if err != nil {
 			return noRun(err)
 		}
+
 		for i := range t.Events {
 			if err := a.printEvent(&t.Events[i], o.Data); err != nil {
 				return err
@@ -120,6 +123,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 		if t.More {
 			continue
 		}
+
 		if statuses.Report(&t) {
 			if err := a.printStatus(ctx, store, &t); err != nil {
 				return err
@@ -128,6 +132,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 		if o.UntilDone && (t.Status == "done" || t.Status == "failed") {
 			return nil
 		}
+
 		if err := store.Check(); err != nil {
 			return err
 		}

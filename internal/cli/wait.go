@@ -32,11 +32,13 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	deadline := time.After(limit)
 	poll := time.NewTicker(cmdkit.WaitPoll)
 	defer poll.Stop()
+
 	read := func() (query.InputInfo, error) {
 		ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 		defer cancel()
 		return ops.ReadSubmitted(ctx, store, sent)
 	}
+
 	for {
 		in, err := read()
 		if errors.Is(err, ops.ErrOriginalDeleted) {
@@ -45,6 +47,7 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		if err != nil {
 			return cmdkit.StoredButUnreadable(sent, err)
 		}
+
 		switch ops.Classify(&in) {
 		case ops.Consumed:
 			return a.printEffects(ctx, store, sent, &in)
@@ -54,6 +57,7 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		if err := ops.NotConsumed(&in); err != nil {
 			return withRemedy(err)
 		}
+
 		select {
 		case <-poll.C:
 		case <-deadline:
@@ -77,6 +81,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 	case in.State == query.InputWaiting && in.DueUS != 0:
 		text += " until " + ops.Timestamp(in.DueUS)
 	}
+
 	hint := "run postrider runs show " + in.Run + " to see the run's status; the input stays queued"
 	if in.RunStatus == "" { // the run does not exist on this node
 		hint = "run postrider inbox ls --run " + in.Run + " --state all to see the input's state; the input stays queued"
@@ -104,9 +109,11 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	if err != nil {
 		return fmt.Errorf("input %s of run %s was consumed, but its step cannot be shown: %w", in.ID, in.Run, err)
 	}
+
 	if a.output != "table" {
 		return a.printJSON(l.Consumed(sent))
 	}
+
 	pairs := []string{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "branch", l.Branch, "step", number(l.Step),
 		"next", l.Next, "state", record.Shorten(string(l.State), 2000)}
 	if !l.Live {
@@ -115,6 +122,7 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	if err := errors.Join(a.fields(pairs...), a.printCallTable("CALL", l.Calls)); err != nil || len(l.Records)+len(l.Commands) == 0 {
 		return err
 	}
+
 	if err := a.blank(); err != nil {
 		return err
 	}

@@ -97,6 +97,7 @@ func (s *splicer) match(begin, stop, end int) {
 	if stop-begin < blockSize || end-s.at < blockSize {
 		return
 	}
+
 	stride := blockSize
 	for (stop-begin)/stride > maxTableEntries {
 		stride *= 2
@@ -108,6 +109,7 @@ func (s *splicer) match(begin, stop, end int) {
 	for i := begin + (stop-begin-blockSize)/stride*stride; i >= begin; i -= stride {
 		table[hash(s.base, i)>>shift] = int32(i + 1)
 	}
+
 	for at := s.at; at+blockSize <= end; {
 		from := at + s.from - s.at
 		if from+blockSize > stop || !sameBlock(s.base, from, s.next, at) {
@@ -116,6 +118,7 @@ func (s *splicer) match(begin, stop, end int) {
 				continue
 			}
 		}
+
 		for at > s.at && from > 0 && s.base[from-1] == s.next[at-1] {
 			at, from = at-1, from-1
 		}
@@ -168,6 +171,7 @@ func (s *State) splice(by []byte) (next State, err error) {
 		return State{}, ErrCorrupt
 	}
 	next.sum, by = binary.LittleEndian.Uint32(by), by[4:]
+
 	var at int64
 	for len(by) > 0 {
 		n, k := binary.Uvarint(by)
@@ -178,6 +182,7 @@ func (s *State) splice(by []byte) (next State, err error) {
 		if by = by[k+int(n):]; len(by) == 0 {
 			break
 		}
+
 		n, k = binary.Uvarint(by)
 		if k <= 0 {
 			return State{}, ErrCorrupt

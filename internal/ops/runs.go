@@ -103,6 +103,7 @@ func chainJSON(links []query.Link) Raw {
 		if in := l.In; in != nil {
 			input = Object("n", in.Row, "id", in.ID, "type", in.Type, "source", in.Source, "correlation", in.Correlation, "causation", in.Causation, "traceparent", in.Trace)
 		}
+
 		records, inputs := make([][]byte, len(l.Records)), make([][]byte, len(l.Commands))
 		for j := range l.Records {
 			r := &l.Records[j]
@@ -114,6 +115,7 @@ func chainJSON(links []query.Link) Raw {
 			inputs[j] = Object("n", c.Row, "agent", c.Agent, "node", c.Node, "run", c.Run, "id", c.ID, "type", c.Type, "state", c.State,
 				"correlation", c.Correlation, "causation", c.Causation, "traceparent", c.Trace)
 		}
+
 		pairs := []any{"branch", l.Branch, "step", l.Step, "next", l.Next, "lsn", l.LSN, "committed_at", timestampOrNull(l.CommittedUS),
 			"input", input, "records", Array(records), "inputs", Array(inputs)}
 		all[i] = Object(append(pairs, deletedPair(l)...)...)

@@ -38,6 +38,7 @@ func newMetrics(reg prometheus.Registerer, s *Sink) (*metrics, error) {
 			}
 		})
 	}
+
 	m := &metrics{
 		inserted: counter("inserted_rows_total", "Rows inserted into postrider.events."),
 		deleted:  counter("deleted_rows_total", "Rows deleted from postrider.events because they were undone or replaced."),
@@ -49,6 +50,7 @@ func newMetrics(reg prometheus.Registerer, s *Sink) (*metrics, error) {
 	if reg == nil {
 		return m, nil
 	}
+
 	for _, c := range []prometheus.Collector{m.inserted, m.deleted, m.encoded, m.skipped, m.refills, m.failures,
 		gauge("up", "1 while the fold can write to PostgreSQL, otherwise 0.", func() float64 {
 			if s.getStatus().writing {

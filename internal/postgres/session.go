@@ -163,6 +163,7 @@ func (s *session) step(ctx context.Context, b *batch) (following *batch, err err
 			return nil, err
 		}
 	}
+
 	if b != nil && b.next != s.cursor {
 		var reader sync.WaitGroup
 		var readErr error
@@ -174,11 +175,13 @@ func (s *session) step(ctx context.Context, b *batch) (following *batch, err err
 				})
 			})
 		}
+
 		err = recovered(func() error { return s.write(ctx, b) })
 		if reader.Wait(); err != nil || readErr != nil {
 			return nil, errors.Join(err, readErr)
 		}
 	}
+
 	s.failures, s.timeouts, s.conn.timeout = 0, 0, s.timing.timeout
 	s.reportProgress()
 	return following, nil

@@ -151,16 +151,19 @@ func (s *Sink) runSession(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	c, err := connect(ctx, s.url, s.timing.timeout<<s.timeouts, requireWritable)
 	if err != nil {
 		return err
 	}
 	defer c.close()
+
 	session := &session{Sink: s, conn: c}
 	if err := session.resume(ctx); err != nil {
 		return err
 	}
 	err = session.follow(ctx)
+
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	if !errors.Is(err, errChanged) {

@@ -44,6 +44,7 @@ func (s *Sink) Health(ctx context.Context) (degraded string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	var causes []string
 	switch {
 	case st.failure != nil:

@@ -69,6 +69,7 @@ func Verify(ctx context.Context, f *fold.Fold, url string) (*Comparison, error) 
 		return nil, err
 	}
 	defer c.close()
+
 	v := &verifier{fold: f, result: Comparison{Address: c.address, Differences: []Difference{}}}
 	const begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; " + localSettings
 	err = c.runTransaction(ctx, begin, func(ctx context.Context, tx pgx.Tx) error {
@@ -81,6 +82,7 @@ func Verify(ctx context.Context, f *fold.Fold, url string) (*Comparison, error) 
 		}
 		return nil
 	})
+
 	if err == nil { // outside the snapshot, which lacks what the fold has written and pruned since
 		c.timeout = time.Hour
 		err = v.findLosses(ctx, c)
@@ -88,6 +90,7 @@ func Verify(ctx context.Context, f *fold.Fold, url string) (*Comparison, error) 
 	if err == nil {
 		err = v.confirm(ctx)
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("compare with PostgreSQL at %s: %w", v.result.Address, err)
 	}
@@ -194,9 +197,11 @@ func (v *verifier) compareUpdates(ctx context.Context, tx pgx.Tx) error {
 				v.result.Other++
 			}
 		}
+
 		if err := v.compareEvents(ctx, tx, events, pending); err != nil {
 			return err
 		}
+
 		counts, err := queryRanges(ctx, tx, "SELECT count(*) FROM postrider.events e WHERE "+inRangeSQL, undone)
 		if err != nil {
 			return err
@@ -210,6 +215,7 @@ func (v *verifier) compareUpdates(ctx context.Context, tx pgx.Tx) error {
 				v.suspects.add(kindUndone, undone[i], n)
 			}
 		}
+
 		return v.confirmIfFull(ctx)
 	})
 }

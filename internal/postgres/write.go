@@ -33,10 +33,12 @@ func (s *session) read(ctx context.Context, after fold.Cursor) (_ *batch, err er
 			return nil, err
 		}
 	}
+
 	list, next, err := s.fold.Updates(ctx, after, batchSize)
 	if err != nil {
 		return nil, err
 	}
+
 	b, size := &batch{next: cmp.Or(next, end), encoded: map[*fold.Event]bool{}}, 0
 	for i := range list {
 		c := &list[i]
@@ -50,6 +52,7 @@ func (s *session) read(ctx context.Context, after fold.Cursor) (_ *batch, err er
 			}
 		}
 	}
+
 	b.readAhead = (len(list) >= batchSize/2 || size >= 1<<20) && size < maxReadAhead
 	return b, nil
 }

@@ -44,6 +44,7 @@ func Parse(text string) (Spec, error) {
 			fields = fields[1:]
 		}
 	}
+
 	var err error
 	switch {
 	case len(fields) > 0 && strings.EqualFold(fields[0], "@every"):
@@ -58,6 +59,7 @@ func Parse(text string) (Spec, error) {
 	if err != nil {
 		return Spec{}, err
 	}
+
 	if s.cron != nil {
 		s.cron.Location = zone
 	}

@@ -143,6 +143,7 @@ func (w *writer) begin() (seq int64, err error) {
 	if err := w.o.fault("begin"); err != nil {
 		return 0, fmt.Errorf("begin: %w", err)
 	}
+
 	deadline := time.Now().Add(w.o.BusyTimeout)
 	delay := 200 * time.Microsecond
 	for replaced := false; ; {
@@ -159,6 +160,7 @@ func (w *writer) begin() (seq int64, err error) {
 			replaced = true
 			continue
 		}
+
 		if time.Now().After(deadline) {
 			return 0, ErrBusy
 		}
@@ -167,6 +169,7 @@ func (w *writer) begin() (seq int64, err error) {
 		}
 		delay = min(delay*5/4, maxBusyDelay)
 	}
+
 	w.tx.abortErr, w.tx.stmtFailed = nil, false
 	unrevisable := w.unrevisable
 	if seq, err = w.updateMeta(1); err != nil {
@@ -253,12 +256,14 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 			return &abortedError{fmt.Errorf("savepoint: %w", err)}
 		}
 	}
+
 	err := callUnit(context.Background(), r.unit, w.tx)
 	r.afterCommit, w.tx.afterCommit = w.tx.afterCommit, nil
 	w.tx.endUnit()
 	if aborted := w.tx.abortErr; aborted != nil && err == nil { // the unit ignored the error
 		err = aborted
 	}
+
 	// After it has met a malformed page, SQLite fails every write of the transaction, including those of other units.
 	if err != nil && (!savepoint || w.tx.abortErr != nil || IsDamage(err)) {
 		return &abortedError{err}
@@ -266,12 +271,14 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 	if !savepoint {
 		return nil
 	}
+
 	if err == nil {
 		if err := w.exec("RELEASE unit"); err != nil {
 			return &abortedError{fmt.Errorf("release: %w", err)}
 		}
 		return nil
 	}
+
 	if rerr := w.exec("ROLLBACK TO unit"); rerr != nil {
 		return &abortedError{err}
 	}

@@ -51,12 +51,14 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 			err = errors.Join(err, l.close())
 		}
 	}()
+
 	var buffered string
 	l.walBuffer, buffered = newWALBuffer()
 	l.db = openPool(dsn(w.path, "rw", "&_busy_timeout=5000&_journal_mode=WAL"+durableParams+buffered), 1)
 	if l.conn, err = l.db.Conn(ctx); err != nil {
 		return l, err
 	}
+
 	var mode string
 	var synchronous, keys int
 	main := &l.walBuffer.main
@@ -71,6 +73,7 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 		return l, fmt.Errorf("unexpected SQLite settings: journal_mode %s, synchronous %d, foreign_keys %d; want wal, 2, 1",
 			mode, synchronous, keys)
 	}
+
 	// From here on, writer.begin does its own waiting. SQLite's busy handler sleeps for up to 100 ms at a time, which starves
 	// another process that writes while a node is busy, and Close cannot interrupt it.
 	if _, err = l.conn.ExecContext(ctx, "PRAGMA busy_timeout = 0"); err != nil {
@@ -79,6 +82,7 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 	if err = l.applyWALLimit(ctx, w.walLimit.Load()); err != nil {
 		return l, err
 	}
+
 	l.tx = &Tx{conn: l.conn, stmts: map[string]*sql.Stmt{}, execs: map[string]driver.Stmt{}, beforeStatement: w.o.BeforeStatement}
 	l.tx.notices = &w.notices
 	return l, nil

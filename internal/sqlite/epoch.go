@@ -73,11 +73,13 @@ func detectCopy(ctx context.Context, tx *Tx, db string) error {
 	if errors.Is(err, os.ErrPermission) { // leave the check to the node's own process
 		return nil
 	}
+
 	var own epochFile
 	// Subtract 1 to exclude the current transaction.
 	if err := tx.Get(ctx, "SELECT epoch, commit_seq - 1 FROM meta WHERE id = 1", nil, &own.Epoch, &own.CommitSeq); err != nil {
 		return err
 	}
+
 	now := last
 	switch {
 	case err != nil || last.Instance == "":
@@ -119,10 +121,12 @@ func UpdateEpochFile(ctx context.Context, s *Store, n Node) error {
 	if n.Instance == "" || n.Older != "" {
 		return nil
 	}
+
 	last, err := readEpoch(s.path)
 	if err != nil {
 		return err
 	}
+
 	now := last
 	if last.Instance == "" { // the epoch file was removed while the node was running
 		now = epochFile{Epoch: n.Epoch, Instance: n.Instance}
@@ -134,6 +138,7 @@ func UpdateEpochFile(ctx context.Context, s *Store, n Node) error {
 	if now == last {
 		return nil
 	}
+
 	// A reader may see a commit that a killed process never fsynced. A commit by this process makes it durable.
 	err = s.Write(ctx, func(ctx context.Context, tx *Tx) error { return tx.Get(ctx, query, nil, &now.CommitSeq) })
 	if err != nil {

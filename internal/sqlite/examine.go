@@ -30,11 +30,13 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 			err = fmt.Errorf("examine %s: %w", s.path, err)
 		}
 	}()
+
 	err = s.read.QueryRowContext(ctx, `SELECT max(wall_us, clock_us), (SELECT page_size FROM pragma_page_size) * (SELECT page_count FROM pragma_page_count),
 		(SELECT user_version FROM pragma_user_version) FROM meta WHERE id = 1`).Scan(&x.WallUS, &x.Bytes, &x.Version)
 	if err != nil {
 		return x, err
 	}
+
 	want, err := expectedObjects(ctx, schema.Text)
 	if err != nil {
 		return x, err
@@ -53,6 +55,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 			x.Differs = append(x.Differs, o.kind+" "+o.name)
 		}
 	}
+
 	db := openPool(dsn(s.path, "ro", "&_busy_timeout=5000"+durableParams), 1)
 	defer db.Close()
 	err = db.QueryRowContext(ctx, `SELECT (SELECT journal_mode FROM pragma_journal_mode), (SELECT synchronous FROM pragma_synchronous),
@@ -60,6 +63,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 	if err != nil {
 		return x, err
 	}
+
 	err = db.QueryRowContext(reading, "PRAGMA quick_check(1)").Scan(&x.Damage)
 	switch {
 	case err == nil && x.Damage == "ok":

@@ -16,6 +16,7 @@ func realPath(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for range 40 { // Linux's limit on symbolic links in a path
 		real, err := filepath.EvalSymlinks(abs)
 		if err == nil {
@@ -27,6 +28,7 @@ func realPath(path string) (string, error) {
 		if !errors.Is(err, os.ErrNotExist) {
 			return "", err
 		}
+
 		target, err := os.Readlink(abs)
 		if err != nil { // a missing file rather than a dangling link
 			dir, err := filepath.EvalSymlinks(filepath.Dir(abs))

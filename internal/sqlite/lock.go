@@ -24,6 +24,7 @@ func TakeLock(path, holder string) (*Lock, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		defer f.Close()
 		if !errors.Is(err, syscall.EWOULDBLOCK) {
@@ -36,6 +37,7 @@ func TakeLock(path, holder string) (*Lock, error) {
 		}
 		return nil, fmt.Errorf("%s: %w", path, ErrLocked) // the holder has not written its description yet
 	}
+
 	err = f.Truncate(0)
 	if err == nil {
 		_, err = f.WriteAt([]byte(holder+"\n"), 0)

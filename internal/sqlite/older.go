@@ -53,10 +53,12 @@ func temporaryUpgrade(ctx context.Context, conn *sql.Conn, schema Schema, versio
 	if err != nil {
 		return "", err
 	}
+
 	fill := Fill{}
 	for _, f := range schema.upgradesFrom(version) {
 		maps.Copy(fill, f)
 	}
+
 	statements := []string{"PRAGMA temp_store = MEMORY"}
 	for _, o := range want {
 		exists := slices.ContainsFunc(existing, func(e schemaObject) bool { return e.kind == o.kind && e.name == o.name })
@@ -76,6 +78,7 @@ func temporaryUpgrade(ctx context.Context, conn *sql.Conn, schema Schema, versio
 			statements = append(statements, view)
 		}
 	}
+
 	for v := version; v < schema.Version; v++ {
 		statements = append(statements, schema.Backfills[v])
 	}

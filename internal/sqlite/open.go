@@ -164,6 +164,7 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 	case fi.Size() < 512: // SQLite treats a one-byte file as empty and would overwrite it
 		return 0, fmt.Errorf("%w: %s is not a database", ErrForeign, path)
 	}
+
 	// Read the header without locks or the WAL first, because even a read-only connection leaves -wal and -shm files next
 	// to another program's WAL-mode database. This read may be stale, so it is used only to reject a file.
 	if !hasCurrentHeader(ctx, abs, schema) {
@@ -174,6 +175,7 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 			}
 		}
 	}
+
 	if err := prepareWALFiles(path, abs); err != nil {
 		return 0, err
 	}
@@ -182,6 +184,7 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 		return 0, err
 	}
+
 	switch {
 	case id == 0:
 		return fileEmpty, nil
@@ -254,12 +257,14 @@ func initialize(ctx context.Context, abs string, schema Schema, o Options) error
 		return err
 	}
 	defer conn.Close()
+
 	if _, err := conn.ExecContext(ctx, schema.layoutPragmas()+"; PRAGMA journal_mode = WAL"); err != nil {
 		return err
 	}
 	if err := o.fault("made"); err != nil {
 		return err
 	}
+
 	if _, err := conn.ExecContext(ctx, "BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
@@ -285,6 +290,7 @@ func initialize(ctx context.Context, abs string, schema Schema, o Options) error
 		abandon(ctx, conn)
 		return err
 	}
+
 	_, err = conn.ExecContext(ctx, "COMMIT")
 	return err
 }

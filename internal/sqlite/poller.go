@@ -199,9 +199,11 @@ func (s *Store) poll(ctx context.Context, since time.Time) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	if !c.polledAt.Before(since) {
 		return nil
 	}
+
 	start, now := time.Now(), s.clock.now()
 	steadyOffset := stableOffset(c.steadyOffset, now.steady-start.Sub(c.origin).Microseconds())
 	wallOffset := stableOffset(c.wallOffset, now.offset)
@@ -209,11 +211,13 @@ func (s *Store) poll(ctx context.Context, since time.Time) error {
 		c.steadyOffset, c.wallOffset = steadyOffset, wallOffset
 		c.jumps.Add(1)
 	}
+
 	if last, now, _ := s.clock.project(); s.writer != nil && now.estimate != last.estimate {
 		if err := s.Write(ctx, func(context.Context, *Tx) error { return nil }); err != nil { // stores the estimate
 			return err
 		}
 	}
+
 	var seq int64
 	if err := s.Get(Brief(ctx, s), "SELECT commit_seq FROM meta WHERE id = 1", nil, &seq); err != nil {
 		return err

@@ -75,6 +75,7 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	configureDriver()
+
 	from, err := realPath(file)
 	if err != nil {
 		return Restored{}, fmt.Errorf("restore %s: %w", file, err)
@@ -86,6 +87,7 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 	if err := checkNotSideFile(abs); err != nil {
 		return Restored{}, err
 	}
+
 	r := restore{RestoreOptions: o, schema: NodeSchema("", path), path: path, abs: abs, renew: renew}
 	found, err := probe(ctx, file, from, r.schema)
 	switch {
@@ -99,11 +101,13 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 	if r.node, err = nodeName(ctx, from); err != nil {
 		return Restored{}, fmt.Errorf("%w: %w", ErrBackup, openError(file, err))
 	}
+
 	if o.LookUpEpoch != nil { // fail early, because copying may take a long time
 		if r.knownEpoch, err = o.LookUpEpoch(ctx, r.node); err != nil {
 			return Restored{}, err
 		}
 	}
+
 	var out Restored
 	if sameFile(from, abs) {
 		out, err = r.inPlace(ctx)
@@ -181,11 +185,13 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 	if _, _, err := r.readTargetEpoch(ctx); err != nil { // check first, to avoid creating lock files next to an unrelated file
 		return Restored{}, err
 	}
+
 	unlock, err := r.lock()
 	if err != nil {
 		return Restored{}, err
 	}
 	defer func() { err = errors.Join(err, unlock()) }()
+
 	old, readable, err := r.readTargetEpoch(ctx)
 	if err != nil {
 		return Restored{}, err
@@ -197,6 +203,7 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 	if r.maybeRolledBack, err = mayBeRolledBack(ctx, from, replaced); err != nil {
 		return Restored{}, err
 	}
+
 	cleanup, err := r.createWorkDir()
 	if err != nil {
 		return Restored{}, fmt.Errorf("restore %s: %w", r.path, err)
@@ -210,6 +217,7 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 	if err != nil {
 		return Restored{}, errors.Join(err, cleanup(errors.Is(err, ErrUnfinished)))
 	}
+
 	r.done = true
 	// If the epoch file is not written here, detectCopy writes it.
 	return out, errors.Join(syncFile(filepath.Dir(r.abs)), r.fault("replaced"), sidecar.write(r.abs), cleanup(false),
@@ -221,6 +229,7 @@ func (r *restore) prepare(ctx context.Context, from, next string, old int64) (ou
 	fail := func(action string, err error) (Restored, epochFile, error) {
 		return Restored{}, epochFile{}, fmt.Errorf("%s: %w", action, err)
 	}
+
 	if err = copyDatabase(ctx, from, next); err == nil {
 		_, err = verifyCopy(ctx, next, r.schema)
 	}
@@ -230,6 +239,7 @@ func (r *restore) prepare(ctx context.Context, from, next string, old int64) (ou
 	if err := r.fault("copied"); err != nil {
 		return fail("restore", err)
 	}
+
 	s, err := Open(ctx, next, NodeSchema("", next), Options{Logger: r.Logger})
 	if err != nil {
 		return fail("restore", err)
@@ -238,6 +248,7 @@ func (r *restore) prepare(ctx context.Context, from, next string, old int64) (ou
 	if err = errors.Join(err, s.Close()); err != nil { // closing checkpoints the WAL into the main file
 		return fail("restore", err)
 	}
+
 	if fi, err := os.Stat(next + "-wal"); err == nil && fi.Size() > 0 {
 		return fail("restore", errors.New("cannot checkpoint the WAL of the new database"))
 	}
@@ -257,9 +268,11 @@ func (r *restore) beginEpoch(ctx context.Context, s *Store, old int64) (out Rest
 	if err != nil {
 		r.Logger.Warn("replacing an invalid epoch file", "component", "store", "err", err)
 	}
+
 	out = Restored{Node: n.Name, BackupEpoch: n.Epoch, Epoch: max(n.Epoch, last.Epoch, old, r.knownEpoch, time.Now().Unix()) + 1,
 		MaybeRolledBack: r.maybeRolledBack}
 	sidecar = epochFile{Epoch: out.Epoch, Instance: cmp.Or(last.Instance, rand.Text())}
+
 	err = s.Write(ctx, func(_ context.Context, tx *Tx) error { // the caller's context lets a signal stop a long transaction
 		err := tx.Get(ctx, "UPDATE meta SET backup_epoch = epoch, outdated = '', displaced = '', epoch = ? "+
 			"WHERE id = 1 RETURNING commit_seq", []any{out.Epoch}, &sidecar.CommitSeq)
@@ -286,6 +299,7 @@ func (r *restore) readTargetEpoch(ctx context.Context) (epoch int64, readable bo
 			return 0, false, err
 		}
 	}
+
 	db := openPool(dsn(r.abs, "ro", "&_busy_timeout=5000&_query_only=on"), 1)
 	defer db.Close()
 	var node string
@@ -311,6 +325,7 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 		return fail(err)
 	}
 	exists := err == nil
+
 	if exists && readable {
 		db := openPool(dsn(r.abs, "rw", "&_busy_timeout=5000"), 1)
 		var mode string
@@ -319,11 +334,13 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 			return fail(ErrBusy)
 		}
 	}
+
 	if o := ownerOf(r.abs); exists || o.isOtherUser() {
 		if err := o.adopt(next, o.mode); err != nil {
 			return fail(err)
 		}
 	}
+
 	moves := [][2]string{{r.abs, kept}, {r.abs + "-wal", kept + "-wal"}, {r.abs + "-shm", kept + "-shm"}, {next, r.abs}}
 	for i, m := range moves {
 		err := r.fault(fmt.Sprint("move ", i))
@@ -333,6 +350,7 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 		if err == nil || errors.Is(err, fs.ErrNotExist) && i < len(moves)-1 {
 			continue
 		}
+
 		for _, m := range slices.Backward(moves[:i]) {
 			undoErr := r.fault("undo")
 			if undoErr == nil {
@@ -344,6 +362,7 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 		}
 		return fail(err)
 	}
+
 	if !exists {
 		return "", nil
 	}
@@ -368,6 +387,7 @@ func (r *restore) createWorkDir() (cleanup func(unfinished bool) error, err erro
 	if err != nil {
 		return nil, err
 	}
+
 	tmp, err := os.MkdirTemp(dir, prefix+"*")
 	if err != nil {
 		return nil, err
@@ -377,6 +397,7 @@ func (r *restore) createWorkDir() (cleanup func(unfinished bool) error, err erro
 			return nil, errors.Join(err, os.RemoveAll(tmp))
 		}
 	}
+
 	l, err := TakeLock(filepath.Join(tmp, "lock"), fmt.Sprint(os.Getpid()))
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(tmp))
@@ -384,6 +405,7 @@ func (r *restore) createWorkDir() (cleanup func(unfinished bool) error, err erro
 	if err := errors.Join(os.RemoveAll(r.abs+workDirSuffix), os.Rename(tmp, r.abs+workDirSuffix)); err != nil {
 		return nil, errors.Join(err, l.Release(), os.RemoveAll(tmp))
 	}
+
 	return func(unfinished bool) error {
 		if unfinished {
 			return l.Release()

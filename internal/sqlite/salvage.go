@@ -89,6 +89,7 @@ func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Sc
 	if err := old.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
 	}
+
 	// Each statement is a transaction of its own, because SQLite refuses further writes in one that has met damage. The caller
 	// syncs the finished file. See copyDatabase for the locks.
 	db := openPool(dsn(to, "rw", "&nolock=1&_busy_timeout=5000&_journal_mode=MEMORY&_synchronous=OFF&_foreign_keys=off&_dqs=0"), 1)
@@ -98,11 +99,13 @@ func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Sc
 		return err
 	}
 	defer conn.Close()
+
 	exec := func(statement string, args ...any) {
 		if err == nil {
 			_, err = conn.ExecContext(ctx, statement, args...)
 		}
 	}
+
 	exec(schema.layoutPragmas())
 	exec(fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d; PRAGMA cell_size_check = ON", schema.AppID, version))
 	for _, o := range objects {
@@ -113,6 +116,7 @@ func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Sc
 	exec("ATTACH ? AS old", dsn(from, "ro", ""))
 	exec("INSERT INTO main.meta SELECT * FROM old.meta")
 	exec("SELECT count(*) FROM old.sqlite_sequence") // or copyByID would blame its own table
+
 	c := rowCopier{conn: conn, left: left}
 	for _, o := range objects {
 		if err != nil || o.kind != "table" || o.name == "meta" {
@@ -122,12 +126,14 @@ func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Sc
 			return fmt.Errorf("%w: table %s cannot be salvaged: %w", ErrDamaged, o.name, err)
 		}
 	}
+
 	exec("DELETE FROM main.sqlite_sequence; INSERT INTO main.sqlite_sequence SELECT * FROM old.sqlite_sequence")
 	for _, o := range objects {
 		if o.kind == "trigger" {
 			exec(o.sql)
 		}
 	}
+
 	var unchanged bool
 	if err == nil {
 		err = conn.QueryRowContext(ctx, "SELECT (SELECT commit_seq FROM main.meta) = (SELECT commit_seq FROM old.meta)").Scan(&unchanged)

@@ -63,6 +63,7 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	if err != nil {
 		return err
 	}
+
 	// Rebuilding a table drops the old table. With foreign keys on, that would delete the rows that reference it.
 	db := openPool(dsn(abs, "rw", fmt.Sprintf("&_busy_timeout=%d&_journal_mode=WAL&_synchronous=FULL&_foreign_keys=off&_dqs=0", o.BusyTimeout.Milliseconds())), 1)
 	defer db.Close()
@@ -71,6 +72,7 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 		return err
 	}
 	defer conn.Close()
+
 	up := upgrader{conn: conn, fault: o.fault}
 	// In legacy mode, renaming a table does not rewrite references to it, so they resolve to the rebuilt table.
 	up.exec(ctx, "PRAGMA legacy_alter_table = ON")
@@ -78,12 +80,14 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	if up.err != nil {
 		return up.err
 	}
+
 	var from int
 	err = conn.QueryRowContext(ctx, "PRAGMA user_version").Scan(&from)
 	unlock := func() error { return nil }
 	if err == nil && from < schema.Version {
 		unlock, err = takeLocks(abs, schema.Locks, "upgrading the database")
 	}
+
 	if err == nil && from < schema.Version {
 		wall, uptime := o.Clocks.read()
 		clocks := strings.NewReplacer(":wall", fmt.Sprint(wall), ":up", fmt.Sprint(uptime))
@@ -93,6 +97,7 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 				fill[column] = clocks.Replace(value)
 			}
 		}
+
 		// No statement may follow a failure, even of a read: SQLite may have rolled back, and would commit it on its own.
 		up.err = up.applySchema(ctx, want, fill)
 		for v := from; v < schema.Version; v++ {
@@ -108,6 +113,7 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 		up.exec(ctx, fmt.Sprintf("PRAGMA user_version = %d", schema.Version))
 		err = up.err
 	}
+
 	// Release the locks before the commit, because a process that is waiting for the commit in order to open the file
 	// acquires its own lock right afterwards. A process of the older version that starts now must also wait for the commit,
 	// just as if it had started earlier.
@@ -115,6 +121,7 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 		abandon(ctx, conn)
 		return err
 	}
+
 	up.exec(ctx, "COMMIT")
 	if up.err == nil && from < schema.Version {
 		o.Logger.Info("database upgraded", "component", "store", "file", abs, "from", from, "to", schema.Version)
@@ -146,11 +153,13 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 	if err != nil {
 		return err
 	}
+
 	for _, o := range existing {
 		if o.kind != "table" && !slices.ContainsFunc(want, o.equal) {
 			u.exec(ctx, "DROP "+o.kind+" "+o.quoted())
 		}
 	}
+
 	for _, o := range want {
 		if o.kind != "table" || slices.ContainsFunc(existing, o.equal) && !fill.covers(o.name) {
 			continue
@@ -172,6 +181,7 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 	if u.err != nil {
 		return u.err
 	}
+
 	if existing, err = readObjects(ctx, u.conn); err != nil {
 		return err
 	}
@@ -180,6 +190,7 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 			u.exec(ctx, o.sql)
 		}
 	}
+
 	if err := cmp.Or(u.err, u.fault("foreign keys")); err != nil {
 		return err
 	}
@@ -256,6 +267,7 @@ func (u *upgrader) rebuildTable(ctx context.Context, table schemaObject, fill Fi
 	if u.err != nil {
 		return u.err
 	}
+
 	oldColumns, err := u.columns(ctx, old.name)
 	if err != nil {
 		return err
@@ -264,6 +276,7 @@ func (u *upgrader) rebuildTable(ctx context.Context, table schemaObject, fill Fi
 	if err != nil {
 		return err
 	}
+
 	var names, values []string
 	for _, c := range has {
 		switch value, ok := fill[table.name+"."+c]; {
@@ -277,6 +290,7 @@ func (u *upgrader) rebuildTable(ctx context.Context, table schemaObject, fill Fi
 		names = append(names, c)
 	}
 	u.exec(ctx, "INSERT INTO "+table.quoted()+" ("+strings.Join(names, ", ")+") SELECT "+strings.Join(values, ", ")+" FROM "+old.quoted())
+
 	if table.hasKeyword("AUTOINCREMENT") {
 		u.exec(ctx, "DELETE FROM sqlite_sequence WHERE name = ?", table.name)
 		u.exec(ctx, "UPDATE sqlite_sequence SET name = ? WHERE name = ?", table.name, old.name)

@@ -132,6 +132,7 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 	w.notices = noticeLog{log: w.log, history: map[string]*noticeHistory{}}
 	w.walLimit.Store(walLimit)
 	w.walLimitChanged = make(chan struct{}, 1)
+
 	l, err := w.connect(ctx)
 	if err != nil {
 		return nil, err
@@ -143,6 +144,7 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 	if err := clock.load(ctx, w.conn); err != nil {
 		return nil, errors.Join(err, l.close())
 	}
+
 	if o.Metrics != nil {
 		for _, c := range []prometheus.Collector{w.duration, w.units} {
 			if err := o.Metrics.Register(c); err != nil {
@@ -169,6 +171,7 @@ func (w *writer) submit(ctx context.Context, unit Unit) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
+
 	r := &request{unit: unit, done: make(chan error, 1)}
 	select {
 	case <-w.quit:
@@ -182,6 +185,7 @@ func (w *writer) submit(ctx context.Context, unit Unit) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	select {
 	case err := <-r.done:
 		return err
@@ -218,6 +222,7 @@ func (w *writer) close() error {
 func (w *writer) loop() {
 	defer close(w.done)                         // makes the remaining requests return ErrClosed
 	defer func() { w.closeErr = w.cleanup() }() // runs even if a unit calls runtime.Goexit
+
 	pause := time.NewTimer(Forever)
 	for {
 		select {

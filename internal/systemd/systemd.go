@@ -59,6 +59,7 @@ func (n *Notifier) Run(ctx context.Context, progress func() error, status func(c
 		}
 	}
 	n.notify(daemon.SdNotifyReady)
+
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
 		n.log.Warn("ignoring an invalid watchdog setting", "err", err)
@@ -67,6 +68,7 @@ func (n *Notifier) Run(ctx context.Context, progress func() error, status func(c
 	if timeout > 0 {
 		limit = min(limit, timeout/4)
 	}
+
 	for interval := min(minInterval, limit); ; interval = min(2*interval, limit) {
 		next := time.Now().Add(interval)
 		if err := progress(); err != nil {
@@ -82,6 +84,7 @@ func (n *Notifier) Run(ctx context.Context, progress func() error, status func(c
 				n.Status(text)
 			}
 		}
+
 		if !retry.Sleep(ctx, time.Until(next)) {
 			return
 		}

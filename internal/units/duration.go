@@ -23,6 +23,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	if d, err := time.ParseDuration(trimmed); err == nil {
 		return d, nil
 	}
+
 	bad := func(cause string) (time.Duration, error) {
 		return 0, invalid("a duration such as 90s or 5m", s, cause)
 	}
@@ -32,10 +33,12 @@ func ParseDuration(s string) (time.Duration, error) {
 	if strings.Contains(s, ",") {
 		return bad(hasComma)
 	}
+
 	rest, negative := strings.CutPrefix(trimmed, "-")
 	if !negative {
 		rest = strings.TrimPrefix(rest, "+")
 	}
+
 	var total time.Duration
 	for more := true; more; more = rest != "" {
 		m := durationTerm.FindStringSubmatch(rest)
@@ -52,6 +55,7 @@ func ParseDuration(s string) (time.Duration, error) {
 		if _, err := time.ParseDuration("1" + unit); err != nil {
 			return bad("which has an unknown unit; use ms, s, m, h, d or w")
 		}
+
 		term, err := time.ParseDuration(number + unit)
 		if err != nil || int64(term) > int64(math.MaxInt64-total)/factor {
 			return bad("which is longer than the maximum of 292 years")
@@ -59,6 +63,7 @@ func ParseDuration(s string) (time.Duration, error) {
 		total += term * time.Duration(factor)
 		rest = rest[len(m[0]):]
 	}
+
 	if negative {
 		return -total, nil
 	}

@@ -26,12 +26,14 @@ func ParseSize(s string) (int64, error) {
 	if n, err := ParseInt(s); err == nil {
 		return n, nil
 	}
+
 	bad := func(cause string) (int64, error) {
 		return 0, invalid("a size such as 256MiB or 500MB", s, cause)
 	}
 	if strings.Contains(s, ",") {
 		return bad(hasComma)
 	}
+
 	m := sizeForm.FindStringSubmatch(strings.TrimSpace(s))
 	if m == nil {
 		return bad("")
@@ -46,6 +48,7 @@ func ParseSize(s string) (int64, error) {
 	case factor == 0:
 		return bad("which has an unknown unit; use kB, MB, GB, TB, KiB, MiB, GiB or TiB")
 	}
+
 	size, ok := new(big.Rat).SetString(number)
 	if !ok {
 		return bad("")

@@ -25,10 +25,12 @@ func ParseTime(s string) (time.Time, error) {
 	bad := func(cause string) (time.Time, error) {
 		return time.Time{}, invalid("RFC 3339 such as 2026-01-31T12:00:00Z", s, cause)
 	}
+
 	m := timeForm.FindStringSubmatch(strings.ToUpper(strings.TrimSpace(s)))
 	if m == nil {
 		return bad(UnixTimeHint(s))
 	}
+
 	date, clock, seconds, zone := m[1], m[2], cmp.Or(m[3], ":00"), m[4]
 	switch offset := offsetForm.FindStringSubmatch(zone); {
 	case clock == "":
@@ -42,6 +44,7 @@ func ParseTime(s string) (time.Time, error) {
 	default:
 		return bad("whose zone is not Z or an offset such as +01:00")
 	}
+
 	t, err := time.Parse(time.RFC3339, date+"T"+clock+seconds+zone)
 	if err != nil {
 		return bad("whose date or time of day does not exist")

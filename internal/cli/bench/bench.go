@@ -59,6 +59,7 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 		defer broker.Close()
 		o.Broker.Broker = broker.URL()
 	}
+
 	name := "bench-" + strings.ToLower(rand.Text()[:8])
 	o.Topics.Root += "/" + name
 	// Never use the given client ID unchanged: it may come from a node's environment, and the broker would disconnect that node.
@@ -66,6 +67,7 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	if err := clearSession(ctx, o.Broker); err != nil {
 		return r, err
 	}
+
 	if o.Dir, err = os.MkdirTemp(o.Dir, "postrider-bench-"); err != nil {
 		return r, fmt.Errorf("create benchmark directory: %w", err)
 	}
@@ -73,11 +75,13 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	if d, err := sqlite.DiskOf(filepath.Join(o.Dir, "steps.db")); err == nil && d.FreeBytes < requiredDisk {
 		return r, fmt.Errorf("%w: %.0f MB free in %s, but the benchmark needs %.0f MB", sqlite.ErrFull, d.FreeBytes/1e6, filepath.Dir(o.Dir), requiredDisk/1e6)
 	}
+
 	n, err := o.open(ctx, "steps.db")
 	if err != nil {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, n.Store.Close()) }()
+
 	all := []struct {
 		what    string
 		measure func() error
@@ -89,6 +93,7 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 		{"drain", func() (err error) { r.Drain, err = n.Drain(ctx, o.relay(n), o.Duration); return err }},
 		{"commit to fold", func() (err error) { r.Latency, err = o.latency(ctx); return err }},
 	}
+
 	for i, m := range all {
 		o.Progress(m.what, i, len(all))
 		if err := m.measure(); err != nil {

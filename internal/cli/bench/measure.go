@@ -25,6 +25,7 @@ func (o Options) fsync(ctx context.Context) (took []time.Duration, err error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	data := make([]byte, page)
 	write := func(i int) error {
 		_, _ = rand.Read(data[:8]) // never fails
@@ -35,11 +36,13 @@ func (o Options) fsync(ctx context.Context) (took []time.Duration, err error) {
 		err = cmp.Or(err, write(i))
 	}
 	err = cmp.Or(err, f.Sync())
+
 	for end := time.Now().Add(o.Duration); err == nil && (len(took) == 0 || len(took) < most && time.Now().Before(end)); {
 		begin := time.Now()
 		err = cmp.Or(write(len(took)), f.Sync(), context.Cause(ctx))
 		took = append(took, time.Since(begin))
 	}
+
 	slices.Sort(took)
 	return took, err
 }
@@ -81,11 +84,13 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, n.Store.Close()) }()
+
 	f, err := fold.Open(ctx, filepath.Join(o.Dir, "fold.db"), fold.Options{Store: sqlite.Options{Create: true, Logger: o.Log}})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+
 	broker := o.Broker
 	broker.ClientID += "-fold"
 	sub, err := fold.NewSubscriber(f, fold.SubscriberOptions{Broker: broker, Topics: o.Topics})
@@ -96,6 +101,7 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 	if err := sub.Announce(ctx); err != nil {
 		return nil, err
 	}
+
 	r := o.relay(n)
 	events := int64(1) // run.started
 	pace := func(ctx context.Context, duration time.Duration) error {
@@ -114,6 +120,7 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 		}
 		return nil
 	}
+
 	err = RunWithBackground(ctx, sub.Run, func(ctx context.Context) error {
 		return RunWithBackground(ctx, r.Run, func(ctx context.Context) error {
 			if err := pace(ctx, 0); err != nil { // step 1 waits for the relay and the fold to connect, so it is not measured
@@ -125,6 +132,7 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 	if err != nil {
 		return nil, err
 	}
+
 	return foldLatencies(ctx, f)
 }
 

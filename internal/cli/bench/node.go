@@ -134,6 +134,7 @@ func (n *Node) pace(ctx context.Context, interval, duration time.Duration, notif
 	err = RunWithBackground(ctx, e.Run, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeoutCause(ctx, duration+stallTimeout, errStalled)
 		defer cancel()
+
 		tick := time.NewTicker(interval)
 		defer tick.Stop()
 		for end := time.Now().Add(duration); len(took) == 0 || time.Now().Before(end); {
@@ -142,6 +143,7 @@ func (n *Node) pace(ctx context.Context, interval, duration time.Duration, notif
 			if err := n.submit(ctx, "paced"); err != nil {
 				return err
 			}
+
 			e.Wake()
 			select {
 			case at := <-committed:
@@ -152,6 +154,7 @@ func (n *Node) pace(ctx context.Context, interval, duration time.Duration, notif
 		}
 		return nil
 	})
+
 	slices.Sort(took)
 	return took, err
 }
@@ -180,6 +183,7 @@ func (n *Node) Drain(ctx context.Context, r *relay.Relay, duration time.Duration
 	if err != nil {
 		return 0, err
 	}
+
 	begin := time.Now()
 	err = RunWithBackground(ctx, r.Run, func(ctx context.Context) error {
 		err := poll(ctx, func() (done bool, err error) {
@@ -189,6 +193,7 @@ func (n *Node) Drain(ctx context.Context, r *relay.Relay, duration time.Duration
 		if err != nil {
 			return err
 		}
+
 		err = waitForZero(ctx, func() (int64, error) {
 			after, err := n.Shipped(ctx)
 			rate = float64(after-before) / time.Since(begin).Seconds()

@@ -74,11 +74,13 @@ type nodeHistory struct {
 func audit(ctx context.Context, o Options, db, foldDB string) (f *Figures, err error) {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
+
 	f = &Figures{}
 	l, err := f.readNode(ctx, db)
 	if err != nil {
 		return nil, fmt.Errorf("read the node's database: %w", err)
 	}
+
 	events, err := fold.Open(ctx, foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true}})
 	if err != nil {
 		return nil, fmt.Errorf("read the fold's database: %w", err)
@@ -88,6 +90,7 @@ func audit(ctx context.Context, o Options, db, foldDB string) (f *Figures, err e
 	if err != nil {
 		return nil, fmt.Errorf("read the fold's database: %w", err)
 	}
+
 	f.compare(l, folded)
 	f.checkTotals(verified)
 	if err := f.checkCount(ctx, events, l); err != nil {
@@ -119,6 +122,7 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+
 	id, err := sqlite.ReadNode(ctx, store)
 	if err != nil {
 		return nil, err
@@ -127,6 +131,7 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 	if err != nil {
 		return nil, err
 	}
+
 	l := &nodeHistory{node: id.Name}
 	if l.runs, err = runHeads(ctx, store); err != nil {
 		return nil, err
@@ -142,6 +147,7 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 			l.records = append(l.records, c)
 			return nil
 		})
+
 	f.Runs, f.Committed = int64(len(l.runs)), int64(len(l.records))
 	if stats.Pending > 0 {
 		f.addFinding("%d records are still pending", stats.Pending)
@@ -149,6 +155,7 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 	if sum := stats.Pending + stats.Shipped + stats.Withheld + stats.Dead + stats.Expired; sum != f.Committed {
 		f.addFinding("the outbox has %d records, but its statistics count %d", f.Committed, sum)
 	}
+
 	return l, errors.Join(err, f.checkNode(ctx, store))
 }
 
@@ -158,6 +165,7 @@ func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[record
 		return nil, nil, err
 	}
 	f.Duplicates, f.Deliveries = v.Duplicates, v.Duplicates
+
 	all, newest := map[recordKey]foldRecord{}, map[record.BranchKey]int64{}
 	// record.id gives the order of arrival. A row with shown = 0 is a conflict: different content under the same key.
 	err = sqlite.EachRow(ctx, events.Reader(), "list the fold's records",
@@ -175,6 +183,7 @@ func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[record
 			if err != nil {
 				return err
 			}
+
 			f.Deliveries++
 			if at.lsn < newest[at.key] {
 				f.OutOfOrder++
@@ -216,6 +225,7 @@ func (f *Figures) compare(l *nodeHistory, folded map[recordKey]foldRecord) {
 			f.Withheld++
 		}
 	}
+
 	for at := range folded { // records that matched nothing in the outbox
 		f.addFinding("the fold holds %s, which was never committed", at)
 	}

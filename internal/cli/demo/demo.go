@@ -73,11 +73,13 @@ func Run(ctx context.Context, o Options) (err error) {
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
+
 	s := newScreen(o.Out, o.env, o.Plain)
 	if o.JSON {
 		s = newScreen(io.Discard, o.env, true)
 	}
 	db, foldDB := filepath.Join(dir, "demo.db"), filepath.Join(dir, "demo.fold.db")
+
 	s.paragraph(bold, "", "Postrider demo: a broker outage and recovery in about ten seconds")
 	s.paragraph(plain, "", "A node runs agents. It commits each step to SQLite, together with the records that the step publishes. "+
 		"The node's relay ships these records to an MQTT broker. A consumer, the fold, receives them and counts each record once. "+
@@ -85,6 +87,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	if o.Keep {
 		s.println("Both databases are created in " + dir)
 	}
+
 	if err := runScenario(ctx, o, s, db, foldDB); err != nil {
 		s.endStatus()
 		if ctx.Err() != nil {
@@ -97,6 +100,7 @@ func Run(ctx context.Context, o Options) (err error) {
 			return err
 		}
 	}
+
 	s.heading("3", "Comparing the node's and the fold's databases, record by record")
 	s.paragraph(plain, "   ", "Everything has stopped. These figures are read from the database files.")
 	f, err := audit(ctx, o, db, foldDB)
@@ -106,6 +110,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if o.Keep {
 		f.Folder = dir
 	}
@@ -115,6 +120,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		}
 	}
 	f.printTable(s)
+
 	err = f.err()
 	switch {
 	case errors.Is(err, ErrViolated):
@@ -124,6 +130,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	default:
 		s.paragraph(green, "   ", "All guarantees held: no record was lost, counted twice or out of order.")
 	}
+
 	if o.Keep {
 		printKept(s, o.Self, db, foldDB)
 	}

@@ -90,6 +90,7 @@ func (f *Figures) checkCount(ctx context.Context, events *fold.Fold, l *nodeHist
 		if err != nil {
 			return err
 		}
+
 		n := int64(0)
 		for _, r := range shown.Records {
 			if r.Type != "counted" {
@@ -102,6 +103,7 @@ func (f *Figures) checkCount(ctx context.Context, events *fold.Fold, l *nodeHist
 				_, _ = fmt.Sscanf(string(r.Data), `{"n":%d}`, &n) // continue from this value, so that one jump is one finding
 			}
 		}
+
 		if n != run.step {
 			f.addFinding("the fold counts to %d in %s, which has %d steps", n, run.name, run.step)
 		}

@@ -85,11 +85,13 @@ func (c *conn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery 
 	if !c.wait(l.opened) || !c.pace() {
 		return c.Conn.Publish(topic, retain, payload) // let the real client report the error
 	}
+
 	l.publishes++
 	if l.publishes == l.plan.panicAt {
 		close(l.panicked)
 		panic("panic injected by the demo")
 	}
+
 	r, err := record.ParseCloudEvent(payload)
 	if err != nil {
 		r.Key.Branch = "?" // the fold will report the message as malformed
@@ -101,10 +103,12 @@ func (c *conn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery 
 	l.locked(func() {
 		l.blocked, l.sentOnConn[r.Key.Branch], l.sentOnAny[r.Key.Branch] = "", r.LSN, max(r.LSN, l.sentOnAny[r.Key.Branch])
 	})
+
 	d := c.Conn.Publish(topic, retain, payload)
 	if l.publishes < l.plan.firstLoss || l.publishes >= l.plan.firstLoss+l.plan.losses {
 		return d
 	}
+
 	l.unacked = append(l.unacked, d)
 	if len(l.unacked) == l.plan.losses {
 		for _, d := range l.unacked {

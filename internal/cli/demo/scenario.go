@@ -55,9 +55,11 @@ func (sc *scenario) outage(ctx context.Context) error {
 	sc.screen.paragraph(plain, "   ", "A run is one task of an agent, here a counter. A committed record is pending until the broker "+
 		"acknowledges it. It then counts as shipped, and as folded once the fold has stored it.")
 	sc.header()
+
 	if err := sc.waitFor(ctx, "the executor to start", func(counts) (bool, error) { return sc.exec.Health() == nil, nil }); err != nil {
 		return err
 	}
+
 	fed := sc.feed(ctx, max(1, sc.o.Inputs/sc.o.Runs), sc.o.Feed)
 	var steps int64
 	err := sc.waitFor(ctx, "all inputs to be processed", func(counts) (bool, error) {
@@ -74,6 +76,7 @@ func (sc *scenario) outage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	sc.screen.endStatus()
 	sc.screen.bullet(fmt.Sprintf("All %d runs have processed their inputs: %s steps, each saved to disk.", sc.o.Runs, comma(steps)))
 	return nil
@@ -158,12 +161,14 @@ func (sc *scenario) rewind(ctx context.Context) error {
 			}
 			return false, nil
 		}
+
 		out, err = admin.Rewind(ctx, sc.store, tenant, name, to, "demo")
 		return err == nil, err
 	})
 	if err != nil {
 		return err
 	}
+
 	sc.exec.Wake()
 	sc.screen.bullet(fmt.Sprintf("%s is rewound to step %d, which undoes its later steps. Of their records, %d were already shipped, "+
 		"so the fold stops counting them. The other %d are withheld, except one that may be in flight. All runs then get new inputs.",
@@ -184,6 +189,7 @@ func (sc *scenario) findRewindPoint(ctx context.Context) (name string, to int64,
 	if err != nil {
 		return "", 0, false, err
 	}
+
 	var most int64
 	for _, r := range runs {
 		d, err := query.Show(ctx, sc.store, tenant, r.Run)
@@ -194,6 +200,7 @@ func (sc *scenario) findRewindPoint(ctx context.Context) (name string, to int64,
 		if b.Shipped < sentOnConn[b.Branch] {
 			return "", 0, false, nil
 		}
+
 		both := min(b.Shipped, b.LSN-b.Shipped)
 		if both < 4 || b.Shipped < sentOnAny[b.Branch] { // too few records, or an earlier connection sent unacknowledged ones
 			continue
@@ -226,6 +233,7 @@ func (sc *scenario) feed(ctx context.Context, n int, over time.Duration) <-chan 
 			} else if late > over && i >= minInputs {
 				return nil
 			}
+
 			in := executor.Input{Tenant: tenant, Agent: agentName, Run: fmt.Sprintf("run-%d", run+1), Type: "message", Source: "cli", Data: fmt.Appendf(nil, `{"input":%d}`, i+1)}
 			if _, err := executor.Submit(ctx, sc.store, in); err != nil {
 				return err
@@ -234,6 +242,7 @@ func (sc *scenario) feed(ctx context.Context, n int, over time.Duration) <-chan 
 		}
 		return nil
 	}
+
 	outcome := make(chan error, 1)
 	sc.feeds.Go(func() {
 		errs := make([]error, sc.o.Runs)
@@ -275,6 +284,7 @@ func (sc *scenario) waitFor(parent context.Context, what string, ready func(coun
 	defer cancel()
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
+
 	for {
 		n, err := sc.counts(ctx)
 		ok := false
@@ -289,6 +299,7 @@ func (sc *scenario) waitFor(parent context.Context, what string, ready func(coun
 				sc.show(n)
 			}
 		}
+
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)

@@ -99,6 +99,7 @@ func (w *watcher) check() int {
 	if first {
 		w.files = map[string]fileState{}
 	}
+
 	var edited []string
 	for _, path := range w.sources() {
 		if w.update(path) && !first {
@@ -106,6 +107,7 @@ func (w *watcher) check() int {
 			removeBytecode(path)
 		}
 	}
+
 	switch {
 	case first && len(w.files) == 0 && w.ofApp:
 		w.log.Info("found no source file in the app's command, so only the files that the app reports are watched")

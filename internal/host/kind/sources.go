@@ -50,6 +50,7 @@ func commandSources(dir string, words []string) (files []string) {
 		if i+1 < len(words) {
 			next = words[i+1]
 		}
+
 		var found []string
 		switch path := resolve(dir, word); {
 		case !wantsCode && files == nil && interpreter.MatchString(filepath.Base(word)):
@@ -79,6 +80,7 @@ func commandSources(dir string, words []string) (files []string) {
 		case isSource(word), i == 0 && strings.Contains(word, "/"):
 			found = fileSources(path)
 		}
+
 		files = append(files, found...)
 	}
 	return files

@@ -29,6 +29,7 @@ func (p *process) handleText(line []byte) {
 		return
 	}
 	p.logLine(fromStdout, p.stepInFlight(), string(line[:min(len(line), maxLogLine)]))
+
 	p.mu.Lock()
 	c := p.call
 	if !p.invoked { // the first step is about to be sent
@@ -38,6 +39,7 @@ func (p *process) handleText(line []byte) {
 	if c == nil {
 		return
 	}
+
 	hasID := bytes.Contains(line, []byte(c.id))
 	if kept := c.text.Load(); hasID || kept == nil || !kept.hasID {
 		c.text.Store(&textLine{quote(line), hasID})
@@ -48,6 +50,7 @@ func (p *process) handleText(line []byte) {
 		default:
 		}
 	}
+
 	if brace := bytes.IndexByte(line, '{'); hasID && brace > 0 && !p.warnedOfPrefix {
 		if r, err := agent.DecodeReply(line[brace:]); err == nil && r.ID == c.id {
 			p.warnedOfPrefix = true

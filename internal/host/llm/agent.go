@@ -107,6 +107,7 @@ func (a *Agent) Step(ctx context.Context, in agent.Step) (agent.Effects, error) 
 		}
 		return agent.Effects{}, err
 	}
+
 	s := &step{Agent: a, state: st, run: in.Run, unattended: in.Unattended, effects: agent.Effects{Cancellable: true}}
 	switch {
 	case in.Cancelled:
@@ -117,6 +118,7 @@ func (a *Agent) Step(ctx context.Context, in agent.Step) (agent.Effects, error) 
 	default:
 		s.enqueue(in.Input, in.Traceparent)
 	}
+
 	if s.Cancelling {
 		s.windDown()
 	}
@@ -125,6 +127,7 @@ func (a *Agent) Step(ctx context.Context, in agent.Step) (agent.Effects, error) 
 			return agent.Effects{}, err
 		}
 	}
+
 	if s.hasWork() {
 		s.effects.Next = agent.Continue
 	}

@@ -46,10 +46,12 @@ func checkValue(d *json.Decoder, depth int) error {
 	if depth > maxDepth {
 		return errors.New("the JSON is nested too deeply")
 	}
+
 	token, err := nextToken(d)
 	if _, opens := token.(json.Delim); err != nil || !opens {
 		return err
 	}
+
 	keys := map[json.Token]bool{}
 	for d.More() {
 		if token == json.Delim('{') {
@@ -66,6 +68,7 @@ func checkValue(d *json.Decoder, depth int) error {
 			return err
 		}
 	}
+
 	_, err = d.Token()
 	return err
 }

@@ -32,6 +32,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 	if strings.TrimSpace(t.Text) == "" {
 		t.Text = ""
 	}
+
 	ids, calledOtherTool := map[string]bool{}, false
 	capacity, extraSize := maxArguments, len(encode(r.extra))
 	for i, p := range r.calls[:min(len(r.calls), maxCalls+1)] {
@@ -39,6 +40,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 		if len(c.ID) > maxCallID || !printableASCII.MatchString(c.ID) || ids[c.ID] {
 			c.ID = newCallID()
 		}
+
 		tool := tools.find(p.name)
 		if tool != nil {
 			c.Name = tool.alias
@@ -47,6 +49,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 		if err == nil {
 			c.Args = args
 		}
+
 		switch {
 		case i == maxCalls:
 			err = fmt.Errorf("a reply may have %d calls, so this one and the %d after it were dropped", maxCalls, len(r.calls)-maxCalls-1)
@@ -65,9 +68,11 @@ func (s *step) addCalls(r *reply, tools toolset) {
 			c.Failed, c.Result = true, notPerformed+oneLine(err.Error(), 1000)
 			s.warn("call", "refused a tool call of the model", "run", s.run, "tool", c.Name)
 		}
+
 		ids[c.ID], capacity, extraSize = true, capacity-len(c.Args), extraSize+len(encode(c.Extra))
 		t.Calls, calledOtherTool = append(t.Calls, c), calledOtherTool || !s.isPublish(tool)
 	}
+
 	if extraSize > maxExtra {
 		s.warn("extra", "a reply's unknown fields are too large to keep", "run", s.run, "bytes", extraSize)
 		t.Extra = t.Extra.reasoning(minResult)
@@ -75,6 +80,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 			t.Calls[i].Extra = nil
 		}
 	}
+
 	// Some servers number the calls of each reply from zero, and others reject an ID that a conversation uses twice.
 	s.History.eachCall(func(c *call) {
 		if ids[c.ID] {

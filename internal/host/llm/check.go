@@ -22,6 +22,7 @@ func (a *Agent) Check(ctx context.Context) (tools int, _ *Problem) {
 	if missing := a.file.unmatched(listed); len(missing) > 0 {
 		return 0, &Problem{"these listed tools do not exist on their servers: " + strings.Join(missing, ", "), "correct the tools in " + a.file.path, true}
 	}
+
 	t := &attempt{Agent: a, tools: listed}
 	f := t.probe(ctx, listed, 0)
 	if f.is(rejected) || f.is(faulty) || f.is(brokenStream) {
@@ -37,6 +38,7 @@ func (a *Agent) Check(ctx context.Context) (tools int, _ *Problem) {
 		}
 		return 0, &Problem{fmt.Sprintf("model %s at %s: %s", a.file.Model, a.file.endpoint.Host, f), f.hint, true}
 	}
+
 	var refused, undescribed []string
 	for _, tool := range listed {
 		if t.tools.find(tool.alias) != tool {
@@ -45,6 +47,7 @@ func (a *Agent) Check(ctx context.Context) (tools int, _ *Problem) {
 			undescribed = append(undescribed, tool.name)
 		}
 	}
+
 	switch {
 	case len(refused) > 0:
 		return len(t.tools), &Problem{"the model server refuses these tools, so they are simplified or withdrawn: " + strings.Join(refused, ", "),

@@ -103,6 +103,7 @@ func (c *client) post(ctx context.Context, asked request, request []byte, stream
 	if err != nil {
 		return nil, &failure{cause: misconfigured, text: err.Error()}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, c.file.timeout)
 	defer cancel()
 	var connected atomic.Bool
@@ -111,6 +112,7 @@ func (c *client) post(ctx context.Context, asked request, request []byte, stream
 	if err != nil {
 		return nil, &failure{cause: misconfigured, text: "base_url is invalid"} // err quotes the URL
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Accept", "application/json")
 	if streams {
@@ -125,11 +127,13 @@ func (c *client) post(ctx context.Context, asked request, request []byte, stream
 	if err != nil {
 		return nil, &failure{cause: misconfigured, text: err.Error()}
 	}
+
 	// An error message loses nothing by the removal of a short key, or of the URL's query.
 	redact := c.file.redactor(key)
 	others := endpoint.SecretHider(c.file.endpoint,
 		append(values, key, url.QueryEscape(key), strings.ReplaceAll(key, "/", `\/`))...)
 	hide := func(s string) string { return others.Replace(redact.text(s)) }
+
 	start := time.Now()
 	var body []byte
 	var events *stream
@@ -150,6 +154,7 @@ func (c *client) post(ctx context.Context, asked request, request []byte, stream
 		return nil, &failure{cause: faulty, hint: "see the model server's log",
 			text: "the connection failed before the reply was complete: " + oneLine(hide(err.Error()), 200)}
 	}
+
 	r, f := parseResponse(request, streams, resp.StatusCode, body, events, hide)
 	if f != nil {
 		f.retryAfter, f.inStream = endpoint.RetryAfter(resp), events != nil
@@ -161,6 +166,7 @@ func (c *client) post(ctx context.Context, asked request, request []byte, stream
 		}
 		return nil, f
 	}
+
 	if events != nil {
 		r.noteStream(events, asked, streams)
 	}

@@ -167,11 +167,13 @@ func errorIn(o object) (message string, status int, found bool) {
 	default:
 		return "", 0, false
 	}
+
 	for _, key := range []string{"code", "status", "status_code"} {
 		if n := positiveInt(details[key]); n >= 400 && n < 600 {
 			status = int(n)
 		}
 	}
+
 	if message = details.text("message"); message == "" {
 		return string(encode(details)), status, true
 	}

@@ -141,6 +141,7 @@ func appendInOrder(b []byte, v any, n *yaml.Node) []byte {
 			items[i] = appendInOrder(nil, item, n.Content[i])
 		}
 		return append(b, encode(items)...)
+
 	case map[string]any:
 		var members []string
 		rest := maps.Clone(v)

@@ -47,12 +47,14 @@ func parseResponse(request []byte, streams bool, status int, body []byte, events
 				hint: "see the model server's log, or set stream: false"}
 		}
 	}
+
 	choice := firstChoice(root)
 	for _, o := range []object{root, choice} {
 		if message, inner, found := errorIn(o); found {
 			return parseError(status, inner, hide(message), request)
 		}
 	}
+
 	m := choice.object("message")
 	finish := finishReason(choice)
 	switch {
@@ -70,6 +72,7 @@ func parseResponse(request []byte, streams bool, status int, body []byte, events
 		return nil, &failure{cause: faulty, text: "the response is not a complete chat completion: " + cmp.Or(oneLine(hide(string(body)), 200), "it is empty"),
 			hint: "check that base_url is an OpenAI-compatible API, and any proxy in between"}
 	}
+
 	r := &reply{content: contentText(m["content"]), refusal: refusalText(m), finish: finish, usage: parseUsage(root.object("usage")),
 		extra: extraOf(m, "role", "content", "refusal", "tool_calls", "function_call", "tool_call_id")}
 	calls := m.list("tool_calls")

@@ -35,6 +35,7 @@ func prepareSchema(raw []byte) (offered object, validator *jsonschema.Resolved, 
 	if len(raw) > 0 && (!ok || v != nil && root == nil) {
 		err = errors.New("it is not a JSON object")
 	}
+
 	x := expander{root: root}
 	offered = asObject(x.expand(map[string]any(root), []string{"#"}))
 	if offered == nil {
@@ -44,9 +45,11 @@ func prepareSchema(raw []byte) (offered object, validator *jsonschema.Resolved, 
 		err = fmt.Errorf("its type is %s, not object", oneLine(kind, 40))
 	}
 	offered["type"] = "object"
+
 	if err = errors.Join(err, x.err); err == nil {
 		validator, err = compileSchema(offered)
 	}
+
 	if offered.object("properties") == nil {
 		offered["properties"] = map[string]any{}
 		if offered["additionalProperties"] == nil {
@@ -80,6 +83,7 @@ func (x *expander) expand(v any, path []string) any {
 		}
 		return copied
 	}
+
 	schema, ok := v.(map[string]any)
 	if !ok {
 		return v
@@ -89,6 +93,7 @@ func (x *expander) expand(v any, path []string) any {
 		x.err = errors.New("it is too large")
 		return copied
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(schema)) { // sorted, so that the limits cut the same parts each time
 		switch value := schema[key]; {
 		case strings.HasPrefix(key, "$"), key == "definitions", value == nil && key != "const":
@@ -109,6 +114,7 @@ func (x *expander) expand(v any, path []string) any {
 	if copied["type"] == "array" && copied["items"] == nil {
 		copied["items"] = anyValue()
 	}
+
 	if ref, ok := schema["$ref"].(string); ok {
 		target := x.lookup(ref)
 		if target == nil || slices.Contains(path, ref) {
@@ -316,6 +322,7 @@ func simpleSchema(schema object) object {
 			properties[name] = simple
 		}
 	}
+
 	simple := object{"type": "object", "properties": properties}
 	if more := schema["additionalProperties"]; more != nil && more != false || len(properties) < len(original) {
 		simple["additionalProperties"] = true

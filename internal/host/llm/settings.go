@@ -56,6 +56,7 @@ func readMapping(n *yaml.Node, settings map[string]setting) error {
 	if n.Kind != yaml.MappingNode {
 		return lineError{fmt.Errorf("line %d: want lines of the form KEY: VALUE", n.Line)}
 	}
+
 	seen := map[string]bool{}
 	for pair := range slices.Chunk(n.Content, 2) {
 		key, value := pair[0], resolve(pair[1])
@@ -75,6 +76,7 @@ func readMapping(n *yaml.Node, settings map[string]setting) error {
 				err = fmt.Errorf("%s: %w", key.Value, err)
 			}
 		}
+
 		if err != nil {
 			return lineError{fmt.Errorf("line %d: %w", key.Line, err)}
 		}
@@ -211,6 +213,7 @@ func (f *File) setTools(n *yaml.Node) error {
 	if n.Kind == yaml.MappingNode {
 		return errors.New("want names separated by commas, or a list of names and of entries with name, description and parameters")
 	}
+
 	for _, item := range items(n) {
 		e := toolEntry{pattern: item.Value, line: item.Line}
 		if item.Kind != yaml.ScalarNode {
@@ -218,6 +221,7 @@ func (f *File) setTools(n *yaml.Node) error {
 				return err
 			}
 		}
+
 		err := glob.Check(e.pattern)
 		isDefinition := e.description != "" || e.schema != nil
 		switch {
@@ -231,6 +235,7 @@ func (f *File) setTools(n *yaml.Node) error {
 		if err != nil {
 			return lineError{fmt.Errorf("line %d: tools: %w", e.line, err)}
 		}
+
 		f.tools = append(f.tools, e)
 	}
 	return nil

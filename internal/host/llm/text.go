@@ -122,6 +122,7 @@ func portable(v any, depth int) any {
 	if depth > maxDepth {
 		return nil
 	}
+
 	switch v := v.(type) {
 	case string:
 		return clean(v)

@@ -146,6 +146,7 @@ func (c *catalog) list(ctx context.Context) (all []agent.ToolInfo, _ error) {
 		if !slices.ContainsFunc(c.file.tools, func(e toolEntry) bool { return e.couldMatch(key) }) {
 			continue
 		}
+
 		infos := []agent.ToolInfo{{Name: key}}
 		if server, ok := tool.(interface {
 			ListTools(context.Context) ([]agent.ToolInfo, error)
@@ -157,12 +158,14 @@ func (c *catalog) list(ctx context.Context) (all []agent.ToolInfo, _ error) {
 		} else if strings.HasSuffix(key, ".*") {
 			continue
 		}
+
 		for _, info := range infos {
 			if slices.ContainsFunc(c.file.tools, func(e toolEntry) bool { return e.matches(info.Name) }) {
 				all = append(all, info)
 			}
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b agent.ToolInfo) int { return strings.Compare(a.Name, b.Name) })
 	return slices.CompactFunc(all, func(a, b agent.ToolInfo) bool { return a.Name == b.Name }), nil
 }
@@ -209,10 +212,12 @@ func (c *catalog) prepare(listed []agent.ToolInfo) (tools toolset) {
 	if len(c.file.topics) > 0 {
 		listed = append(slices.Clip(listed), publishInfo(c.file.topics))
 	}
+
 	uses := map[string]int{}
 	for _, info := range listed {
 		uses[aliasOf(info.Name)]++
 	}
+
 	for _, info := range listed {
 		if !isName(info.Name) {
 			c.log.Warn("a tool is not offered, because its name is too long or has control characters", "tool", oneLine(info.Name, 100))
@@ -226,11 +231,13 @@ func (c *catalog) prepare(listed []agent.ToolInfo) (tools toolset) {
 				}
 			}
 		}
+
 		o := &offer{name: info.Name, alias: aliasOf(info.Name), description: truncate(info.Description, maxDescription)}
 		if o.alias != o.name && uses[o.alias] > 1 {
 			sum := sha256.Sum256([]byte(o.name))
 			o.alias = fmt.Sprintf("%.51s_%x", o.alias, sum[:6])
 		}
+
 		var err error
 		if o.parameters, o.validator, err = prepareSchema(info.Schema); err != nil {
 			c.log.Warn("a tool's schema is unusable, so its arguments are left for the tool to check", "tool", o.name, "err", oneLine(err.Error(), 300))

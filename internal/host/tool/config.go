@@ -58,6 +58,7 @@ func (p *configParser) parse(data []byte) (servers []serverConfig) {
 		p.errorf(root, "%w", err)
 		return nil
 	}
+
 	root.key = "the file"
 	var entries []value
 	found := false
@@ -66,6 +67,7 @@ func (p *configParser) parse(data []byte) (servers []serverConfig) {
 			entries, found = append(entries, p.object(v)...), true
 		}
 	}
+
 	switch {
 	case p.failed:
 		return nil
@@ -74,6 +76,7 @@ func (p *configParser) parse(data []byte) (servers []serverConfig) {
 	case len(entries) == 0:
 		p.warnf(root, "the file has no servers")
 	}
+
 	for _, v := range entries {
 		p.server, p.failed = v.key, false
 		if c, enabled := p.parseServer(v); enabled && !p.failed {
@@ -201,6 +204,7 @@ func (p *configParser) checkTransport(c serverConfig, entry value, given map[str
 		p.errorf(entry, `want either "command" or "url"`)
 		return
 	}
+
 	transport, unused := "stdio", []string{"headers"}
 	if c.url != nil {
 		transport, unused = "http", []string{"args", "env", "envFile", "cwd"}
@@ -210,6 +214,7 @@ func (p *configParser) checkTransport(c serverConfig, entry value, given map[str
 			p.warnf(v, "%q is ignored for a server of type %s", key, transport)
 		}
 	}
+
 	v, ok := given["type"]
 	if !ok {
 		return

@@ -37,6 +37,7 @@ func parseJSONFile(data []byte) (value, error) {
 		return []byte(" " + strings.Repeat("\n", lineAt(m, len(m))-1))
 	})
 	data = trailingComma.ReplaceAllFunc(data, func(m []byte) []byte { return bytes.TrimPrefix(m, []byte(",")) })
+
 	for i, line := range bytes.Split(data, []byte("\n")) {
 		if !utf8.Valid(line) {
 			return value{line: i + 1}, errors.New("the text is not valid UTF-8; save the file as UTF-8")
@@ -45,6 +46,7 @@ func parseJSONFile(data []byte) (value, error) {
 	if len(bytes.TrimSpace(data)) == 0 {
 		return value{line: 1}, errors.New("the file is empty")
 	}
+
 	var raw json.RawMessage
 	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, &raw)); ok {
 		at := max(int(syntax.Offset)-1, 0)

@@ -34,6 +34,7 @@ func (c serverConfig) program(env []string) (*exec.Cmd, error) {
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("cwd %s is not a directory", dir)
 	}
+
 	command, search := expandHome(c.command), "/usr/local/bin:/usr/bin:/bin"
 	for _, entry := range env {
 		if value, ok := strings.CutPrefix(entry, "PATH="); ok {
@@ -44,6 +45,7 @@ func (c serverConfig) program(env []string) (*exec.Cmd, error) {
 	if strings.Contains(command, "/") {
 		folders = []string{""}
 	}
+
 	problem := "not found"
 	for _, folder := range folders {
 		path := filepath.Join(folder, command)
@@ -66,6 +68,7 @@ func (c serverConfig) program(env []string) (*exec.Cmd, error) {
 			problem = "is not executable"
 		}
 	}
+
 	if first, _, ok := strings.Cut(c.command, " "); ok { // the rest may be secret
 		return nil, &serverError{fmt.Sprintf(`command "%s …" %s; put its arguments in "args"`, first, problem),
 			subprocess.ErrNoProgram}

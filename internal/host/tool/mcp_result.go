@@ -83,6 +83,7 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 	if !bytes.HasPrefix(raw, []byte("{")) || json.Unmarshal(raw, &r) != nil {
 		return nil, unusablef("its reply is not an MCP result: %s", excerpt(string(raw), maxExcerpt))
 	}
+
 	var texts []string
 	for _, block := range r.Content {
 		if block.Type == "text" && block.Text != nil {
@@ -92,6 +93,7 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 	text, onlyText := strings.Join(texts, "\n"), len(texts) == len(r.Content)
 	structured := len(r.Structured) > 0 && string(r.Structured) != "null"
 	meta, _ := r.Meta.(map[string]any)
+
 	result := raw
 	switch {
 	case r.IsError && meta[metaUncertain] == true:
@@ -117,6 +119,7 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 	default:
 		result = jsonString(text)
 	}
+
 	if len(result) > maxResult {
 		return nil, tooLarge(maxResult)
 	}

@@ -233,6 +233,7 @@ func (s *server) withSession(ctx context.Context, f func(c *session, fresh bool)
 		if c == nil {
 			return s.outage(errClosed, 0)
 		}
+
 		fresh := !closed(c.established)
 		select {
 		case <-c.established:
@@ -243,6 +244,7 @@ func (s *server) withSession(ctx context.Context, f func(c *session, fresh bool)
 		if wait > 0 || !closed(c.established) {
 			return s.outage(c.cause, wait)
 		}
+
 		err := f(c, fresh)
 		if err == nil {
 			return nil
@@ -281,6 +283,7 @@ func (s *server) end(c *session, cause error) {
 	if closed(c.ended) {
 		return
 	}
+
 	if closed(c.established) && (c.answered.Load() || time.Since(c.started) > stableAfter) {
 		s.failures = 0
 	} else {
@@ -292,8 +295,10 @@ func (s *server) end(c *session, cause error) {
 	if !closed(c.established) {
 		s.failure = cause
 	}
+
 	c.cause = cause
 	close(c.ended)
+
 	switch {
 	case s.ctx.Err() != nil, !closed(c.established), errors.Is(cause, errRetired): // the caller reports a failure to connect
 	case !s.throttle.Allow("lost " + s.name):

@@ -125,6 +125,7 @@ func (c *session) connect(ctx context.Context, version string) (l link, err erro
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+
 	if c.server.httpClient != nil {
 		l, err = dialHTTP(ctx, c)
 	} else {
@@ -133,6 +134,7 @@ func (c *session) connect(ctx context.Context, version string) (l link, err erro
 	if err != nil {
 		return nil, err
 	}
+
 	client := mcp.NewClient(&mcp.Implementation{Name: "postrider", Version: "1"}, &mcp.ClientOptions{
 		Capabilities:           &mcp.ClientCapabilities{},                  // an empty list of roots would replace a server's own directories
 		MultiRoundTrip:         &mcp.MultiRoundTripOptions{Disabled: true}, // see call

@@ -126,6 +126,7 @@ func Inspect(o Options) (tools agent.Tools, problems []Problem) {
 		}
 		tools[name] = t
 	}
+
 	defined := map[string]string{} // server name → position
 	report := func(err error, warning bool) { problems = append(problems, Problem{"mcp-config", err, warning}) }
 	for _, file := range o.MCPConfigs {
@@ -154,11 +155,13 @@ func parseSpec(s string, o Options) (name string, t agent.Tool, err error) {
 	if !validName.MatchString(name) {
 		return "", nil, fmt.Errorf("name %q must be 1 to 64 characters from A-Z a-z 0-9 _ -", name)
 	}
+
 	kindName, spec, _ := strings.Cut(rest, ":")
 	if scheme := strings.ToLower(kindName); (scheme == "http" || scheme == "https") && strings.HasPrefix(spec, "//") {
 		kindName, spec = "http", rest
 	}
 	spec = strings.TrimSpace(spec)
+
 	switch {
 	case spec == "" || !validName.MatchString(kindName):
 		return name, nil, errors.New(want)

@@ -72,6 +72,7 @@ func (r *activityReader) read(ctx context.Context) (b batch, err error) {
 		}
 		r.positioned, b.start = true, r.id(r.cursor)
 	}
+
 	limit := eventsPerQuery
 	if r.data {
 		limit = eventsPerQueryWithData
@@ -87,6 +88,7 @@ func (r *activityReader) read(ctx context.Context) (b batch, err error) {
 		return b, problemError{httpapi.NewProblem(http.StatusGone,
 			"the position is not in the history of run %s, which was removed and created again or restored from a backup; start a new stream", r.run)}
 	}
+
 	for i := range t.Events {
 		e := &t.Events[i]
 		b.events = append(b.events, event{e.Kind, r.id(e.Cursor), ops.Event(e, r.data)})
@@ -97,6 +99,7 @@ func (r *activityReader) read(ctx context.Context) (b batch, err error) {
 		}
 		b.events = append(b.events, event{"status", r.id(r.cursor), ops.Status(&t)})
 	}
+
 	b.position, b.more = r.id(r.cursor), t.More
 	b.end = r.untilDone && !t.More && (t.Status == "done" || t.Status == "failed")
 	return b, nil

@@ -31,11 +31,13 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *htt
 	if r.ContentLength == 0 { // a read deadline would now cancel the request when it expires
 		return nil, nil
 	}
+
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)) // fails only if the connection is closed
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	if err != nil {
 		w.Header().Set("Connection", "close") // the rest of the body is unread
 	}
+
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
 	case tooLarge:
@@ -74,6 +76,7 @@ func (q *request) parseObject(name string, text []byte) *object {
 		o.prefix = name + "."
 	}
 	q.objects = append(q.objects, o)
+
 	if text = bytes.TrimLeft(text, " \t\r\n"); len(text) == 0 {
 		return o
 	}
@@ -81,6 +84,7 @@ func (q *request) parseObject(name string, text []byte) *object {
 		q.refuse(cmp.Or(name, "body"), "must be one JSON object in UTF-8")
 		return o
 	}
+
 	dec := json.NewDecoder(bytes.NewReader(text))
 	for _, err := dec.Token(); err == nil && dec.More(); { // the text is valid, so the decoder cannot fail
 		token, _ := dec.Token()

@@ -32,12 +32,14 @@ func (a *API) inputs(q *request, run string, states []string) operation {
 			if inputs, p.more, err = query.Inputs(ctx, a.store, f); err != nil {
 				return nil, err
 			}
+
 			for _, in := range inputs {
 				if at := in.Position(); !p.add(ops.Input(&in, f.Data), position{US: at.SteadyDueUS, Number: at.Row}) {
 					break
 				}
 			}
 		}
+
 		if len(p.items) == 0 {
 			err = ops.CheckRun(ctx, a.store, f.Tenant, f.Run)
 		}

@@ -37,6 +37,7 @@ func problemOf(err error) *httpapi.Problem {
 	case errors.Is(err, fold.ErrCursorExpired):
 		return httpapi.NewProblem(http.StatusGone, "%s; %s", err, startAgain)
 	}
+
 	p := httpapi.ProblemOf(err)
 	if ops.RemedyOf(err).Advice == ops.ForceCancel {
 		p.Detail += `; send "force": true to end the run as failed, without a step to clean up`

@@ -37,6 +37,7 @@ func (a *API) serveStream(w http.ResponseWriter, r *http.Request, next source, p
 	if _, p := a.access.OpenStream(r); p != nil { // the slot is released when the request is done
 		return p
 	}
+
 	ctx := r.Context()
 	var b batch
 	read := func(ctx context.Context) (err error) {
@@ -50,10 +51,12 @@ func (a *API) serveStream(w http.ResponseWriter, r *http.Request, next source, p
 		w.WriteHeader(http.StatusNoContent) // tells a browser not to reconnect
 		return nil
 	}
+
 	out := newEventWriter(ctx, w, positions)
 	if r.Method == http.MethodHead {
 		return nil
 	}
+
 	out.comment("open")
 	for out.send(b) && !b.end && (b.more || retry.Sleep(ctx, streamPoll)) {
 		if p := a.useDatabase(ctx, databaseTimeout, read); p != nil {

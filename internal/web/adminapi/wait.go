@@ -18,6 +18,7 @@ import (
 func (a *API) Wait(ctx context.Context, sent executor.Submitted, limit time.Duration) (body []byte, err error) {
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	poll := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
 	for polls := 0; ; polls++ {
 		last := !retry.Sleep(waiting, poll.Limit(polls)) // the input is read once more at the limit
@@ -29,6 +30,7 @@ func (a *API) Wait(ctx context.Context, sent executor.Submitted, limit time.Dura
 			}
 			return err
 		})
+
 		if p != nil && (last || p.Status != http.StatusServiceUnavailable) {
 			return nil, problemError{p}
 		}

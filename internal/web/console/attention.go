@@ -50,6 +50,7 @@ func (c *Console) attention(ctx context.Context, n *counts) (items g.Group, err 
 			return nil, err
 		}
 		items = append(items, some...)
+
 		if rest := kind.count - covered; rest > 0 {
 			label := plural(rest, "more "+kind.noun)
 			more := g.Text(label)

@@ -28,11 +28,13 @@ func (c *Console) auditPage(ctx context.Context, r *http.Request) (view, error) 
 	if err != nil {
 		return view{}, err
 	}
+
 	next := ""
 	if len(entries) > pageRows {
 		entries = entries[:pageRows]
 		next = withQuery("/audit", "before", decimal(entries[pageRows-1].ID))
 	}
+
 	content := auditColumns.table(g.Map(entries, func(e query.AuditEntry) g.Node {
 		return auditColumns.row("audit-"+decimal(e.ID), timestamp(e.AtUS), tonedBadge("", e.Action), text(e.Operator),
 			text(e.Subject), text(record.Shorten(e.Detail, previewBytes)))
@@ -41,6 +43,7 @@ func (c *Console) auditPage(ctx context.Context, r *http.Request) (view, error) 
 		content = emptyState("No operator actions yet",
 			g.Text("Every rewind, pause, resume, cancellation, requeue, drop, reload and decision about a call is recorded here."))
 	}
+
 	return view{title: "Audit log", section: "/audit", body: g.Group{
 		pageHeader(g.Text("Audit log"), g.Text("Actions from the console, the API and the command line, newest first.")),
 		h.Div(h.Class("card"), content), pager(when(before != 0, "/audit"), "Newest", next, "Older"),

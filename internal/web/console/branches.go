@@ -36,6 +36,7 @@ func branchTree(d *query.RunDetail, selected string) g.Node {
 		i, _ := slices.BinarySearch(stops, step)
 		return treeMargin + i*(treeWidth-2*treeMargin-treeBend)/max(len(stops)-1, 1)
 	}
+
 	highlighted := map[string]int64{}  // the last step of each branch that is in the selected lineage
 	l, _ := ops.LineageOf(d, selected) // the caller has checked the branch
 	for i, b := range l {
@@ -43,6 +44,7 @@ func branchTree(d *query.RunDetail, selected string) g.Node {
 			highlighted[b.Branch] = min(highlighted[l[i-1].Branch], l[i-1].ForkStep)
 		}
 	}
+
 	var lines, active, dots, links g.Group
 	labeled := map[[2]int]bool{}
 	dot := func(x, y int, step int64, on bool) {
@@ -52,6 +54,7 @@ func branchTree(d *query.RunDetail, selected string) g.Node {
 				g.El("text", number("x", x), number("y", y-11), g.Text(decimal(step))))
 		}
 	}
+
 	for _, b := range branches {
 		y, from := rows[b.Branch], x(b.ForkStep)
 		last, inLineage := highlighted[b.Branch]
@@ -64,6 +67,7 @@ func branchTree(d *query.RunDetail, selected string) g.Node {
 		} else {
 			dot(from, y, b.ForkStep, inLineage)
 		}
+
 		line := func(step int64) g.Node { return g.Attr("d", fmt.Sprintf("%sH%d", start, max(x(step), from))) }
 		lines = append(lines, g.El("path", line(b.Step)))
 		if inLineage {
@@ -72,6 +76,7 @@ func branchTree(d *query.RunDetail, selected string) g.Node {
 		dot(max(x(b.Step), from), y, b.Step, inLineage && last == b.Step)
 		links = append(links, branchLink(d, &b, selected))
 	}
+
 	height := treeMargin + (len(branches)-1)*treeRow + 12
 	return g.Group{
 		h.SVG(h.Class("tree"), g.Attr("viewBox", fmt.Sprintf("0 0 %d %d", treeWidth, height)), h.Role("img"),

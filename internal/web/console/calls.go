@@ -85,6 +85,7 @@ func decisions(call *query.CallInfo, back string) g.Node {
 			g.Group(fields), actions(button(label, class))))
 	}
 	fail := decision("fail", "Mark as failed", "danger", textInput("Error for the agent", "error", "", h.Required()))
+
 	switch call.Status {
 	case query.CallAwaitingApproval:
 		// A second step keeps a double click, or a refresh just before a click, from approving another call.

@@ -68,6 +68,7 @@ func New(o Options) *Console {
 	c.mux.HandleFunc("POST /logout", c.logout)
 	c.mux.HandleFunc("GET /ping", c.ping)
 	c.page("/", notFoundPage)
+
 	if o.Node != nil {
 		c.page("/{$}", c.overviewPage)
 		c.page("/runs", c.runsPage)
@@ -82,10 +83,12 @@ func New(o Options) *Console {
 		c.action("/runs/{tenant}/{run}/drop-pending", c.dropPending)
 		c.action("/runs/{tenant}/{run}/drop-messages", c.dropMessages)
 		c.action("/runs/{tenant}/{run}/reopen", c.reopen)
+
 		c.page("/devices", c.devicesPage)
 		c.action("/runs/{tenant}/{run}/end-holds", c.endHolds)
 		c.action("/runs/{tenant}/{run}/lock", c.lock)
 		c.action("/runs/{tenant}/{run}/unlock", c.unlock)
+
 		c.actionPage("/send", c.sendPage)
 		c.action("/send", c.send)
 		c.page("/inputs/{n}", c.inputPage)
@@ -94,6 +97,7 @@ func New(o Options) *Console {
 			c.action("/"+string(queue)+"/requeue", c.handleRows(queue, ops.Requeue))
 			c.action("/"+string(queue)+"/drop", c.handleRows(queue, ops.Drop))
 		}
+
 		c.page("/approvals", c.approvalsPage)
 		c.page("/calls/{id}", c.callPage)
 		c.action("/calls/{id}/{decision}", c.decide)
@@ -103,6 +107,7 @@ func New(o Options) *Console {
 	} else {
 		c.page("/{$}", c.fleetPage)
 	}
+
 	if o.Fold != nil {
 		c.page("/fleet", c.fleetPage)
 		c.page("/fleet/{node}", c.fleetNodePage)

@@ -57,6 +57,7 @@ func conversation(messages []llm.Message, steps []step) g.Node {
 	if len(messages)+len(failures) == 0 {
 		return emptyState("No messages yet", g.Text("Send a message to start the conversation."))
 	}
+
 	omitted := max(len(messages)-shownMessages, 0)
 	return h.Ol(h.Class("conversation"),
 		g.If(omitted > 0, h.Li(muted(g.Text(plural(int64(omitted), "earlier message")+" can be found in the timeline.")))),

@@ -138,6 +138,7 @@ func (c *Console) deadPage(ctx context.Context, r *http.Request) (view, error) {
 		if err != nil {
 			return view{}, err
 		}
+
 		for _, group := range groups {
 			content = append(content, deadCard(&group, here))
 		}
@@ -147,6 +148,7 @@ func (c *Console) deadPage(ctx context.Context, r *http.Request) (view, error) {
 				when(next != 0, withQuery(here, parameter, decimal(next))), "More "+queue.noun))
 		}
 	}
+
 	if len(content) == 0 {
 		content = g.Group{h.Div(h.Class("card"), emptyState("No dead letters",
 			g.Text("An input that cannot be processed, or a record that the broker keeps rejecting, waits here until you requeue or drop it.")))}

@@ -77,6 +77,7 @@ func stateDiff(before, after []byte, maxBytes int) g.Node {
 	case bytes.Equal(before, after):
 		return h.P(muted(g.Text("Unchanged.")))
 	}
+
 	before, after = bytes.TrimSpace(before), bytes.TrimSpace(after)
 	base := before
 	if string(before) == "null" && bytes.HasPrefix(after, []byte("{")) { // list the members of a run's first state
@@ -86,6 +87,7 @@ func stateDiff(before, after []byte, maxBytes int) g.Node {
 	if len(changes) == 0 { // the order of the members, their spacing, or a duplicate key
 		changes = []change{{"", before, after}}
 	}
+
 	return h.Ul(h.Class("diff"), g.Map(changes[:min(len(changes), maxChanges)], func(c change) g.Node {
 		from, to := inlineJSON(c.before, maxBytes), inlineJSON(c.after, maxBytes)
 		if from == to { // perhaps only an escape has changed

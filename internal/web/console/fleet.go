@@ -176,6 +176,7 @@ func fleetHealth(nodes []fold.NodeInfo, subscribed bool, checks []httpapi.CheckR
 	if failing := subjectsWith("failing", checks); len(failing) > 0 {
 		return "bad", "The fold is not working: there is a problem with " + joinWords(failing) + "."
 	}
+
 	var online, incomplete, unchecked int64
 	for i := range nodes {
 		unchecked += nodes[i].Unchecked
@@ -183,6 +184,7 @@ func fleetHealth(nodes []fold.NodeInfo, subscribed bool, checks []httpapi.CheckR
 			online++
 		}
 	}
+
 	total, missing := int64(len(nodes)), "events missing in "+when(unchecked > 0, "up to ")+plural(incomplete, "run")
 	summary = fmt.Sprintf("%s of %s online", quantity(online), plural(total, "node"))
 	switch degraded := subjectsWith("degraded", checks); {

@@ -22,6 +22,7 @@ func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) 
 	if err != nil {
 		return view{}, err
 	}
+
 	title, here := "Input "+decimal(row), inputURL(row)
 	dead, live := in.State == query.InputDead, slices.Contains(query.InputStates[:query.LiveStates], in.State)
 	run, section := text(in.Run), "/runs"
@@ -33,6 +34,7 @@ func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) 
 	if dead {
 		section = "/dead"
 	}
+
 	textFact := func(name, value string) g.Node { return fact(value != "", name, text(value)) }
 	return view{title: title, section: section, static: len(in.Data) > 64<<10, body: g.Group{
 		pageHeader(g.Group{g.Text(title + " "), badge(in.State)}, nil,

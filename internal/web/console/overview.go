@@ -28,6 +28,7 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 	if err == nil {
 		hint, err = c.neverMatchedHint(ctx)
 	}
+
 	v := view{title: "Overview", section: "/"}
 	if err != nil { // the checks may tell why
 		v.body = g.Group{pageHeader(g.Text("Overview"), nil), healthBanner("bad", "The database cannot be read: "+err.Error()+".", checks)}
@@ -37,11 +38,13 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 		items = g.Group{emptyState("Nothing needs attention",
 			g.Text("Paused runs, dead letters and calls that wait for a decision appear here."), actionLink("/send", "Send an input"))}
 	}
+
 	samples := c.history.recent()
 	throughput := []historyLine{{"Steps/s", func(s sample) *float64 { return s.steps }}}
 	if c.Node.Shipped != nil {
 		throughput = append(throughput, historyLine{"Records shipped/s", func(s sample) *float64 { return s.shipped }})
 	}
+
 	tone, summary := nodeHealth(&n, checks, c.Node)
 	v.body = g.Group{
 		pageHeader(g.Text("Overview"), nil, reloadForm()),
@@ -94,6 +97,7 @@ func nodeHealth(n *counts, checks []httpapi.CheckResult, node *Node) (tone, summ
 	if failing := subjectsWith("failing", checks); len(failing) > 0 {
 		return "bad", "The node is not working: there is a problem with " + joinWords(failing) + "."
 	}
+
 	var problems []string
 	switch degraded := subjectsWith("degraded", checks); {
 	case hasRelay && !passes(checks, "relay"):
@@ -110,6 +114,7 @@ func nodeHealth(n *counts, checks []httpapi.CheckResult, node *Node) (tone, summ
 	if total := n.needAttention(); total > 0 {
 		problems = append(problems, fmt.Sprintf("%s need%s your attention", plural(total, "item"), when(total == 1, "s")))
 	}
+
 	switch {
 	case len(problems) > 0:
 		return "warn", "The node is running, but " + joinWords(problems) + "."
@@ -149,6 +154,7 @@ func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sa
 		return h.Li(g.Text(strconv.FormatFloat(*rate, 'f', -1, 64) + " " + noun + "/s"))
 	}
 	detail := func(count int64, to, label string) g.Node { return g.If(count > 0, h.Li(link(to, label))) }
+
 	brokerTone, brokerStatus := "good", "Connected"
 	switch {
 	case c.Node.Broker == "":
@@ -158,6 +164,7 @@ func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sa
 	case !passes(checks, "relay"):
 		brokerTone, brokerStatus = "bad", "Unavailable"
 	}
+
 	return h.Ol(h.ID("pipeline"), h.Class("pipeline"+when(c.Node.DeviceBroker != "", " gateway")), h.Aria("label", "Pipeline"),
 		stage("Inbox", cmp.Or(when(!passes(checks, "inputs"), "bad"), when(len(n.behind) > 0, "warn")), quantity(n.Due), "due",
 			h.Li(g.Text(quantity(n.Timers)+" scheduled")), detail(n.DeadInputs, "/dead", plural(n.DeadInputs, "dead letter"))),

@@ -41,6 +41,7 @@ func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 		return view{}, err
 	}
 	f.Limit = int(max(pageRows-found, 1))
+
 	page, err := query.FindRuns(ctx, c.Node.Store, f)
 	if err != nil {
 		return view{}, err
@@ -49,6 +50,7 @@ func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
+
 	here := withQuery(currentURL(r), "found", "")
 	next := withQuery(here, "after", page.LastTenant+"/"+page.LastRun)
 	rows := g.Map(page.Runs, runRow)
@@ -64,6 +66,7 @@ func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 		rows = append(rows, wideRow(h.Td(h.ColSpan("9"), emptyState("No runs yet",
 			g.Text("A run is one task or conversation of an agent. Its first input creates it."), actionLink("/send", "Send the first input")))))
 	}
+
 	return view{title: "Runs", section: "/runs", static: searching, body: g.Group{
 		pageHeader(g.Text("Runs"), nil, actionLink("/send", "Send an input")), filters,
 		h.Div(h.ID("runs"), h.Class("card"), runColumns.table(rows)),

@@ -38,6 +38,7 @@ func reveal(s string, keep func(rune) bool) g.Node {
 			nodes, escapes = append(nodes, h.Mark(g.Text(string(escapes)))), escapes[:0]
 		}
 	}
+
 	for i := 0; i < len(s); {
 		r, size := utf8.DecodeRuneInString(s[i:])
 		malformed := r == utf8.RuneError && size == 1
@@ -46,6 +47,7 @@ func reveal(s string, keep func(rune) bool) g.Node {
 			i += size
 			continue
 		}
+
 		if start < i {
 			nodes = append(nodes, g.Text(s[start:i]))
 		}
@@ -57,6 +59,7 @@ func reveal(s string, keep func(rune) bool) g.Node {
 		i += size
 		start = i
 	}
+
 	flush()
 	return append(nodes, g.Text(s[start:]))
 }

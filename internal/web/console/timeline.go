@@ -86,6 +86,7 @@ func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch strin
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var content g.Group
 	if branch != d.Branch {
 		content = append(content, padded(notice("", h.P(g.Textf("This is branch %d, which is no longer live. ", l[0].Gen),
@@ -96,6 +97,7 @@ func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch strin
 			h.Details(g.If(s.Step == first, h.Open()), h.Summary(stepSummary(&s)), padded(stepDetails(&s, previewBytes, timelineEffects),
 				actions(linkButton(stepURL(d, s.Branch, s.Step), "Open step"), rewindButton(d, &s)))))
 	})))
+
 	last := first - int64(len(steps)) + 1
 	switch {
 	case first == 0:
@@ -105,6 +107,7 @@ func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch strin
 	case !more:
 		content = append(content, actionOnly(padded(h.P(link(rewindURL(d, 0), "Rewind to the start")))))
 	}
+
 	return card("timeline", "Timeline", content, pager(when(before != 0, withQuery(here, "before", "")), "Newest steps",
 		when(more, withQuery(here, "before", decimal(last))), "Earlier steps")), steps, nil
 }
@@ -167,6 +170,7 @@ func effectRows(s *step, maxBytes int) (rows g.Group) {
 	add := func(kind string, name, status g.Node, data []byte) {
 		rows = append(rows, h.Li(h.P(muted(g.Text(kind)), h.Strong(h.Class("grow"), name), status), jsonBlock(data, maxBytes)))
 	}
+
 	for i := range s.Records {
 		r := &s.Records[i]
 		name := r.Type + when(r.Destination != "", " → "+r.Destination)
@@ -176,12 +180,14 @@ func effectRows(s *step, maxBytes int) (rows g.Group) {
 		add(r.Kind, g.Group{text(record.Shorten(name, 300)),
 			g.If(r.Subject != "", muted(text(" "+record.Shorten(r.Subject, 100))))}, badge(r.State), r.Data)
 	}
+
 	for i := range s.Commands {
 		if in := &s.Commands[i]; in.Type != agent.TypeCallResult { // a result is attributed to the step, but is not its effect
 			label := record.Shorten(in.Type, 100) + " → " + cmp.Or(in.OriginalName, in.Run)
 			add("command", link(inputURL(in.Row), label), badge(in.State), in.Data)
 		}
 	}
+
 	for i := range s.calls {
 		call := &s.calls[i]
 		add("call", link(pathOf("calls", call.ID), call.Tool), callBadge(call), call.Args)
@@ -202,6 +208,7 @@ func (c *Console) stepPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
+
 	steps, _, err := c.readSteps(ctx, l, n, 1)
 	if err != nil {
 		return view{}, err
@@ -209,6 +216,7 @@ func (c *Console) stepPage(ctx context.Context, r *http.Request) (view, error) {
 	if len(steps) == 0 {
 		return view{}, fmt.Errorf("%w: this branch of run %s has no step %d", executor.ErrNotFound, d.Run, n)
 	}
+
 	s := &steps[0]
 	title := fmt.Sprintf("Step %d", n)
 	// A large step is not sent again every two seconds.

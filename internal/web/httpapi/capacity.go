@@ -58,6 +58,7 @@ func (a *Access) OpenStream(r *http.Request) (release func(), _ *Problem) {
 	if !ok {
 		return func() {}, unavailable(reasonFlood, 5*time.Second, "more than %d streams and waiting requests are open", cap(a.streams))
 	}
+
 	g.release()
 	_ = g.response.SetWriteDeadline(time.Time{}) // fails only if the connection is closed
 	interrupted := make(chan struct{})
@@ -65,6 +66,7 @@ func (a *Access) OpenStream(r *http.Request) (release func(), _ *Problem) {
 		defer close(interrupted)
 		_ = g.response.SetWriteDeadline(time.Now().Add(time.Second))
 	})
+
 	g.release = sync.OnceFunc(func() {
 		if stop() {
 			_ = g.response.SetWriteDeadline(time.Now().Add(responseTimeout)) // for the end of the response

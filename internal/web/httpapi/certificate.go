@@ -58,6 +58,7 @@ func (c *Certificate) reload() error {
 			return fmt.Errorf("%s is not a regular file", path)
 		}
 	}
+
 	certPEM, err := os.ReadFile(c.certFile)
 	if err != nil {
 		return err
@@ -69,11 +70,13 @@ func (c *Certificate) reload() error {
 	if c.current != nil && bytes.Equal(certPEM, c.certPEM) && bytes.Equal(keyPEM, c.keyPEM) {
 		return nil
 	}
+
 	pair, err := secret.ParseKeyPair(certPEM, keyPEM)
 	if err != nil {
 		return fmt.Errorf("certificate %s with key %s: %w", c.certFile, c.keyFile, err)
 	}
 	c.certPEM, c.keyPEM, c.current = certPEM, keyPEM, &pair
+
 	// An expired certificate is not an error, because the local clock may be wrong and the agents should still run.
 	if leaf := pair.Leaf; leaf != nil && time.Now().After(leaf.NotAfter) {
 		c.log.Warn("the TLS certificate has expired; clients will reject it", "file", c.certFile, "expires", leaf.NotAfter)

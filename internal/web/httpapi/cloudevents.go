@@ -31,12 +31,14 @@ func (i *inputAPI) submitBatch(ctx context.Context, request executor.Input) (_ [
 	if err != nil {
 		return nil, BadField("data", "%s", err)
 	}
+
 	batch := make([]executor.Input, len(events))
 	for n, event := range events {
 		if batch[n], p = structuredInput(request, event); p != nil {
 			return nil, p.at(n)
 		}
 	}
+
 	out, err := i.Node.SubmitBatch(ctx, batch)
 	if err != nil {
 		i.log.Debug("batch not stored", "err", err)

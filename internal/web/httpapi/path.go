@@ -40,6 +40,7 @@ func parsePath(escaped string) (t target, ok bool) {
 	if len(s) < 7 || s[0] != "" || s[1] != "v1" || s[2] != "tenants" || s[4] != "agents" {
 		return t, false
 	}
+
 	t.tenant, t.agent = s[3], s[5]
 	switch s = s[6:]; {
 	case len(s) == 1 && s[0] == "inputs":
@@ -50,6 +51,7 @@ func parsePath(escaped string) (t target, ok bool) {
 	case len(s) < 3 || len(s) > 4 || s[0] != "runs" || s[1] == "" || s[2] != "inputs":
 		return t, false
 	}
+
 	t.run = s[1]
 	if len(s) == 4 {
 		t.id, t.hasID = s[3], true

@@ -100,6 +100,7 @@ func ProblemOf(err error) *Problem {
 	case sqlite.IsOutage(err):
 		return unavailable(reasonDisk, 10*time.Second, "the database is unavailable because of a disk error")
 	}
+
 	reason, _, _ := strings.Cut(err.Error(), "\n") // omit any stack trace
 	return NewProblem(http.StatusInternalServerError, "%s", reason)
 }

@@ -126,6 +126,7 @@ func NewSummary(ctx context.Context, checks []Check) (summary func(context.Conte
 func collectResults(ctx context.Context, checks []Check, calls []*checkCall) Readiness {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout+checkTimeout/4) // lets checks that honor their context return first
 	defer cancel()
+
 	a := Readiness{Status: statusOK, Checks: make([]CheckResult, len(checks))}
 	for i, q := range checks {
 		select {
@@ -139,6 +140,7 @@ func collectResults(ctx context.Context, checks []Check, calls []*checkCall) Rea
 			a.Checks[i] = CheckResult{q.Name, statusFailing, TimedOut}
 		}
 	}
+
 	a.Checks = slices.DeleteFunc(a.Checks, func(c CheckResult) bool { return c == CheckResult{} })
 	for _, c := range a.Checks {
 		switch {

@@ -40,6 +40,7 @@ func Listen(addr string, log *slog.Logger) (*Server, error) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	log = log.With("component", "http")
+
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for HTTP on %q: %w", addr, err)
@@ -47,6 +48,7 @@ func Listen(addr string, log *slog.Logger) (*Server, error) {
 	if host == "" {
 		host = "127.0.0.1" // omitting the host must not expose the server to the network
 	}
+
 	l, err := net.Listen("tcp", net.JoinHostPort(host, port))
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("listen for HTTP: %s is in use by another program: %w", net.JoinHostPort(host, port), syscall.EADDRINUSE)
@@ -54,6 +56,7 @@ func Listen(addr string, log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for HTTP: %w", err)
 	}
+
 	s := &Server{listener: l, host: host, log: log, limits: defaultLimits}
 	if !s.Loopback() {
 		log.Warn("metrics and health endpoints are open to the network", "addr", s.Addr())

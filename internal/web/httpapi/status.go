@@ -41,6 +41,7 @@ func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *Proble
 	if r.URL.RawQuery != "" {
 		return NewProblem(http.StatusBadRequest, "this endpoint accepts no query parameters")
 	}
+
 	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
 	defer cancel()
 	select {
@@ -49,6 +50,7 @@ func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *Proble
 	case <-ctx.Done():
 		return ProblemOf(ctx.Err())
 	}
+
 	in, err := i.Node.FindInput(ctx, t.tenant, t.run, t.id)
 	if err != nil {
 		i.log.Debug("input not found", "err", err)
@@ -57,6 +59,7 @@ func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *Proble
 	if name, node, _ := strings.Cut(t.agent, "@"); in.Agent != name || node != "" && in.Node != "" && in.Node != node {
 		return ProblemOf(fmt.Errorf("%w: agent %s has no such input", executor.ErrNotFound, truncate(t.agent)))
 	}
+
 	out := inputStatus{
 		Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, Node: in.Node, ID: in.ID, Type: in.Type, Source: in.Source, State: in.State,
 		Attempts: in.Attempts, NextTryAt: formatTime(in.NextUS), ArrivedAt: formatTime(in.ArrivedUS),

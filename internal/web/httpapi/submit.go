@@ -116,11 +116,13 @@ func parseQuery(query string, in *executor.Input) *Problem {
 			return BadField(name, "is given more than once")
 		}
 	}
+
 	if values.Has("type") {
 		if in.Type = values.Get("type"); in.Type == "" {
 			return BadField("type", "has 0 bytes; omit the parameter to use the default")
 		}
 	}
+
 	if values.Has("in") {
 		if in.In, err = units.ParseDuration(values.Get("in")); err != nil {
 			return BadField("in", "%s", err)
@@ -129,6 +131,7 @@ func parseQuery(query string, in *executor.Input) *Problem {
 			return BadField("in", "must not be negative")
 		}
 	}
+
 	if values.Has("at") {
 		if in.AtUS, err = executor.ParseTime(RestorePlus(values.Get("at"))); err != nil {
 			return BadField("at", "%s", err)

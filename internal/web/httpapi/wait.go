@@ -24,10 +24,12 @@ func (i *inputAPI) postAndWait(w http.ResponseWriter, r *http.Request, t target)
 		return p
 	}
 	defer done()
+
 	limit, p := parseWait(r)
 	if p != nil {
 		return p
 	}
+
 	var sent executor.Submitted
 	p = i.withRequestSlot(func() *Problem {
 		return i.receive(w, r, t, func(ctx context.Context, mode contentMode, in executor.Input) (p *Problem) {
@@ -40,6 +42,7 @@ func (i *inputAPI) postAndWait(w http.ResponseWriter, r *http.Request, t target)
 	if p != nil {
 		return p
 	}
+
 	setLocation(w, r, t, sent)
 	if body := i.awaitStep(r.Context(), sent, limit); body != nil {
 		WriteBody(w, http.StatusOK, "application/json", body)

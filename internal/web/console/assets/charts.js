@@ -132,6 +132,7 @@
         value: (chart, n, series, index) => (index === null ? chart.data[series].at(-1) : n)?.toLocaleString("en") ?? "–",
       };
     }
+
     return {
       label,
       stroke,
