@@ -44,12 +44,14 @@ func (f Func) Step(ctx context.Context, s Step) (Effects, error) { return f(ctx,
 // Step is the request for one step of a run.
 type Step struct {
 	Tenant, Run, Branch, Agent string
-	Number                     int64           // position of this step in the run's lineage, starting at 1
-	Attempt                    int64           // starts at 1 and grows with each failed attempt
-	Now, Deadline              time.Time       // start and deadline of this attempt, in UTC; heartbeats do not extend Deadline
-	State                      json.RawMessage // state after the previous step, byte for byte; JSON null before the first step
-	Input                      *Input          // nil if the previous step returned Continue
-	LastError                  string          // error of the previous attempt; empty on the first
+	Number                     int64 // position of this step in the run's lineage, starting at 1
+	Attempt                    int64 // starts at 1 and grows with each failed attempt
+	// Now and Deadline are the start and the deadline of this attempt, in UTC. Heartbeats do not extend Deadline.
+	Now, Deadline time.Time
+	// State is the state after the previous step, byte for byte. It is JSON null before the first step.
+	State     json.RawMessage
+	Input     *Input // nil if the previous step returned Continue
+	LastError string // error of the previous attempt; empty on the first
 
 	// OriginalName is the text from which Run was derived, such as "Living Room", or empty if there is none. Use
 	// cmp.Or(s.OriginalName, s.Run) in a topic or a text for a device.

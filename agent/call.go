@@ -37,7 +37,8 @@ const (
 	CallCancelled CallStatus = "cancelled" // the agent or an operator cancelled the call, and it was not performed
 	CallExpired   CallStatus = "expired"   // Call.ExpiresIn passed, and the call was not performed
 
-	CallUncertain CallStatus = "uncertain" // the call may or may not have had its effect; only an unattended agent gets this
+	// CallUncertain means that the call may or may not have had its effect. Only an unattended agent gets this status.
+	CallUncertain CallStatus = "uncertain"
 )
 
 // CallResult is the data of an input of type [TypeCallResult].

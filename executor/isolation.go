@@ -53,8 +53,8 @@ func (i *isolation) blocksAll() bool { return i.active && time.Since(i.started) 
 type interruptedStep struct {
 	agent    string
 	inFlight bool // false: the step was awaiting its isolated retry
-	isolated bool // its last claim was an isolated retry
-	timer    bool // its input is a timer
+	isolated bool // the run's last claim was an isolated retry
+	timer    bool // the step's input is a timer
 }
 
 const interruptedQuery = `SELECT r.agent, r.claim_alone IS NOT NULL, r.alone_us IS NOT NULL,

@@ -48,8 +48,8 @@ func deviceFailure(c *claim, r *record.Record) reportedFailure {
 	return f
 }
 
-// workflowFailure describes an event of the SDK that reports a failure which would otherwise have waited for an operator.
-// For any other record it returns "".
+// workflowFailure describes an event of the SDK that reports a failure which would otherwise have waited for an
+// operator. For any other record it returns "".
 func workflowFailure(r *record.Record) string {
 	var data struct{ Operation, Reason, Cause string }
 	if r.Kind != record.Event || json.Unmarshal(r.Data, &data) != nil {

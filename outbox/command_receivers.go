@@ -12,7 +12,7 @@ import (
 // Receiver is a node that has sent receipts.
 type Receiver struct {
 	Name       string
-	Identified bool // its latest receipts have a database ID
+	Identified bool // the node's latest receipts have a database ID
 }
 
 // receiversQuery needs only a few lookups per node in the index receipt_receiver.

@@ -49,7 +49,8 @@ func deadLetterOvertaken(ctx context.Context, tx *sqlite.Tx, branch int64, list 
 	return nil
 }
 
-// deadLetterUnsent makes a dead letter of a record that is skipped without a delivery, unless it has been dropped meanwhile.
+// deadLetterUnsent makes a dead letter of a record that is skipped without a delivery, unless it has been dropped
+// meanwhile.
 func deadLetterUnsent(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, cause string) (stored bool, err error) {
 	n, _, err := tx.Exec(ctx, `INSERT INTO dead
 			(branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us)

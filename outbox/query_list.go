@@ -78,8 +78,8 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	return list, more, nil
 }
 
-// toWallClock sets NextUS from probationUS. The lease's retry time is already by the wall clock, but a record's is in steady
-// time.
+// toWallClock sets NextUS from probationUS. The lease's retry time is already by the wall clock, but a record's is in
+// steady time.
 func (o *Outbox) toWallClock(list []Listed) {
 	for i := range list {
 		if l := &list[i]; l.probationUS != 0 {

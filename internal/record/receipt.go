@@ -127,7 +127,8 @@ func ParseReceipt(b []byte) (Receipt, error) {
 
 // Split divides a receipt.
 func (m *Receipt) Split() (parts []Receipt) {
-	const maxRanges = 64 // of an item, so that each item fits into a message
+	// maxRanges limits the ranges of an item, so that each item fits into a message.
+	const maxRanges = 64
 	var items []ReceiptItem
 	for _, item := range m.Items {
 		for ranges := range slices.Chunk(item.Ranges, maxRanges) {

@@ -35,8 +35,8 @@ type Origin struct {
 	RestoreMark                   int64
 	RestoreRules                  restored.CallRules
 
-	// Unblocked says that the run has no unfinished call, no operator's pause and no cancellation. An operator who adds either of
-	// the last two fences the step.
+	// Unblocked says that the run has no unfinished call, no operator's pause and no cancellation. An operator who adds
+	// either of the last two fences the step.
 	Unblocked bool
 }
 

@@ -40,8 +40,8 @@ func IsCancellation(id, inputType string) bool {
 	return inputType == agent.TypeCancel && strings.HasPrefix(id, cancellationIDPrefix)
 }
 
-// CancelRun stores the input of a cancellation in place of any earlier one, and suspends the run's calls. cause names the run.
-// The input inherits its creator and its restore mark.
+// CancelRun stores the input of a cancellation in place of any earlier one, and suspends the run's calls. cause names
+// the run. The input inherits its creator and its restore mark.
 func CancelRun(ctx context.Context, tx *sqlite.Tx, run int64, cause Arrival, reason string) error {
 	return storeCancellation(ctx, tx, run, cause, agent.TypeCancel, history.ReasonData(reason))
 }

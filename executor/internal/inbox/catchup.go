@@ -183,8 +183,8 @@ const hasMessagesSQL = `SELECT EXISTS (
 	WHERE i.run = r.id AND i.due_us <= ?2 AND i.id <= ?3 AND ` + PendingSQL + ` AND ` + messageSQL + `
 )`
 
-// release ends the wait for all feeds except those that are behind. A run starts to wait inside a write transaction, so the
-// transaction that wakes it comes after the one that has put it to sleep.
+// release ends the wait for all feeds except those that are behind. A run starts to wait inside a write transaction, so
+// the transaction that wakes it comes after the one that has put it to sleep.
 func (c *CatchUp) release(ctx context.Context, write WriteFunc, behind uint32) error {
 	var runs []int64
 	c.mu.Lock()

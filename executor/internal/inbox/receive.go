@@ -64,7 +64,7 @@ func Receive(
 // receiveAll stores messages with the counts of their rules, and sets their outcomes in out. If the counts are damaged,
 // it stores the messages alone. That takes a second transaction, because SQLite refuses writes in one that has met damage.
 func receiveAll(ctx context.Context, write WriteFunc, in []ingress.Inbound, out []record.Outcome) error {
-	var damage error // of the counts
+	var damage error // set if the counts are damaged
 	unit := func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		counts := setup.Counts{}
 		for i := range in {

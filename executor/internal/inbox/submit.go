@@ -20,7 +20,8 @@ import (
 type Input struct {
 	Tenant string
 	Agent  string // NAME, or NAME@NODE for an agent on another node
-	Run    string // see record.ResolveRun; "": a new run, named by a ULID
+	// Run is resolved by record.ResolveRun. If it is empty, the input starts a new run, named by a ULID.
+	Run    string
 	ID     string // deduplication key within the run; "": generated
 	Type   string
 	Data   []byte        // JSON, stored byte for byte

@@ -126,7 +126,8 @@ func (c *Cleaner) measure(ctx context.Context) error {
 	return nil
 }
 
-// mustStartEarly reports whether a pass must start early. After one that has left nothing to delete, new data must come first.
+// mustStartEarly reports whether a pass must start early. After one that has left nothing to delete, new data must come
+// first.
 func (c *Cleaner) mustStartEarly(ctx context.Context) bool {
 	if !c.policy.hasBudget() || time.Since(c.space.at) < measureInterval || c.measure(ctx) != nil {
 		return false // the next pass reports the error

@@ -56,8 +56,8 @@ func endCancellation(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	return callorder.Reorder(ctx, tx, run)
 }
 
-// setRequests replaces an operator's pause and cancellation, and suspends or releases the run's calls accordingly. It drops
-// the input of a replaced cancellation, which the agent would otherwise get as an ordinary one.
+// setRequests replaces an operator's pause and cancellation, and suspends or releases the run's calls accordingly. It
+// drops the input of a replaced cancellation, which the agent would otherwise get as an ordinary one.
 func (r *row) setRequests(ctx context.Context, tx *sqlite.Tx, operatorPause string, cancelInput int64) error {
 	if operatorPause == r.operatorPause && cancelInput == r.cancelInput {
 		return nil

@@ -66,7 +66,8 @@ func Sleep(ctx context.Context, tx *sqlite.Tx, run int64, status string, wakeUS 
 }
 
 // Withdraw frees a run from an input that is no longer pending. If the run had claimed it, a step in flight is fenced, a
-// retry delay ends, and so does a pause, unless it is an operator's. If it was the run's cancellation, that is withdrawn.
+// retry delay ends, and so does a pause, unless it is an operator's. If it was the run's cancellation, that is
+// withdrawn.
 func Withdraw(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	return withdraw(ctx, tx, run, input, true)
 }

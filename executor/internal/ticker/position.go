@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxClockRollback is how far the wall clock may be set back without ticks being repeated. After a larger correction, a
-	// schedule continues from the new time, or it could be silent for years.
+	// maxClockRollback is how far the wall clock may be set back without ticks being repeated. After a larger
+	// correction, a schedule continues from the new time, or it could be silent for years.
 	maxClockRollback = 3 * time.Hour
 	// countBatch limits the ticks that one call of advance counts, because the clock may have jumped by decades.
 	countBatch = 10_000

@@ -113,7 +113,7 @@ func FitTypes(attributes string, room int) string {
 
 // ParseAttributes parses and validates the stored form of Attributes. The error text is meant to follow a noun.
 func ParseAttributes(s string) (a Attributes, err error) {
-	const framing = 128 // for the enclosing objects and omittedExtension
+	const framing = 128 // bytes for the enclosing objects and omittedExtension
 	switch {
 	case s == "":
 		return a, nil
