@@ -196,10 +196,7 @@ func (e *Executor) readDueWork(ctx context.Context, run int64) (w dueWork, err e
 
 // mayUseReserve reports whether a ready run of an agent may take a step on a low disk.
 func (e *Executor) mayUseReserve(ctx context.Context, run int64, agent string) bool {
-	e.mu.Lock()
-	active := e.active[run] != nil
-	e.mu.Unlock()
-	if active || e.reserve.waits(run) {
+	if e.isActive(run) || e.reserve.waits(run) {
 		return false
 	}
 
