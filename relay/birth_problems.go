@@ -30,22 +30,6 @@ func (c *stateCache) get() (outbox.Standing, []control.Problem) {
 	return c.stored, c.problems
 }
 
-// ReportProblems replaces the problems in the node's state. The relay publishes every change, so the caller must limit
-// their rate. ReportProblems never blocks, and does nothing without Options.Birth.
-func (r *Relay) ReportProblems(problems []control.Problem) {
-	b := r.o.Birth
-	if b == nil {
-		return
-	}
-
-	b.cache.mu.Lock()
-	defer b.cache.mu.Unlock()
-	if problems = control.NormalizeProblems(problems); !slices.Equal(problems, b.cache.problems) {
-		b.cache.problems = problems
-		b.problemsChanged.Signal()
-	}
-}
-
 // readStanding reads the stored part of the state, and caches it. Call it only after a barrier commit: a published ship
 // sequence that a power cut undoes would make the database look like an outdated copy.
 func (b *Birth) readStanding(ctx context.Context) (outbox.Standing, error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/oklog/run"
 
 	"postrider/internal/mqtt"
-	"postrider/outbox"
+	"postrider/internal/setup"
 )
 
 // deviceBackoffMax is short, because a local broker is cheap to try and devices wait for it.
@@ -193,20 +193,15 @@ func (d *Device) CheckProgress() error {
 	return d.publisher.CheckProgress()
 }
 
-// routeMessages assigns the pending messages to the relay that will send them. The caller has just taken the lock.
-func (r *Relay) routeMessages(ctx context.Context) error {
-	r.health.supervisor.Suspend() // the time grows with the backlog
-	defer r.health.supervisor.Beat()
+// reportDown tells the monitor why the device broker is not used.
+func (d *Device) reportDown(err error) {
+	d.receiver.monitor.Down(connectionOf(true, false), err, "")
+	d.receiver.reportDown(err)
+}
 
-	d := r.device
-	changed, err := r.box.Route(ctx, outbox.Routing{DeviceBroker: d != nil, SameBroker: d != nil && d.sameBroker})
-	if err != nil || !changed {
-		return err
+func connectionOf(forDevices, inbound bool) setup.Connection {
+	if forDevices {
+		return setup.Connection{Role: setup.Device, Inbound: inbound}
 	}
-
-	r.log.Info("pending messages now follow the configured brokers", "device_broker", d != nil)
-	if r.o.Receiver != nil {
-		return r.o.Receiver.warnOfAbandonedSessions(ctx)
-	}
-	return nil
+	return setup.Connection{Role: setup.Uplink, Inbound: inbound}
 }

@@ -15,14 +15,6 @@ var (
 	errEnded = errors.New("session ended unexpectedly")
 )
 
-// recovering wraps actor so that a panic is returned as an error. A panic then ends the session instead of the process.
-func recovering(actor func() error) func() error {
-	return func() (err error) {
-		defer retry.Recover(&err)
-		return actor()
-	}
-}
-
 // truncate limits the length of broker and driver text that is stored or reported.
 func truncate(s string) string { return record.Truncate(s, 1024) }
 

@@ -60,8 +60,6 @@ func (skippedDelivery) Done() <-chan struct{} { return alreadyDone }
 
 func (skippedDelivery) Error() error { return nil }
 
-var alreadyDone = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
-
 // publishLoop publishes pending records. On a fast link, it reads one batch ahead while there is a backlog. On a slow
 // link, it reads small batches as late as possible, so that they include fresh records. After a rewind, or when the
 // link slows down, records that were read but not published are returned to the cursor and read again.
@@ -246,45 +244,6 @@ func (s *session) publishItem(
 	return f
 }
 
-// acquireWindow waits until a message of size bytes with n records fits into the window, and takes their slots. It
-// returns false if ctx ends first.
-func (s *session) acquireWindow(ctx context.Context, n int, size int64) bool {
-	full := func() bool { return len(s.slots)+n > cap(s.slots) || !s.window.fits(s.inFlightBytes.Load(), size) }
-
-	if full() {
-		s.r.health.waitingForAcks.Store(true)
-		fits := s.waitWhile(ctx, full)
-		s.r.health.publisher.Beat()
-		s.r.health.waitingForAcks.Store(false)
-		if !fits {
-			return false
-		}
-	}
-
-	for range n {
-		s.slots <- struct{}{} // never blocks, because only this goroutine takes slots
-	}
-	return true
-}
-
-func (s *session) releaseSlots(n int) {
-	for range n {
-		<-s.slots
-	}
-}
-
-// waitWhile waits until a PUBACK or its commit makes blocked false. It returns false if ctx ends first.
-func (s *session) waitWhile(ctx context.Context, blocked func() bool) bool {
-	for blocked() {
-		select {
-		case <-s.windowFreed:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
-}
-
 // pruneCursor drops the positions of the cursor and of lastPublished that the shipped marks have reached.
 func (s *session) pruneCursor(cursor *outbox.Cursor) {
 	s.mu.Lock()
@@ -314,11 +273,4 @@ func (s *session) publishRecord(rec *record.Record, messages []message) (d mqtt.
 		d = s.conn.Publish(m.topic, rec.Kind == record.Message && rec.Retain, m.payload)
 	}
 	return d
-}
-
-func wireSize(messages []message) (n int64) {
-	for _, m := range messages {
-		n += int64(len(m.topic) + len(m.payload))
-	}
-	return n
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"postrider/internal/mqtt"
@@ -19,34 +18,6 @@ const (
 	burstBytes = 64 << 10    // payload limit of a burst, which bounds the delay of live records
 	maxYield   = time.Second // maximum time that a resend waits for the live records
 )
-
-// channelLock is a mutex that may be held while waiting for the broker. Unlike a sync.Mutex, it lets the clock of a
-// synctest bubble advance meanwhile. Its capacity must be 1.
-type channelLock chan struct{}
-
-func (l channelLock) Lock()   { l <- struct{}{} }
-func (l channelLock) Unlock() { <-l }
-
-func (l channelLock) TryLock() bool {
-	select {
-	case l <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-// burstLen returns how many of the leading messages fit into one burst. A larger message is sent alone.
-func burstLen(messages []message) int {
-	size := 0
-	for i, m := range messages {
-		size += len(m.payload)
-		if size > burstBytes && i > 0 {
-			return i
-		}
-	}
-	return len(messages)
-}
 
 // yield waits until no live record is in flight, at most for maxYield.
 func (s *session) yield(ctx context.Context) {
@@ -110,18 +81,6 @@ func (r *Relay) pauseResendsAfterDisconnect() {
 	if r.lostDuringResend.Swap(false) {
 		r.resendPause.start(maxTrialDelay + r.o.Poll + time.Second)
 	}
-}
-
-// cooldown is a waiting period that can span sessions. The zero value has expired.
-type cooldown struct{ end atomic.Pointer[time.Time] }
-
-func (p *cooldown) start(d time.Duration) { p.end.Store(new(time.Now().Add(d))) }
-
-func (p *cooldown) remaining() time.Duration {
-	if end := p.end.Load(); end != nil {
-		return max(time.Until(*end), 0)
-	}
-	return 0
 }
 
 // awaitPuback waits for a PUBACK until the timeout, or for the grace period once ctx ends. A PUBACK that has arrived

@@ -108,11 +108,6 @@ type outboundBatch struct {
 	plainBytes int64 // the size of the messages before compress; 0 without Options.Batch
 }
 
-type message struct {
-	topic   string
-	payload []byte
-}
-
 // recordBytes returns the size of a record for converting a byte budget to a number of records. The budget of Drain
 // counts only stored bytes, so that number must bound the envelopes. Messages have none, and can be much smaller.
 func (d *outboundBatch) recordBytes() int64 {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -304,23 +303,6 @@ func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress
 	}
 
 	return g.Run()
-}
-
-// addControlLoops adds the goroutines that deal with other nodes and databases.
-func (v *Receiver) addControlLoops(ctx context.Context, g *run.Group, conn *mqtt.Subscriber) {
-	g.Add(actor(ctx, v.awaitRevocation)) // ends the session when another database takes over
-	g.Add(actor(ctx, func(ctx context.Context) error { return v.waitingLoop(ctx, conn) }))
-
-	// The probes come after the subscriptions, because a broker may refuse either by disconnecting.
-	v.access.startConnection()
-	subscribed := make(chan struct{})
-	g.Add(actor(ctx, func(ctx context.Context) error {
-		return v.controlLoop(ctx, conn, sync.OnceFunc(func() { close(subscribed) }))
-	}))
-	g.Add(actor(ctx, func(ctx context.Context) error {
-		v.access.probeLoop(ctx, conn, subscribed)
-		return context.Cause(ctx)
-	}))
 }
 
 // ping tests the receiver's connection, which would otherwise notice a failed link only at its next keep-alive. v may

@@ -99,43 +99,6 @@ type inboundBatch struct {
 // arrival has the fields of an mqtt.Message that tell whether it may have waited.
 type arrival struct{ retained, unqueued bool }
 
-// controlMessage is a receipt or a state message from another node.
-type controlMessage struct {
-	topic    record.Topic
-	payload  []byte
-	retained bool
-}
-
-// addControl handles a probe, a sync request, a receipt or a node's state. It returns false for any other message.
-func (b *inboundBatch) addControl(v *Receiver, m mqtt.Message) bool {
-	topic, err := v.ingress.Topics.ParseReceived(m.Topic, m.Payload)
-	if err != nil || m.Truncated() { // a truncated input becomes a dead letter
-		return false
-	}
-
-	isSync := topic.Kind == record.SyncTopic || topic.Kind == record.DirectSyncTopic
-	switch {
-	case v.forDevices: // a session that the uplink once used may still deliver control messages
-		return isSync || topic.Kind == record.ReceiptsTopic || topic.Kind == record.NodeStateTopic
-	case topic.Kind != record.AgentInboxTopic && record.IsAccessProbe(m.Payload):
-		v.receiveAccessProbe(topic, m.Payload)
-	case topic.Kind == record.DirectSyncTopic && topic.Node != v.box.Node(): // delivered by a wildcard
-		v.queuedSyncs.addForeign()
-	case isSync:
-		v.queuedSyncs.add(topic, m.Payload, v.box.Node())
-		v.onSync(topic, m.Payload)
-	case topic.Kind == record.ReceiptsTopic, topic.Kind == record.NodeStateTopic:
-		v.peers.observe(topic, m.Payload)
-		if topic.Kind == record.NodeStateTopic {
-			v.followed.stateArrived(topic.Node)
-		}
-		b.control = append(b.control, controlMessage{topic, m.Payload, m.Retained})
-	default:
-		return false
-	}
-	return true
-}
-
 // add adds a message to the batch. Every message is acknowledged, even if it results in no input.
 func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 	if b.addControl(v, m) {
@@ -181,14 +144,6 @@ func (b *inboundBatch) describeWait(v *Receiver) {
 // full reports whether the batch has reached a limit.
 func (b *inboundBatch) full() bool {
 	return max(len(b.acks), len(b.inputs)) >= maxBatchMessages || b.bytes >= maxBatchBytes
-}
-
-// applyControl applies and removes the batch's control messages.
-func (b *inboundBatch) applyControl(ctx context.Context, v *Receiver) {
-	for _, s := range b.control {
-		v.applyControl(ctx, s.topic, s.payload, s.retained)
-	}
-	b.control = nil
 }
 
 // fill adds the buffered messages without waiting: the next batch accumulates during this one's commit.
@@ -284,26 +239,6 @@ func (v *Receiver) awaitRetry(
 	}
 }
 
-// withGrace returns a context that outlives parent by the grace period.
-func withGrace(parent context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
-	stop := context.AfterFunc(parent, func() {
-		timer := time.NewTimer(grace)
-		defer timer.Stop()
-
-		select {
-		case <-ctx.Done():
-		case <-timer.C:
-			cancel()
-		}
-	})
-
-	return ctx, func() {
-		stop()
-		cancel()
-	}
-}
-
 // dropUnmatched counts a message to which no rule applies, and warns unless that is expected.
 func (v *Receiver) dropUnmatched(m mqtt.Message) {
 	if v.ingress.Ignores(m.Topic) {
@@ -328,5 +263,14 @@ func (v *Receiver) dropUnmatched(m mqtt.Message) {
 	case ingress.Covers(v.sub.Filters, topic): // overlapping rules share a wider subscription
 	case v.throttle.Allow("unmatched"): // a filter is left over from an earlier configuration
 		v.log.Warn("dropped a message that matches no configured subscription", "topic", truncate(topic))
+	}
+}
+
+// reportIgnored counts a message for each filter that excludes it from the rules.
+func (v *Receiver) reportIgnored(topic string) {
+	for _, filter := range v.ingress.Ignore {
+		if record.FilterMatches(filter, topic) {
+			v.monitor.Discard(setup.Rule{Kind: setup.Ignore, Filter: filter}, topic)
+		}
 	}
 }

@@ -123,3 +123,12 @@ func (v *Receiver) Health() (trouble string, err error) {
 	return line("not subscribed", v.health.since, v.health.lastErr) +
 		"; next retry at " + v.health.retryAt.UTC().Format(time.RFC3339), nil
 }
+
+// reportDown tells the monitor why the receiver is not subscribed.
+func (v *Receiver) reportDown(err error) {
+	filter := ""
+	if refusal, ok := errors.AsType[*mqtt.SubscribeError](err); ok {
+		filter = refusal.Filter
+	}
+	v.monitor.Down(connectionOf(v.forDevices, true), err, filter)
+}

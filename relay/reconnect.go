@@ -17,6 +17,17 @@ const stableSessionAge = 5 * time.Second
 // startupFailures limits the backoff to its second step while overdue timers wait for a broker that may be starting too.
 const startupFailures = 1
 
+// sessionResult describes how a session ended. A receiver's has only err, progress and age.
+type sessionResult struct {
+	err             error
+	fence           int64           // 0 if the session did not get a lease
+	connected       bool            // the connection was established
+	progress        bool            // at least one record was acknowledged in the outbox, or one input committed
+	unackedBranches []int64         // branches with records that were published but not acknowledged
+	firstUnacked    *inFlightRecord // the first record that got no PUBACK, or nil
+	age             time.Duration   // how long the session was connected
+}
+
 // reconnect is the loop of every publisher and receiver. It runs one session after another until ctx is done. A panic
 // ends only its session. failed reports the end of a session, and returns the delay until the next; failures is the number
 // of sessions since the last stable one.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 	"postrider/internal/setup"
 	"postrider/outbox"
@@ -176,5 +178,21 @@ func (r *Relay) Notify() {
 	r.forward.wake.Signal()
 	if r.device != nil {
 		r.device.publisher.wake.Signal()
+	}
+}
+
+// ReportProblems replaces the problems in the node's state. The relay publishes every change, so the caller must limit
+// their rate. ReportProblems never blocks, and does nothing without Options.Birth.
+func (r *Relay) ReportProblems(problems []control.Problem) {
+	b := r.o.Birth
+	if b == nil {
+		return
+	}
+
+	b.cache.mu.Lock()
+	defer b.cache.mu.Unlock()
+	if problems = control.NormalizeProblems(problems); !slices.Equal(problems, b.cache.problems) {
+		b.cache.problems = problems
+		b.problemsChanged.Signal()
 	}
 }

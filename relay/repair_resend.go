@@ -253,3 +253,24 @@ func (r *Relay) readProbeAnswer(ctx context.Context, q *syncRequest) (*reply, er
 	p.add(0, r.headsMessages(ctx, *q, h.Append(nil))...)
 	return p, nil
 }
+
+// headsMessages returns the messages that deliver heads to the fold that sent q. There are none if that fold reads only
+// the legacy topics and they are turned off.
+func (r *Relay) headsMessages(ctx context.Context, q syncRequest, payload []byte) []message {
+	to := publishedTo{named: true}
+	switch {
+	case q.Topics == "" && r.topics.NoLegacy:
+		if r.throttle.Allow("legacy fold") {
+			r.log.Warn("cannot send heads to a fold of an earlier version, because legacy topics are turned off",
+				"fold", q.Fold)
+		}
+		return nil
+	case q.Topics == "":
+		to = publishedTo{legacy: true}
+	case q.Topics == record.ReadsBoth && !r.topics.NoLegacy:
+		named := r.o.Receiver.access.decision(ctx, namedForm)
+		to = publishedTo{named: named != denied, legacy: named != allowed}
+	}
+
+	return to.messages(r.topics.Heads(q.tenant, q.part), r.box.Node(), payload)
+}

@@ -15,17 +15,6 @@ import (
 	"postrider/outbox"
 )
 
-// sessionResult describes how a session ended. A receiver's has only err, progress and age.
-type sessionResult struct {
-	err             error
-	fence           int64           // 0 if the session did not get a lease
-	connected       bool            // the connection was established
-	progress        bool            // at least one record was acknowledged in the outbox, or one input committed
-	unackedBranches []int64         // branches with records that were published but not acknowledged
-	firstUnacked    *inFlightRecord // the first record that got no PUBACK, or nil
-	age             time.Duration   // how long the session was connected
-}
-
 // session is one connection and the records in flight on it. publishLoop passes records to the MQTT client. ackLoop
 // waits for their PUBACKs in the same order and commits the acknowledged prefix. The window limits both the number and
 // the total size of the records in flight.
@@ -207,12 +196,6 @@ func (s *session) run(ctx context.Context) sessionResult {
 
 	err := g.Run()
 	return s.finish(cmp.Or(err, context.Cause(ctx), errEnded))
-}
-
-// actor adapts a loop that runs until its context ends to run.Group. A panic in the loop becomes its error.
-func actor(ctx context.Context, loop func(context.Context) error) (execute func() error, interrupt func(error)) {
-	ctx, cancel := context.WithCancel(ctx)
-	return recovering(func() error { return loop(ctx) }), func(error) { cancel() }
 }
 
 // watchConnection returns the reason why the connection was lost, or nil when ctx ends.

@@ -191,21 +191,6 @@ func (r *Relay) storeFailure(ctx context.Context, end sessionResult, delay time.
 	return r.classifyFailure(ctx, end)
 }
 
-// startLoop runs loop until ctx is done or stop is called. stop waits for it to return.
-func startLoop(ctx context.Context, loop func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		loop(ctx)
-	}()
-
-	return func() {
-		cancel()
-		<-done
-	}
-}
-
 // processID returns "pid@host", which identifies this process as the holder of the lock and the lease.
 func processID() string {
 	host, err := os.Hostname()
@@ -213,4 +198,22 @@ func processID() string {
 		host = "?"
 	}
 	return fmt.Sprintf("%d@%s", os.Getpid(), host)
+}
+
+// routeMessages assigns the pending messages to the relay that will send them. The caller has just taken the lock.
+func (r *Relay) routeMessages(ctx context.Context) error {
+	r.health.supervisor.Suspend() // the time grows with the backlog
+	defer r.health.supervisor.Beat()
+
+	d := r.device
+	changed, err := r.box.Route(ctx, outbox.Routing{DeviceBroker: d != nil, SameBroker: d != nil && d.sameBroker})
+	if err != nil || !changed {
+		return err
+	}
+
+	r.log.Info("pending messages now follow the configured brokers", "device_broker", d != nil)
+	if r.o.Receiver != nil {
+		return r.o.Receiver.warnOfAbandonedSessions(ctx)
+	}
+	return nil
 }

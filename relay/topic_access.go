@@ -32,31 +32,6 @@ const (
 	probeIDPart         = 13                      // characters of a probe's ID for the connection, and again for the probe
 )
 
-// topicForm selects the named or the legacy topics.
-type topicForm int
-
-const (
-	namedForm topicForm = iota
-	legacyForm
-)
-
-func (f topicForm) other() topicForm { return 1 - f }
-
-// of returns this form of a legacy topic.
-func (f topicForm) of(legacy, writer string) string {
-	if f == namedForm {
-		return record.Named(legacy, writer)
-	}
-	return legacy
-}
-
-func formOf(topic record.Topic) topicForm {
-	if topic.Legacy() {
-		return legacyForm
-	}
-	return namedForm
-}
-
 // decision says whether the broker's ACL allows a form of topic.
 type decision int
 

@@ -134,23 +134,6 @@ func (v *Receiver) drainSession(ctx context.Context, s formerSession) error {
 	return g.Run()
 }
 
-// discardTakenInputs removes the session at the device broker after another database has had the node's name, and so its
-// inputs. A session under a configured client ID is kept: both databases use it, so it holds only what neither has taken.
-func (v *Receiver) discardTakenInputs(ctx context.Context) error {
-	if !v.inputsTaken.Load() {
-		return nil
-	}
-
-	_, defaultID, err := v.box.Subscriptions(ctx)
-	if err == nil && strings.HasPrefix(v.broker.ClientID, defaultID) {
-		err = v.removeSession(ctx, v.log)
-	}
-	if err != nil {
-		return err
-	}
-	return v.other.o.Birth.deviceInputsDiscarded(ctx)
-}
-
 // warnOfAbandonedSessions logs the sessions with filters of rules at addresses that the node no longer uses.
 func (v *Receiver) warnOfAbandonedSessions(ctx context.Context) error {
 	ofRule := func(filter string) bool { return !strings.HasPrefix(filter, v.ingress.Topics.Base()) }

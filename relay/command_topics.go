@@ -70,41 +70,6 @@ func (t *peerTable) observe(topic record.Topic, payload []byte) {
 	}
 }
 
-// publishedTo is a set of topic forms.
-type publishedTo struct{ named, legacy bool }
-
-// messages returns one message per form. The named one is first, in case the broker disconnects at the legacy one.
-func (to publishedTo) messages(legacy, writer string, payload []byte) (list []message) {
-	if to.named {
-		list = append(list, message{record.Named(legacy, writer), payload})
-	}
-	if to.legacy {
-		list = append(list, message{legacy, payload})
-	}
-	return list
-}
-
-// headsMessages returns the messages that deliver heads to the fold that sent q. There are none if that fold reads only
-// the legacy topics and they are turned off.
-func (r *Relay) headsMessages(ctx context.Context, q syncRequest, payload []byte) []message {
-	to := publishedTo{named: true}
-	switch {
-	case q.Topics == "" && r.topics.NoLegacy:
-		if r.throttle.Allow("legacy fold") {
-			r.log.Warn("cannot send heads to a fold of an earlier version, because legacy topics are turned off",
-				"fold", q.Fold)
-		}
-		return nil
-	case q.Topics == "":
-		to = publishedTo{legacy: true}
-	case q.Topics == record.ReadsBoth && !r.topics.NoLegacy:
-		named := r.o.Receiver.access.decision(ctx, namedForm)
-		to = publishedTo{named: named != denied, legacy: named != allowed}
-	}
-
-	return to.messages(r.topics.Heads(q.tenant, q.part), r.box.Node(), payload)
-}
-
 // commandMessages returns the one or two messages that deliver a command which has already been sent the given number
 // of times.
 func (r *Relay) commandMessages(ctx context.Context, c *record.Record, sends int, payload []byte) []message {
