@@ -75,7 +75,8 @@ type Birth struct {
 	contested atomic.Bool // another database has been seen since the last session began
 	sharedID  atomic.Bool // the broker gives all of the node's connections one client ID
 
-	deviceReceiver *Receiver // nil without a Device
+	hasDevice   bool
+	deviceTaken atomic.Bool
 
 	cache           stateCache
 	problemsChanged retry.Wake // since the last retained state
@@ -96,7 +97,7 @@ type Birth struct {
 	yielded   chan error // ends the session, because another database takes precedence
 
 	checked     chan struct{} // closed after the first state check
-	checkedOnce sync.Once
+	markChecked func()        // closes checked, once
 }
 
 // NewBirth returns the Birth for the node that owns box. public lists the agents that accept inputs from any MQTT
@@ -124,10 +125,41 @@ func NewBirth(
 		retaining:       make(channelLock, 1),
 		problemsChanged: retry.NewWake(),
 	}
+	b.markChecked = sync.OnceFunc(func() { close(b.checked) })
 	b.admission.set(errNotChecked)
 	b.displaced.set(nil)
 	return b
 }
+
+// The constructors of the other parts tell the Birth what the node's state must say about them.
+
+func (b *Birth) attachRelay(batch time.Duration, m *setup.Monitor) { b.batch, b.monitor = batch, m }
+func (b *Birth) attachReceiver(inbound mqtt.Options)               { b.inbound = &inbound }
+func (b *Birth) attachDevice()                                     { b.hasDevice = true }
+
+// start loads what the database knows about its name, and starts standby. The relay calls it when it has taken the lock.
+// b may be nil.
+func (b *Birth) start(ctx context.Context, brokerOff bool) error {
+	if b == nil {
+		return nil
+	}
+	if err := b.loadDisplaced(ctx); err != nil {
+		return err
+	}
+	if brokerOff {
+		b.markChecked() // there is no state to wait for
+		return nil
+	}
+
+	if _, err := b.readStanding(ctx); err != nil {
+		return err
+	}
+	b.startStandby(ctx)
+	return nil
+}
+
+// stateChecked returns a channel that is closed after the first check of the node's state.
+func (b *Birth) stateChecked() <-chan struct{} { return b.checked }
 
 // Will returns the MQTT will for the next session, which marks the node as offline. It returns nil if the broker does
 // not accept one.

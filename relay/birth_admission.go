@@ -38,15 +38,6 @@ func (a *admission) update(change func()) {
 func (a *admission) set(refusal error)                  { a.update(func() { a.refusal = refusal }) }
 func (a *admission) inputsTakenBy(other *control.Birth) { a.update(func() { a.takenBy = other }) }
 
-// discarded clears takenBy, unless it has been set again since.
-func (a *admission) discarded(other *control.Birth) {
-	a.update(func() {
-		if a.takenBy == other {
-			a.takenBy = nil
-		}
-	})
-}
-
 func (a *admission) get() (takenBy *control.Birth, changed <-chan struct{}, refusal error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -58,14 +49,29 @@ func (a *admission) err() error {
 	return refusal
 }
 
+// admits returns why the Receiver must not connect, or a nil refusal. If takenBy is not nil, the Receiver must first discard
+// its queued inputs and call inputsDiscarded. changed is closed when the result may differ.
+func (b *Birth) admits() (takenBy *control.Birth, changed <-chan struct{}, refusal error) {
+	return b.admission.get()
+}
+
+// inputsDiscarded clears takenBy, unless it has been set again since.
+func (b *Birth) inputsDiscarded(takenBy *control.Birth) {
+	b.admission.update(func() {
+		if b.admission.takenBy == takenBy {
+			b.admission.takenBy = nil
+		}
+	})
+}
+
 // revoked returns an error if a connected Receiver must stop. A failed check alone is no reason. changed is closed when
-// the result may differ.
-func (v *Receiver) revoked() (changed <-chan struct{}, err error) {
-	if v.o.Birth == nil {
+// the result may differ. b may be nil.
+func (b *Birth) revoked() (changed <-chan struct{}, err error) {
+	if b == nil {
 		return nil, nil
 	}
 
-	takenBy, changed, refusal := v.o.Birth.admission.get()
+	takenBy, changed, refusal := b.admission.get()
 	switch {
 	case isBlocked(refusal):
 		return changed, refusal
@@ -75,10 +81,10 @@ func (v *Receiver) revoked() (changed <-chan struct{}, err error) {
 	return changed, nil
 }
 
-// awaitRevocation returns the error of revoked as soon as there is one, or the cause of ctx.
-func (v *Receiver) awaitRevocation(ctx context.Context) error {
+// awaitRevocation returns the error of revoked as soon as there is one, or the cause of ctx. b may be nil.
+func (b *Birth) awaitRevocation(ctx context.Context) error {
 	for {
-		changed, err := v.revoked()
+		changed, err := b.revoked()
 		if err != nil {
 			return err
 		}

@@ -255,6 +255,9 @@ const (
 		"give the node separate inbound credentials (--broker-in-user), or turn off use_username_as_clientid"
 )
 
+// sharesClientID reports whether the broker is known to give all of the node's connections one client ID. b may be nil.
+func (b *Birth) sharesClientID() bool { return b != nil && b.sharedID.Load() }
+
 // publisherOptions returns the options for a connection with the client ID of the relay's sessions.
 func (b *Birth) publisherOptions() mqtt.Options {
 	o := b.broker

@@ -32,7 +32,7 @@ func (b *Birth) connect(ctx context.Context, dial dialFunc) (Conn, error) {
 	}
 
 	err := b.checkState(ctx)
-	b.checkedOnce.Do(func() { close(b.checked) })
+	b.markChecked()
 
 	if err == nil && b.topicErr != nil {
 		var conn Conn

@@ -17,12 +17,8 @@ import (
 // that, because it checks before each session. A Device works without the uplink, so the decision is stored, and stands
 // until a later check or a restore reverses it.
 
-// loadDisplaced reads the last decision. b may be nil.
+// loadDisplaced reads the last decision.
 func (b *Birth) loadDisplaced(ctx context.Context) error {
-	if b == nil {
-		return nil
-	}
-
 	evidence, err := b.box.Outdated(ctx)
 	if err != nil {
 		return err
@@ -37,11 +33,12 @@ func (b *Birth) loadDisplaced(ctx context.Context) error {
 	} else if stored != "" && stored != outbox.NameRegained {
 		b.displaced.set(errors.New(stored))
 	}
-	if b.deviceReceiver != nil {
-		b.deviceReceiver.inputsTaken.Store(stored == outbox.NameRegained)
-	}
+	b.deviceTaken.Store(b.hasDevice && stored == outbox.NameRegained)
 	return nil
 }
+
+// displacement returns why the database is displaced, or nil if it is not.
+func (b *Birth) displacement() error { return b.displaced.err() }
 
 // unlessDisplaced runs work whenever the database is not displaced, and otherwise calls refuse, until ctx is done. It
 // first waits briefly for the check of the node's state.
@@ -96,8 +93,8 @@ func (b *Birth) setDisplaced(ctx context.Context, decision error, sawOtherCopy b
 		return
 	}
 
-	if decision == nil && isNameInUse(last) && b.deviceReceiver != nil {
-		b.deviceReceiver.inputsTaken.Store(true)
+	if decision == nil && isNameInUse(last) && b.hasDevice {
+		b.deviceTaken.Store(true)
 	}
 	if fmt.Sprint(decision) != fmt.Sprint(last) {
 		b.displaced.set(decision)
@@ -106,7 +103,7 @@ func (b *Birth) setDisplaced(ctx context.Context, decision error, sawOtherCopy b
 	var cause string
 	if decision != nil {
 		cause = decision.Error()
-	} else if b.deviceReceiver != nil && b.deviceReceiver.inputsTaken.Load() {
+	} else if b.deviceTaken.Load() {
 		cause = outbox.NameRegained
 	}
 
@@ -118,6 +115,10 @@ func (b *Birth) setDisplaced(ctx context.Context, decision error, sawOtherCopy b
 	}
 }
 
+// deviceInputsTaken reports whether the session at the device broker has queued inputs that another database has
+// received too. b may be nil.
+func (b *Birth) deviceInputsTaken() bool { return b != nil && b.deviceTaken.Load() }
+
 // deviceInputsDiscarded records that the session at the device broker no longer holds another database's inputs.
 func (b *Birth) deviceInputsDiscarded(ctx context.Context) error {
 	b.deciding.Lock()
@@ -128,6 +129,6 @@ func (b *Birth) deviceInputsDiscarded(ctx context.Context) error {
 			return err
 		}
 	}
-	b.deviceReceiver.inputsTaken.Store(false)
+	b.deviceTaken.Store(false)
 	return nil
 }

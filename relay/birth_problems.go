@@ -30,6 +30,16 @@ func (c *stateCache) get() (outbox.Standing, []control.Problem) {
 	return c.stored, c.problems
 }
 
+func (b *Birth) reportProblems(problems []control.Problem) {
+	b.cache.mu.Lock()
+	defer b.cache.mu.Unlock()
+
+	if problems = control.NormalizeProblems(problems); !slices.Equal(problems, b.cache.problems) {
+		b.cache.problems = problems
+		b.problemsChanged.Signal()
+	}
+}
+
 // readStanding reads the stored part of the state, and caches it. Call it only after a barrier commit: a published ship
 // sequence that a power cut undoes would make the database look like an outdated copy.
 func (b *Birth) readStanding(ctx context.Context) (outbox.Standing, error) {

@@ -55,7 +55,7 @@ func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound 
 		ReadMaxAge: fleet.o.ReadMaxAge,
 	})
 	v.sub.Filters = fleet.ingress.RuleFilters()
-	v.other, fleet.other = fleet, v
+	v.other, fleet.other, v.uplinkBirth = fleet, v, uplink.o.Birth
 
 	// The uplink's receiver keeps the rules, for the inputs that are already queued in its session.
 	fleet.sub.Filters = without(fleet.sub.Filters, v.sub.Filters)
@@ -79,7 +79,7 @@ func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound 
 
 	uplink.device = d
 	if d.birth != nil {
-		d.birth.deviceReceiver = v
+		d.birth.attachDevice()
 	}
 	return d
 }
@@ -127,7 +127,7 @@ func (d *Device) runLocked(ctx context.Context) {
 	defer d.active.Unlock()
 	defer d.idle.set(errNoRelayLock)
 
-	d.idle.set(cmp.Or(d.birth.displaced.err(), errNotChecked))
+	d.idle.set(cmp.Or(d.birth.displacement(), errNotChecked))
 	d.birth.unlessDisplaced(ctx, d.refuse, d.connect)
 }
 
@@ -155,7 +155,7 @@ func (d *Device) connect(ctx context.Context) {
 	}))
 
 	// The loops report their own errors, and leave their last state behind.
-	err := cmp.Or(g.Run(), d.birth.displaced.err(), errNoRelayLock)
+	err := cmp.Or(g.Run(), d.birth.displacement(), errNoRelayLock)
 	d.idle.set(err)
 	d.publisher.health.ended(sessionResult{err: err}, false, 0)
 	d.receiver.health.ended(err, false, 0)

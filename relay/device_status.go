@@ -77,7 +77,7 @@ func (s *DeviceStatus) mayConnect() error {
 	}
 
 	birth := s.uplink.o.Birth
-	if err := birth.admission.err(); err != nil || !birth.sharedID.Load() {
+	if _, _, err := birth.admits(); err != nil || !birth.sharesClientID() {
 		return err
 	}
 	return errStatusSharedID

@@ -118,7 +118,7 @@ func (r *Relay) Health() (trouble string, err error) {
 		return "", err
 	}
 
-	if r.o.Birth != nil && r.o.Birth.sharedID.Load() {
+	if r.o.Birth.sharesClientID() {
 		return sharedIDMessage, nil
 	}
 	if r.health.shortSessions >= flappingThreshold && (s == nil || time.Since(s.connectedAt) <= stableSessionAge) {

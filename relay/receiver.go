@@ -99,8 +99,8 @@ type Receiver struct {
 	onSubscribed  func()          // may be nil
 	filtersMoved  <-chan struct{} // if not nil, stale filters are removed only after it is closed
 	drainFailures int             // see maxDrainAttempts
-	inputsTaken   atomic.Bool     // see discardTakenInputs
-	echoed        []atomic.Bool   // for each rule, shared with other; see warnOfEcho
+	uplinkBirth   *Birth
+	echoed        []atomic.Bool // for each rule, shared with other; see warnOfEcho
 
 	connected prometheus.Gauge
 	messages  *prometheus.CounterVec
@@ -136,7 +136,7 @@ func NewReceiver(
 	v.sub.OnNewSession = v.sessionCreated
 	v.reception = newReception(v.stored, setup.Uplink, broker.ClientID, o.MaxAge)
 	if o.Birth != nil {
-		o.Birth.inbound = &broker
+		o.Birth.attachReceiver(broker)
 	}
 
 	v.initMetrics(o.Metrics, "postrider_inbound_")

@@ -23,17 +23,17 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 	defer v.health.waiting(nil)
 
 	for waited := false; ; {
-		takenBy, changed, refusal := b.admission.get()
+		takenBy, changed, refusal := b.admits()
 		if takenBy != nil {
 			if err := v.discardSession(ctx, takenBy); err != nil {
 				return err
 			}
-			b.admission.discarded(takenBy)
+			b.inputsDiscarded(takenBy)
 			continue
 		}
 
 		// The publisher connects right after the check, and has the first turn.
-		if refusal == nil && b.sharedID.Load() && !waited {
+		if refusal == nil && b.sharesClientID() && !waited {
 			if !retry.Sleep(ctx, sharedIDTurn) {
 				return context.Cause(ctx)
 			}
@@ -63,7 +63,7 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 func (v *Receiver) discardSession(ctx context.Context, other *control.Birth) error {
 	// A 0.1.0 node does not announce its session, which can be the same only if the client ID was configured.
 	maybeSame := other.Session == "" && v.o.Session != ""
-	if other.Session == sessionHash(&v.broker) || maybeSame || v.o.Birth.sharedID.Load() {
+	if other.Session == sessionHash(&v.broker) || maybeSame || v.o.Birth.sharesClientID() {
 		return nil
 	}
 	return v.removeSession(ctx, v.log.With("other_db", other.DB))
@@ -72,7 +72,7 @@ func (v *Receiver) discardSession(ctx context.Context, other *control.Birth) err
 // discardTakenInputs removes the session at the device broker after another database has had the node's name, and so its
 // inputs. A session under a configured client ID is kept: both databases use it, so it holds only what neither has taken.
 func (v *Receiver) discardTakenInputs(ctx context.Context) error {
-	if !v.inputsTaken.Load() {
+	if !v.uplinkBirth.deviceInputsTaken() {
 		return nil
 	}
 
@@ -83,7 +83,7 @@ func (v *Receiver) discardTakenInputs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return v.other.o.Birth.deviceInputsDiscarded(ctx)
+	return v.uplinkBirth.deviceInputsDiscarded(ctx)
 }
 
 // removeSession removes the persistent session at the broker, if the database has one there.

@@ -66,7 +66,7 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 
 		b.fill(v, conn.C())
 		b.applyControl(ctx, v)
-		if _, err := v.revoked(); err != nil { // the batch belongs to another database
+		if _, err := v.o.Birth.revoked(); err != nil { // the batch belongs to another database
 			return err
 		}
 

@@ -12,7 +12,7 @@ import (
 
 // addControlLoops adds the goroutines that deal with other nodes and databases.
 func (v *Receiver) addControlLoops(ctx context.Context, g *run.Group, conn *mqtt.Subscriber) {
-	g.Add(actor(ctx, v.awaitRevocation)) // ends the session when another database takes over
+	g.Add(actor(ctx, v.o.Birth.awaitRevocation)) // ends the session when another database takes over
 	g.Add(actor(ctx, func(ctx context.Context) error { return v.waitingLoop(ctx, conn) }))
 
 	// The probes come after the subscriptions, because a broker may refuse either by disconnecting.

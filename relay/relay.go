@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -152,7 +151,7 @@ func newRelay(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Options
 	dial = r.adaptDial(dial)
 	r.dial = dial
 	if o.Birth != nil {
-		o.Birth.batch, o.Birth.monitor = o.Batch, o.Monitor
+		o.Birth.attachRelay(o.Batch, o.Monitor)
 		r.dial = func(ctx context.Context) (Conn, error) { return o.Birth.connect(ctx, dial) }
 	}
 
@@ -168,7 +167,7 @@ func (r *Relay) StateChecked() <-chan struct{} {
 	if r.o.Birth == nil {
 		return nil
 	}
-	return r.o.Birth.checked
+	return r.o.Birth.stateChecked()
 }
 
 // Notify wakes the relay and its Device to check for new records and for inputs to forward. It does no I/O and never
@@ -184,15 +183,7 @@ func (r *Relay) Notify() {
 // ReportProblems replaces the problems in the node's state. The relay publishes every change, so the caller must limit
 // their rate. ReportProblems never blocks, and does nothing without Options.Birth.
 func (r *Relay) ReportProblems(problems []control.Problem) {
-	b := r.o.Birth
-	if b == nil {
-		return
-	}
-
-	b.cache.mu.Lock()
-	defer b.cache.mu.Unlock()
-	if problems = control.NormalizeProblems(problems); !slices.Equal(problems, b.cache.problems) {
-		b.cache.problems = problems
-		b.problemsChanged.Signal()
+	if r.o.Birth != nil {
+		r.o.Birth.reportProblems(problems)
 	}
 }

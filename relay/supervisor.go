@@ -58,22 +58,12 @@ func (h *heldLock) acquire(ctx context.Context) (err error) {
 	if err := r.routeMessages(ctx); err != nil {
 		return err
 	}
-	if err := r.o.Birth.loadDisplaced(ctx); err != nil {
+	if err := r.o.Birth.start(ctx, r.o.BrokerOff); err != nil {
 		return err
 	}
 
-	if b := r.o.Birth; b != nil && r.o.BrokerOff {
-		b.checkedOnce.Do(func() { close(b.checked) }) // there is no state to wait for
-	} else if b != nil {
-		if _, err := b.readStanding(ctx); err != nil {
-			return err
-		}
-		b.startStandby(ctx)
-		h.stops = append(h.stops, b.stopStandby)
-	}
-
 	stopMonitor := r.o.Monitor.Start(ctx)
-	h.stops = append(h.stops, r.device.start(ctx))
+	h.stops = append(h.stops, r.o.Birth.stopStandby, r.device.start(ctx))
 	if r.o.Receiver != nil && !r.o.BrokerOff {
 		h.stops = append(h.stops, startLoop(ctx, r.o.Receiver.run))
 	}
