@@ -57,14 +57,17 @@ func (f *followedPeers) follow(node string) (settled <-chan struct{}) {
 	return p.settled
 }
 
-func (f *followedPeers) names() []string {
+// followedNodes returns the nodes whose states the Receiver must subscribe to.
+func (x *peerExchange) followedNodes() []string {
+	f := &x.followed
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Sorted(maps.Keys(f.byName))
 }
 
-// subscribed notes that the broker has answered the subscriptions to the states of these nodes.
-func (f *followedPeers) subscribed(nodes []string, wildcard bool) {
+// statesSubscribed notes that the broker has answered the subscriptions to the states of these nodes.
+func (x *peerExchange) statesSubscribed(nodes []string, wildcard bool) {
+	f := &x.followed
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -111,36 +114,36 @@ func (f *followedPeers) expire() (remaining map[string]bool) {
 }
 
 // refreshPeers follows the nodes that the database names, and forgets those that are no longer needed.
-func (v *Receiver) refreshPeers(ctx context.Context) error {
-	stored, err := v.box.Peers(ctx)
+func (x *peerExchange) refreshPeers(ctx context.Context) error {
+	stored, err := x.box.Peers(ctx)
 	if err != nil {
 		return err
 	}
 	for _, node := range stored {
-		v.followed.follow(node)
+		x.followed.follow(node)
 	}
 
-	if remaining := v.followed.expire(); remaining != nil { // what is known about the others would become outdated
-		v.peers.keep(remaining)
-		v.announced.keep(remaining)
+	if remaining := x.followed.expire(); remaining != nil { // what is known about the others would become outdated
+		x.peers.keep(remaining)
+		x.announced.keep(remaining)
 	}
 	return nil
 }
 
 // awaitPeer follows a node and returns what is known about it. For a new node, it waits for the retained state.
-func (v *Receiver) awaitPeer(ctx context.Context, node string) peer {
-	if settled := v.followed.follow(node); !v.peers.get(node).known {
+func (x *peerExchange) awaitPeer(ctx context.Context, node string) peer {
+	if settled := x.followed.follow(node); !x.peers.get(node).known {
 		select {
 		case <-settled:
 		case <-ctx.Done():
 		}
 	}
-	return v.peers.get(node)
+	return x.peers.get(node)
 }
 
-// follow makes the receiver subscribe to a node's state. v may be nil.
-func (v *Receiver) follow(node string) {
-	if v != nil {
-		v.followed.follow(node)
+// follow makes the receiver subscribe to a node's state. x may be nil.
+func (x *peerExchange) follow(node string) {
+	if x != nil {
+		x.followed.follow(node)
 	}
 }

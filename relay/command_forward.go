@@ -20,26 +20,29 @@ type forwardState struct {
 	retryAt  time.Time
 }
 
+// notify wakes forwardLoop.
+func (c *commandSender) notify() { c.forward.wake.Signal() }
+
 // forwardLoop calls Forward after every Notify and commit, and when ForwardDelay has passed, until ctx ends. Its errors
 // and panics do not end the session. The backoff carries over to the next session, so that records are shipped before
 // an input that broke the last connection is retried.
-func (s *session) forwardLoop(ctx context.Context) error {
-	f := &s.r.forward
-	poller := s.r.box.Poller(s.r.o.Poll)
+func (c *commandSender) forwardLoop(ctx context.Context, out *sideChannel) error {
+	f := &c.forward
+	poller := c.box.Poller(c.o.Poll)
 	var emptyAt time.Time // when Forward last found nothing
 
-	for delay := s.r.o.Poll; poller.Wait(ctx, f.wake, delay); {
-		delay = s.r.o.Poll
+	for delay := c.o.Poll; poller.Wait(ctx, f.wake, delay); {
+		delay = c.o.Poll
 		if time.Now().Before(f.retryAt) {
 			continue
 		}
 
-		sent, acked, err := s.forwardOnce(ctx)
+		sent, acked, err := c.forwardOnce(ctx, out)
 		switch {
 		case err == nil, ctx.Err() != nil && acked == sent:
 			f.failures = 0
-			if s.r.o.ForwardDelay != nil {
-				delay = max(delay, s.r.o.ForwardDelay())
+			if c.o.ForwardDelay != nil {
+				delay = max(delay, c.o.ForwardDelay())
 			}
 
 			if sent == 0 {
@@ -53,20 +56,20 @@ func (s *session) forwardLoop(ctx context.Context) error {
 			f.failures = 0
 		}
 
-		f.retryAt = time.Now().Add(retry.Backoff{Min: s.r.o.BackoffMin, Max: s.r.o.BackoffMax}.Delay(f.failures))
+		f.retryAt = time.Now().Add(retry.Backoff{Min: c.o.BackoffMin, Max: c.o.BackoffMax}.Delay(f.failures))
 		f.failures++
-		if ctx.Err() == nil && s.r.throttle.Allow("forward") {
-			s.r.log.Warn("forwarding inputs on a best-effort route failed; will retry", "err", err)
+		if ctx.Err() == nil && c.throttle.Allow("forward") {
+			c.log.Warn("forwarding inputs on a best-effort route failed; will retry", "err", err)
 		}
 	}
 	return nil
 }
 
 // forwardOnce calls Forward, and returns how many inputs it sent and how many of those the broker acknowledged.
-func (s *session) forwardOnce(ctx context.Context) (sent, acked int, err error) {
+func (c *commandSender) forwardOnce(ctx context.Context, out *sideChannel) (sent, acked int, err error) {
 	send := func(ctx context.Context, r *record.Record) error {
 		sent++
-		if err := s.sendCommand(ctx, r); err != nil {
+		if err := c.sendCommand(ctx, out, r); err != nil {
 			return err
 		}
 		acked++
@@ -74,14 +77,18 @@ func (s *session) forwardOnce(ctx context.Context) (sent, acked int, err error) 
 	}
 
 	err = recovering(func() error {
-		_, err := s.r.o.Forward(ctx, send)
+		_, err := c.o.Forward(ctx, send)
 		return err
 	})()
 	return sent, acked, err
 }
 
 // sendCommand publishes a command and waits for its PUBACK.
-func (s *session) sendCommand(ctx context.Context, r *record.Record) error {
+func (c *commandSender) sendCommand(ctx context.Context, out *sideChannel, r *record.Record) error {
 	payload := r.AppendCloudEvent(make([]byte, 0, len(r.Data)+envelopeBytes))
-	return s.sendBurst(ctx, s.r.commandMessages(ctx, r, 0, payload)...)
+	messages := c.messages(ctx, r, 0, payload)
+
+	out.Lock()
+	defer out.Unlock()
+	return out.sendBurst(ctx, messages)
 }

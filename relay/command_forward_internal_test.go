@@ -40,12 +40,12 @@ func TestSendCommandWaitsForThePuback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(outbox.New(nil, "n1"), record.Topics{}, nil, Options{AckTimeout: 3 * time.Second})
-		s := &session{r: r, outOfBand: make(channelLock, 1), conn: &chanConn{sent: make(chan *delivery, 1)}}
-		c := s.conn.(*chanConn)
+		c := &chanConn{sent: make(chan *delivery, 1)}
+		out := &r.newSession(c, 1, nil).outOfBand
 		ctx, cancel := context.WithCancelCause(t.Context())
 		send := func() chan error {
 			answer := make(chan error, 1)
-			go func() { answer <- s.sendCommand(ctx, &record.Record{Kind: record.Command}) }()
+			go func() { answer <- r.commands.sendCommand(ctx, out, &record.Record{Kind: record.Command}) }()
 			return answer
 		}
 		want := func(answer chan error, want error) {
@@ -131,7 +131,7 @@ func TestForwardBacksOffAfterFailures(t *testing.T) {
 		run := func(d time.Duration) {
 			ctx, cancel := context.WithTimeout(t.Context(), d)
 			defer cancel()
-			if err := (&session{r: r}).forwardLoop(ctx); err != nil {
+			if err := r.commands.forwardLoop(ctx, nil); err != nil {
 				t.Error(err)
 			}
 		}

@@ -46,17 +46,17 @@ type waitReport struct {
 }
 
 // waitingLoop sends the receipts of released commands and reports the waiting ones, until ctx ends.
-func (v *Receiver) waitingLoop(ctx context.Context, conn *mqtt.Subscriber) error {
+func (x *peerExchange) waitingLoop(ctx context.Context, conn *mqtt.Subscriber) error {
 	reports := waitReports{current: map[ingress.Waiting]waitReport{}}
-	poller := v.box.Poller(waitingInterval)
+	poller := x.box.Poller(waitingInterval)
 
 	for delay := waitingInterval; poller.Wait(ctx, nil, delay); {
-		err := v.receiptReleased(ctx, conn)
+		err := x.receiptReleased(ctx, conn)
 		if err == nil {
-			err = v.reportWaits(ctx, conn, &reports)
+			err = x.reportWaits(ctx, conn, &reports)
 		}
-		if err != nil && ctx.Err() == nil && v.throttle.Allow("waiting") {
-			v.log.Warn("cannot report waiting or released commands to their senders; will retry", "err", err)
+		if err != nil && ctx.Err() == nil && x.throttle.Allow("waiting") {
+			x.log.Warn("cannot report waiting or released commands to their senders; will retry", "err", err)
 		}
 
 		delay = waitingInterval
@@ -68,22 +68,22 @@ func (v *Receiver) waitingLoop(ctx context.Context, conn *mqtt.Subscriber) error
 }
 
 // receiptReleased sends the receipts of all released commands.
-func (v *Receiver) receiptReleased(ctx context.Context, conn *mqtt.Subscriber) error {
+func (x *peerExchange) receiptReleased(ctx context.Context, conn *mqtt.Subscriber) error {
 	for {
-		released, outcomes, err := v.box.TakeReleased(ctx)
+		released, outcomes, err := x.box.TakeReleased(ctx)
 		if err != nil || len(released) == 0 {
 			return err
 		}
-		if err := v.sendReceipts(ctx, conn, commandSources(released), outcomes); err != nil {
+		if err := x.sendReceipts(ctx, conn, commandSources(released), outcomes); err != nil {
 			return err
 		}
 	}
 }
 
 // reportWaits continues the scan, and sends the reports that are due.
-func (v *Receiver) reportWaits(ctx context.Context, conn *mqtt.Subscriber, r *waitReports) error {
+func (x *peerExchange) reportWaits(ctx context.Context, conn *mqtt.Subscriber, r *waitReports) error {
 	for range waitingBatch {
-		w, err := v.box.NextWaiting(ctx, r.cursor)
+		w, err := x.box.NextWaiting(ctx, r.cursor)
 		if err != nil {
 			return err
 		}
@@ -94,14 +94,14 @@ func (v *Receiver) reportWaits(ctx context.Context, conn *mqtt.Subscriber, r *wa
 			return nil
 		}
 
-		v.follow(w.Node)
+		x.follow(w.Node)
 		report := r.previous[w]
 		switch {
-		case v.peers.get(w.Node).offline:
+		case x.peers.get(w.Node).offline:
 			report = waitReport{} // start again when the sender is back
 		case !time.Now().Before(report.next):
 			m := record.Receipt{Waiting: &w.Position, Resend: report.sent < resendReports}
-			if err := v.sendOrderMessage(ctx, conn, w.Node, w.Named, m); err != nil {
+			if err := x.sendOrderMessage(ctx, conn, w.Node, w.Named, m); err != nil {
 				return err
 			}
 			report = waitReport{report.sent + 1, time.Now().Add(reportBackoff.Limit(report.sent))}
@@ -112,34 +112,36 @@ func (v *Receiver) reportWaits(ctx context.Context, conn *mqtt.Subscriber, r *wa
 }
 
 // handleOrderMessage handles a receipt in which Waiting or Release is set.
-func (v *Receiver) handleOrderMessage(ctx context.Context, topic record.Topic, m *record.Receipt) error {
+func (x *peerExchange) handleOrderMessage(
+	ctx context.Context, conn *mqtt.Subscriber, topic record.Topic, m *record.Receipt,
+) error {
 	named := !topic.Legacy()
 	if m.Release != nil {
-		return v.box.EndWait(ctx, ingress.Waiting{Node: m.From, Named: named, Position: *m.Release})
+		return x.box.EndWait(ctx, ingress.Waiting{Node: m.From, Named: named, Position: *m.Release})
 	}
 
 	// A report on an unexpected topic changes nothing here. It is still answered, because an earlier process may have
 	// sent the command on that topic.
-	m.Resend = m.Resend && v.expectsForm(topic, m.From)
-	release, err := v.box.AnswerWaiting(ctx, m)
+	m.Resend = m.Resend && x.expectsForm(topic, m.From)
+	release, err := x.box.AnswerWaiting(ctx, m)
 	if err != nil || !release {
 		return err
 	}
-	return v.sendOrderMessage(ctx, v.conn.Load(), m.From, named, record.Receipt{Release: m.Waiting})
+	return x.sendOrderMessage(ctx, conn, m.From, named, record.Receipt{Release: m.Waiting})
 }
 
 // sendOrderMessage adds this node's identity to m, and publishes it on a node's receipts topic.
-func (v *Receiver) sendOrderMessage(
+func (x *peerExchange) sendOrderMessage(
 	ctx context.Context, conn *mqtt.Subscriber, node string, named bool, m record.Receipt,
 ) error {
-	stored, err := v.box.Standing(ctx)
+	stored, err := x.box.Standing(ctx)
 	if err != nil {
 		return err
 	}
-	m.From, m.Epoch, m.DB = v.box.Node(), stored.Epoch, stored.DB
+	m.From, m.Epoch, m.DB = x.box.Node(), stored.Epoch, stored.DB
 
-	topic := v.ingress.Topics.Receipts(node)
-	if named || v.ingress.Topics.NoLegacy {
+	topic := x.topics.Receipts(node)
+	if named || x.topics.NoLegacy {
 		topic = record.Named(topic, m.From)
 	}
 	return conn.PublishQoS0(topic, m.Append(nil))

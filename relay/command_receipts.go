@@ -67,10 +67,14 @@ func (r receipts) add(s commandSource, outcome record.Outcome) {
 }
 
 // sendReceipts reports the outcomes to the sending nodes. If a receipt is lost, the sender retries the command and gets
-// a new receipt.
-func (v *Receiver) sendReceipts(
+// a new receipt. x is nil at a device broker, which carries no commands.
+func (x *peerExchange) sendReceipts(
 	ctx context.Context, conn *mqtt.Subscriber, from []commandSource, outcomes []record.Outcome,
 ) error {
+	if x == nil {
+		return nil
+	}
+
 	all := receipts{}
 	for i, o := range outcomes {
 		all.add(from[i], o)
@@ -79,18 +83,18 @@ func (v *Receiver) sendReceipts(
 		return nil
 	}
 
-	epoch, err := v.box.Epoch(ctx)
+	epoch, err := x.box.Epoch(ctx)
 	if err != nil {
 		return err
 	}
-	db, err := v.box.DB(ctx)
+	db, err := x.box.DB(ctx)
 	if err != nil {
 		return err
 	}
 
 	for to, m := range all {
-		m.From, m.Epoch, m.DB = v.box.Node(), epoch, db
-		topic := to.form.of(v.ingress.Topics.Receipts(to.node), m.From)
+		m.From, m.Epoch, m.DB = x.box.Node(), epoch, db
+		topic := to.form.of(x.topics.Receipts(to.node), m.From)
 		for _, part := range m.Split() {
 			if err := conn.PublishQoS0(topic, part.Append(nil)); err != nil {
 				return err
@@ -100,80 +104,92 @@ func (v *Receiver) sendReceipts(
 	return nil
 }
 
-// applyControl applies a receipt or a message from a state topic.
-func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload []byte, retained bool) {
+// observe learns what it can from a receipt or a node's state without the database, as soon as the message has arrived.
+func (x *peerExchange) observe(topic record.Topic, payload []byte) {
+	x.peers.observe(topic, payload)
+	if topic.Kind == record.NodeStateTopic {
+		x.followed.stateArrived(topic.Node)
+	}
+}
+
+// apply stores the effects of a receipt or of a message from a state topic.
+func (x *peerExchange) apply(
+	ctx context.Context, conn *mqtt.Subscriber, topic record.Topic, payload []byte, retained bool,
+) {
 	var err error
 	switch topic.Kind {
 	case record.ReceiptsTopic:
-		err = v.handleReceipt(ctx, topic, payload)
+		err = x.handleReceipt(ctx, conn, topic, payload)
 	case record.NodeStateTopic:
-		err = v.handleNodeState(ctx, topic, payload, retained)
+		err = x.handleNodeState(ctx, topic, payload, retained)
 	}
 
-	if err != nil && ctx.Err() == nil && v.throttle.Allow("receipt") {
-		v.log.Warn("receipt or node state could not be applied; unreceipted commands will be resent",
+	if err != nil && ctx.Err() == nil && x.throttle.Allow("receipt") {
+		x.log.Warn("receipt or node state could not be applied; unreceipted commands will be resent",
 			"from", topic.Node, "err", err)
 	}
 }
 
 // handleReceipt handles a message on a receipts topic: a receipt, a request for the node's state, or a message about a
 // waiting command.
-func (v *Receiver) handleReceipt(ctx context.Context, topic record.Topic, payload []byte) error {
+func (x *peerExchange) handleReceipt(
+	ctx context.Context, conn *mqtt.Subscriber, topic record.Topic, payload []byte,
+) error {
 	m, err := record.ParseReceipt(payload)
 	if err != nil {
 		return err
 	}
 
 	if m.Announce {
-		v.o.Birth.announceAgain()
+		x.birth.announceAgain()
 		return nil
 	}
-	if !v.acceptsReceipt(topic, &m) {
+	if !x.acceptsReceipt(topic, &m) {
 		return nil
 	}
 	if m.Waiting != nil || m.Release != nil {
-		return v.handleOrderMessage(ctx, topic, &m)
+		return x.handleOrderMessage(ctx, conn, topic, &m)
 	}
-	return v.applyReceipt(ctx, &m)
+	return x.applyReceipt(ctx, &m)
 }
 
 // handleNodeState handles a message on the state topic of any node, including this one.
-func (v *Receiver) handleNodeState(ctx context.Context, topic record.Topic, payload []byte, retained bool) error {
-	if topic.Node == v.box.Node() && v.o.Birth != nil {
-		if err := v.o.Birth.observe(ctx, payload, retained); err != nil {
+func (x *peerExchange) handleNodeState(ctx context.Context, topic record.Topic, payload []byte, retained bool) error {
+	if topic.Node == x.box.Node() && x.birth != nil {
+		if err := x.birth.observe(ctx, payload, retained); err != nil {
 			return err
 		}
 	}
 
 	if b, err := control.ParseBirth(payload); err == nil && b.Node == topic.Node {
-		return v.applyPeerState(ctx, &b)
+		return x.applyPeerState(ctx, &b)
 	}
 	return nil
 }
 
 // acceptsReceipt reports whether a receipt may be applied. Refusing one is always safe, because its commands are
 // retried.
-func (v *Receiver) acceptsReceipt(topic record.Topic, m *record.Receipt) bool {
+func (x *peerExchange) acceptsReceipt(topic record.Topic, m *record.Receipt) bool {
 	err := topic.CheckWriter(m.From)
-	if topic.Legacy() && v.ingress.Topics.NoLegacy {
+	if topic.Legacy() && x.topics.NoLegacy {
 		err = record.ErrLegacyTopic
 	}
 
 	if err != nil {
-		v.refusedReceipts.Inc()
-		if v.throttle.Allow("refused receipt") {
-			v.log.Warn("refused a receipt", "from", m.From, "err", err)
+		x.refusedReceipts.Inc()
+		if x.throttle.Allow("refused receipt") {
+			x.log.Warn("refused a receipt", "from", m.From, "err", err)
 		}
 		return false
 	}
 
 	// handleOrderMessage has its own rules for the form.
-	return topic.Node == v.box.Node() && (m.Waiting != nil || m.Release != nil || v.expectsForm(topic, m.From))
+	return topic.Node == x.box.Node() && (m.Waiting != nil || m.Release != nil || x.expectsForm(topic, m.From))
 }
 
 // expectsForm reports whether a node's receipt may arrive on this form of topic. A peer that got only named commands
 // sends only named receipts.
-func (v *Receiver) expectsForm(topic record.Topic, node string) bool {
-	p := v.peers.get(node)
+func (x *peerExchange) expectsForm(topic record.Topic, node string) bool {
+	p := x.peers.get(node)
 	return !topic.Legacy() || !p.readsNamed || p.sentLegacy
 }

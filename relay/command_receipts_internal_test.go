@@ -21,7 +21,7 @@ func TestStateAtTheEndOfAConnectionCausesNoWarning(t *testing.T) {
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	v.applyControl(ended, record.Topic{Kind: record.NodeStateTopic, Node: olderState.Node}, olderState.Append(nil), true)
+	v.exchange.apply(ended, nil, record.Topic{Kind: record.NodeStateTopic, Node: olderState.Node}, olderState.Append(nil), true)
 	if log.String() != "" {
 		t.Errorf("log:\n%s", &log)
 	}

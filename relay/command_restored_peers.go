@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"sync"
-	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
@@ -14,11 +13,6 @@ import (
 // the restore from the node's state. If the sender was offline at the time, it depends on the retained state, which
 // some brokers send only to exact filters or do not keep at all. The sender therefore also asks its receivers for their
 // states.
-
-const (
-	maxFiltersPerRequest = 8               // in one SUBSCRIBE; the limit of some brokers
-	peerStateTimeout     = 3 * time.Second // how long a sender waits for retained states
-)
 
 // peerState is the part of another node's state that identifies the sender of its receipts.
 type peerState struct {
@@ -54,26 +48,29 @@ func (p *peerStates) keep(nodes map[string]bool) {
 	}
 }
 
+// startConnection notes that no state has arrived on the new connection yet.
+func (x *peerExchange) startConnection() { x.announced.current.Clear() }
+
 // applyPeerState queues the commands again that the node's database may have lost in a restore.
-func (v *Receiver) applyPeerState(ctx context.Context, b *control.Birth) error {
+func (x *peerExchange) applyPeerState(ctx context.Context, b *control.Birth) error {
 	now := peerState{b.DB, b.Instance, b.Epoch, b.Online}
-	if last := v.announced.get(b.Node); last == now || last == (peerState{b.DB, b.Instance, b.Epoch, true}) {
-		v.announced.set(b.Node, last)
+	if last := x.announced.get(b.Node); last == now || last == (peerState{b.DB, b.Instance, b.Epoch, true}) {
+		x.announced.set(b.Node, last)
 		return nil
 	}
 
-	again, doubtful, err := v.box.ReceiverAnnounced(ctx, b)
+	again, doubtful, err := x.box.ReceiverAnnounced(ctx, b)
 	if err != nil {
 		return err
 	}
-	v.announced.set(b.Node, now)
+	x.announced.set(b.Node, now)
 
 	if again > 0 {
-		v.log.Info("receiving node was restored; resending its commands",
+		x.log.Info("receiving node was restored; resending its commands",
 			"receiver", b.Node, "epoch", b.Epoch, "commands", again)
 	}
 	if doubtful > 0 {
-		v.log.Warn("receiving node has a new epoch without evidence of a restore; "+
+		x.log.Warn("receiving node has a new epoch without evidence of a restore; "+
 			"commands that it confirmed earlier are not resent",
 			"receiver", b.Node, "epoch", b.Epoch, "commands", doubtful)
 	}
@@ -82,54 +79,51 @@ func (v *Receiver) applyPeerState(ctx context.Context, b *control.Birth) error {
 
 // applyReceipt stores a receipt. One from a 0.1.0 node has no database ID, so it gets the instance that has announced
 // its epoch.
-func (v *Receiver) applyReceipt(ctx context.Context, m *record.Receipt) error {
+func (x *peerExchange) applyReceipt(ctx context.Context, m *record.Receipt) error {
 	var instance string
-	if last := v.announced.get(m.From); m.DB == "" && last.epoch == m.Epoch {
+	if last := x.announced.get(m.From); m.DB == "" && last.epoch == m.Epoch {
 		instance = last.instance
 	}
 
-	stored, err := v.box.ReceiptedBy(ctx, m, instance)
+	stored, err := x.box.ReceiptedBy(ctx, m, instance)
 	if stored > 0 {
-		v.follow(m.From)
+		x.follow(m.From)
 	}
 	return err
 }
 
 // askPeers obtains the states of the nodes that have sent receipts, unless the broker delivers them by itself. It runs
 // once per connection. A node publishes its state when it gets an empty receipt that has Announce set. A 0.1.0 node
-// does not, so if the node uses the wildcard, askPeers subscribes to that node's exact state topic for a moment.
-func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
-	peers, err := v.box.Receivers(ctx)
+// does not, so askPeers returns the exact state topics of such nodes, for the Receiver to fetch.
+func (x *peerExchange) askPeers(ctx context.Context, conn *mqtt.Subscriber) (legacyStates []string, err error) {
+	peers, err := x.box.Receivers(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	stored, err := v.box.Standing(ctx)
+	stored, err := x.box.Standing(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	request := (&record.Receipt{From: v.box.Node(), Epoch: stored.Epoch, DB: stored.DB, Announce: true}).Append(nil)
+	request := (&record.Receipt{From: x.box.Node(), Epoch: stored.Epoch, DB: stored.DB, Announce: true}).Append(nil)
 	to := publishedTo{named: true}
-	if len(peers) > 0 && !v.ingress.Topics.NoLegacy {
-		named := v.access.decision(ctx, namedForm)
-		to = publishedTo{named: named != denied, legacy: named != allowed}
+	if len(peers) > 0 && !x.topics.NoLegacy {
+		to = x.access.preferred(ctx)
 	}
 
-	var exact []string
 	for _, p := range peers {
-		if _, ok := v.announced.current.Load(p.Name); ok {
+		if _, ok := x.announced.current.Load(p.Name); ok {
 			continue
 		}
 
-		for _, m := range to.messages(v.ingress.Topics.Receipts(p.Name), v.box.Node(), request) {
+		for _, m := range to.messages(x.topics.Receipts(p.Name), x.box.Node(), request) {
 			if err := conn.PublishQoS0(m.topic, m.payload); err != nil {
-				return err
+				return nil, err
 			}
 		}
 		if !p.Identified {
-			exact = append(exact, v.ingress.Topics.NodeState(p.Name))
+			legacyStates = append(legacyStates, x.topics.NodeState(p.Name))
 		}
 	}
-
-	return v.fetchLegacyStates(ctx, conn, without(exact, v.control.held))
+	return legacyStates, nil
 }

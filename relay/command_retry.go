@@ -23,44 +23,44 @@ const commandRetryBatch = 64
 // isolationPeriod is how long commands are retried one at a time. It exceeds the longest retry delay of a command.
 const isolationPeriod = 2 * time.Hour
 
-// retryCommandsLoop retries commands without a receipt until ctx ends.
-func (s *session) retryCommandsLoop(ctx context.Context) error {
-	poller := s.r.box.Poller(commandRetryInterval)
+// retryLoop retries commands without a receipt until ctx ends.
+func (c *commandSender) retryLoop(ctx context.Context, out *sideChannel) error {
+	poller := c.box.Poller(commandRetryInterval)
 	for delay := time.Duration(0); poller.Wait(ctx, nil, max(delay, commandRetryInterval)); {
-		delay = s.r.resendPause.remaining()
+		delay = out.resendPause()
 		if delay > 0 {
 			continue
 		}
 
 		err := recovering(func() (err error) {
-			if delay, err = s.r.box.UntilUnreceipted(ctx); err != nil || delay > 0 {
+			if delay, err = c.box.UntilUnreceipted(ctx); err != nil || delay > 0 {
 				return err
 			}
-			return s.retryDueCommands(ctx)
+			return c.retryDueCommands(ctx, out)
 		})()
-		if err != nil && ctx.Err() == nil && s.r.throttle.Allow("repeat") {
-			s.r.log.Warn("resending unreceipted commands failed; will retry", "err", err)
+		if err != nil && ctx.Err() == nil && c.throttle.Allow("repeat") {
+			c.log.Warn("resending unreceipted commands failed; will retry", "err", err)
 		}
 	}
 	return nil
 }
 
 // retryDueCommands reads and sends one burst at a time, because on a slow link later commands may expire meanwhile.
-func (s *session) retryDueCommands(ctx context.Context) error {
+func (c *commandSender) retryDueCommands(ctx context.Context, out *sideChannel) error {
 	for limit := commandRetryBatch; ; {
 		// Without isolation, a poison command would make the rest of its burst fail every time.
-		if s.r.isolateCommands.remaining() > 0 {
+		if c.isolation.remaining() > 0 {
 			limit = 1
 		}
-		due, _, err := s.r.dueCommands(ctx, limit)
+		due, _, err := c.dueCommands(ctx, limit)
 		if err != nil || len(due) == 0 {
 			return err
 		}
 
 		if limit == commandRetryBatch { // yield once per full batch, not before each of many small bursts
-			s.yield(ctx)
+			out.yield(ctx)
 		}
-		if err := s.retryBurst(ctx, len(due)); err != nil {
+		if err := c.retryBurst(ctx, out, len(due)); err != nil {
 			return err
 		}
 		limit = min(2*len(due), commandRetryBatch)
@@ -69,41 +69,43 @@ func (s *session) retryDueCommands(ctx context.Context) error {
 
 // retryBurst waits for the link, and only then reads the commands to send. A receipt may have arrived during the wait,
 // and a new database under the receiver's name would execute that command again.
-func (s *session) retryBurst(ctx context.Context, limit int) error {
-	s.outOfBand.Lock()
-	defer s.outOfBand.Unlock()
+func (c *commandSender) retryBurst(ctx context.Context, out *sideChannel, limit int) error {
+	out.Lock()
+	defer out.Unlock()
 
-	due, messages, err := s.r.dueCommands(ctx, limit)
+	due, messages, err := c.dueCommands(ctx, limit)
 	if err != nil || len(due) == 0 {
 		return err
 	}
 
 	// Record the attempt first. Otherwise a full disk would cause all commands to be resent on every poll.
-	if err := s.r.box.SentAgain(ctx, s.fence, due); err != nil {
+	if err := c.box.SentAgain(ctx, out.fence(), due); err != nil {
 		return err
 	}
 
-	err = s.sendBurstLocked(ctx, messages)
-	if err != nil && s.conn.Err() != nil {
-		s.r.lostDuringResend.Store(true)
+	err = out.sendBurst(ctx, messages)
+	if err != nil {
+		out.resendFailed()
 	}
 	if possiblyRejected(err) {
-		s.r.isolateCommands.start(isolationPeriod)
+		c.isolation.start(isolationPeriod)
 	}
 	return err
 }
 
 // dueCommands returns as many due commands as fit into one burst, up to limit, and their messages. It may wait for the
 // result of an access probe.
-func (r *Relay) dueCommands(ctx context.Context, limit int) (due []outbox.Unreceipted, messages []message, err error) {
-	if due, err = r.box.Unreceipted(ctx, limit); err != nil {
+func (c *commandSender) dueCommands(
+	ctx context.Context, limit int,
+) (due []outbox.Unreceipted, messages []message, err error) {
+	if due, err = c.box.Unreceipted(ctx, limit); err != nil {
 		return nil, nil, err
 	}
 
 	for i := range due {
 		before := len(messages)
 		if u := &due[i]; !u.Over {
-			messages = append(messages, r.commandMessages(ctx, &u.Record, u.Sends, u.AppendCloudEvent(nil))...)
+			messages = append(messages, c.messages(ctx, &u.Record, u.Sends, u.AppendCloudEvent(nil))...)
 		}
 		if before > 0 && burstLen(messages) < len(messages) {
 			return due[:i], messages[:before], nil

@@ -7,14 +7,8 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/record/control"
+	"postrider/outbox"
 )
-
-// A node sends heads, commands and receipts on the named topics if their reader and the broker's ACL allow it, and
-// otherwise on the legacy topics. When in doubt it sends on both, because readers discard duplicates.
-//
-//	heads     the fold's request says which topics it reads
-//	command   the receiver's state or an earlier named message shows its version
-//	receipt   uses the form on which its command arrived
 
 // sendsBeforeFallback is the number of unreceipted sends after which the receiver's version counts as unknown.
 const sendsBeforeFallback = 2
@@ -70,30 +64,40 @@ func (t *peerTable) observe(topic record.Topic, payload []byte) {
 	}
 }
 
-// commandMessages returns the one or two messages that deliver a command which has already been sent the given number
-// of times.
-func (r *Relay) commandMessages(ctx context.Context, c *record.Record, sends int, payload []byte) []message {
-	to := r.commandForms(ctx, c.ToNode, sends)
+// messages returns the one or two messages that deliver a command which has already been sent the given number of times.
+func (c *commandSender) messages(ctx context.Context, command *record.Record, sends int, payload []byte) []message {
+	to := c.forms(ctx, command.ToNode, sends)
+
 	// Retries of a large command alternate, to spare a slow link.
 	if to.named && to.legacy && sends > 0 && 2*len(payload) > burstBytes {
 		to = publishedTo{named: sends%2 == 0, legacy: sends%2 == 1}
 	}
 
-	if v := r.o.Receiver; v != nil && to.legacy {
-		v.peers.update(c.ToNode, func(p *peer) { p.sentLegacy = true })
+	if c.exchange != nil && to.legacy {
+		c.exchange.peers.update(command.ToNode, func(p *peer) { p.sentLegacy = true })
 	}
-	return to.messages(r.topics.Of(c), c.Node, payload)
+	return to.messages(c.topics.Of(command), command.Node, payload)
 }
 
-func (r *Relay) commandForms(ctx context.Context, receiver string, sends int) publishedTo {
-	v := r.o.Receiver
-	v.follow(receiver)
-	if r.topics.NoLegacy || v == nil { // without a receiver, the relay learns nothing about the broker or other nodes
-		return publishedTo{named: r.topics.NoLegacy, legacy: !r.topics.NoLegacy}
+// followReceivers subscribes to the states of the nodes that the commands among items are for. Several new receivers then
+// share one wait for their states.
+func (c *commandSender) followReceivers(items []outbox.Item) {
+	for i := range items {
+		if it := &items[i]; it.Kind == record.Command {
+			c.exchange.follow(it.ToNode)
+		}
+	}
+}
+
+func (c *commandSender) forms(ctx context.Context, receiver string, sends int) publishedTo {
+	x := c.exchange
+	x.follow(receiver)
+	if c.topics.NoLegacy || x == nil { // without a receiver, the relay learns nothing about the broker or other nodes
+		return publishedTo{named: c.topics.NoLegacy, legacy: !c.topics.NoLegacy}
 	}
 
-	named := v.access.decision(ctx, namedForm)
-	p := v.awaitPeer(ctx, receiver)
+	named := x.access.decision(ctx, namedForm)
+	p := x.awaitPeer(ctx, receiver)
 	certain := p.known && (sends < sendsBeforeFallback || p.offline)
 
 	switch {
@@ -104,5 +108,5 @@ func (r *Relay) commandForms(ctx context.Context, receiver string, sends int) pu
 	case certain:
 		return publishedTo{named: true}
 	}
-	return publishedTo{named: true, legacy: v.access.decision(ctx, legacyForm) != denied}
+	return publishedTo{named: true, legacy: x.access.decision(ctx, legacyForm) != denied}
 }

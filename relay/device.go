@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/oklog/run"
@@ -43,39 +41,28 @@ type Device struct {
 // uplink and the Device.
 func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound mqtt.Options, o Options) *Device {
 	o.BackoffMax = cmp.Or(o.BackoffMax, deviceBackoffMax)
-	fleet := uplink.o.Receiver
-
-	v := fleet.inputsOnly(inbound, ReceiverOptions{
+	v, sameBroker := uplink.o.Receiver.moveRules(inbound, ReceiverOptions{
 		BackoffMin: o.BackoffMin,
 		BackoffMax: o.BackoffMax,
 		Grace:      o.Grace,
 		Logger:     o.Logger,
 		Metrics:    o.Metrics,
-		MaxAge:     fleet.o.MaxAge,
-		ReadMaxAge: fleet.o.ReadMaxAge,
-	})
-	v.sub.Filters = fleet.ingress.RuleFilters()
-	v.other, fleet.other, v.uplinkBirth = fleet, v, uplink.o.Birth
-
-	// The uplink's receiver keeps the rules, for the inputs that are already queued in its session.
-	fleet.sub.Filters = without(fleet.sub.Filters, v.sub.Filters)
+	}, uplink.o.Birth)
 
 	o.Receiver, o.Birth, o.Forward, o.Folds, o.Batch = v, nil, nil, nil, 0
 	o.Monitor = uplink.o.Monitor
+	publisher := newPublisher(uplink.box.DeviceQueue(), uplink.topics, dial, o, "device", setup.Device)
+	publisher.probation.useDeviceProbes(uplink.topics.DeviceProbe(uplink.box.Node()))
+
 	d := &Device{
 		birth:      uplink.o.Birth,
-		publisher:  newRelay(uplink.box.DeviceQueue(), uplink.topics, dial, o, true),
+		publisher:  publisher,
 		receiver:   v,
-		sameBroker: slices.ContainsFunc(v.stored.hosts, fleet.stored.isAt),
+		sameBroker: sameBroker,
 		locked:     make(chan context.Context, 1),
 		active:     make(channelLock, 1),
 	}
 	d.idle.set(errNoRelayLock)
-
-	if d.sameBroker { // an input that arrives while a filter moves must find one of the two subscriptions
-		moved := make(chan struct{})
-		fleet.filtersMoved, v.onSubscribed = moved, sync.OnceFunc(func() { close(moved) })
-	}
 
 	uplink.device = d
 	if d.birth != nil {
@@ -133,15 +120,15 @@ func (d *Device) runLocked(ctx context.Context) {
 
 func (d *Device) refuse(refusal error) {
 	d.idle.set(refusal)
-	d.reportDown(refusal)
+	d.publisher.o.Monitor.Down(d.publisher.connection, refusal, "")
+	d.receiver.reportDown(refusal)
 	d.publisher.log.Error("the device broker is not used; steps continue", "err", refusal)
 }
 
 // connect runs the publisher and the receiver until ctx is done.
 func (d *Device) connect(ctx context.Context) {
 	d.publisher.health.supervisor.Beat()
-	d.receiver.health.loop.Beat()
-	d.receiver.health.setRunning(true)
+	d.receiver.starting()
 	d.idle.set(nil)
 
 	var g run.Group
@@ -158,7 +145,7 @@ func (d *Device) connect(ctx context.Context) {
 	err := cmp.Or(g.Run(), d.birth.displacement(), errNoRelayLock)
 	d.idle.set(err)
 	d.publisher.health.ended(sessionResult{err: err}, false, 0)
-	d.receiver.health.ended(err, false, 0)
+	d.receiver.stopped(err)
 }
 
 // Health is like Relay.Health, for both connections to the device broker. It also reports a held message.
@@ -191,17 +178,4 @@ func (d *Device) CheckProgress() error {
 		return nil
 	}
 	return d.publisher.CheckProgress()
-}
-
-// reportDown tells the monitor why the device broker is not used.
-func (d *Device) reportDown(err error) {
-	d.receiver.monitor.Down(connectionOf(true, false), err, "")
-	d.receiver.reportDown(err)
-}
-
-func connectionOf(forDevices, inbound bool) setup.Connection {
-	if forDevices {
-		return setup.Connection{Role: setup.Device, Inbound: inbound}
-	}
-	return setup.Connection{Role: setup.Uplink, Inbound: inbound}
 }

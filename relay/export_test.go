@@ -14,7 +14,7 @@ import (
 
 // HandleSync passes a fold's request to the relay, as its receiver would.
 func (r *Relay) HandleSync(tenant string, part int, m control.Sync) {
-	r.handleSync(record.Topic{Tenant: tenant, Part: part}, m.Append(nil))
+	r.repair.handleSync(record.Topic{Tenant: tenant, Part: part}, m.Append(nil))
 }
 
 // AssumeNothingRetained makes the state check succeed without a socket, so that it can run in a synctest bubble.

@@ -2,11 +2,13 @@ package relay
 
 import "postrider/internal/record"
 
+// message is an MQTT message to publish.
 type message struct {
 	topic   string
 	payload []byte
 }
 
+// wireSize returns the total size of the topics and payloads.
 func wireSize(messages []message) (n int64) {
 	for _, m := range messages {
 		n += int64(len(m.topic) + len(m.payload))
@@ -51,7 +53,13 @@ func formOf(topic record.Topic) topicForm {
 	return namedForm
 }
 
-// publishedTo is a set of topic forms.
+// publishedTo is a set of topic forms. A node sends heads, commands and receipts on the named topics if their reader and the
+// broker's ACL allow it, and otherwise on the legacy topics. When in doubt it sends on both, because readers discard
+// duplicates.
+//
+//	heads     the fold's request says which topics it reads
+//	command   the receiver's state or an earlier named message shows its version
+//	receipt   uses the form on which its command arrived
 type publishedTo struct{ named, legacy bool }
 
 // messages returns one message per form. The named one is first, in case the broker disconnects at the legacy one.

@@ -136,11 +136,7 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
 	readBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
 
-	for i := range batch.items { // so that the commands for several new receivers share one wait for their states
-		if it := &batch.items[i]; it.Kind == record.Command {
-			s.r.o.Receiver.follow(it.ToNode)
-		}
-	}
+	s.r.commands.followReceivers(batch.items)
 
 	inOrder := map[string]int64{}
 	for i := 0; i < len(batch.items); i += batch.span(i) {
@@ -237,7 +233,7 @@ func (s *session) publishItem(
 			f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
 		}
 		s.r.metrics.published.Inc()
-		s.r.warnOfEcho(it)
+		s.r.o.Receiver.warnOfEcho(it, s.r.log)
 	}
 
 	f.sentAt = time.Now() // after Publish, which may have waited for the connection's limits
@@ -263,7 +259,7 @@ func (r *Relay) recordMessages(ctx context.Context, rec *record.Record, encoded 
 	if rec.Kind != record.Command {
 		return encoded
 	}
-	return r.commandMessages(ctx, rec, 0, encoded[0].payload)
+	return r.commands.messages(ctx, rec, 0, encoded[0].payload)
 }
 
 // publishRecord publishes the messages of a record. If there are two, it returns the delivery of the second. That is

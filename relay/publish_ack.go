@@ -172,7 +172,7 @@ func (w *ackWaiter) await(ctx context.Context, f *inFlightRecord) (acked bool, e
 
 // checkTimeout returns an error if the PUBACK of f is overdue.
 func (w *ackWaiter) checkTimeout(f *inFlightRecord, now time.Time) error {
-	if w.s.behindBurst(f) {
+	if w.s.outOfBand.delays(f) {
 		w.rate.lastAck = now
 	}
 

@@ -158,13 +158,13 @@ func (b *ackBatch) flushFor(ctx context.Context, done chan<- struct{}) error {
 }
 
 // commitAcks makes ackLoop commit its batch. It waits at most for maxYield, because the disk may be full.
-func (s *session) commitAcks(ctx context.Context) {
+func (c *sideChannel) commitAcks(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxYield)
 	defer cancel()
 
 	done := make(chan struct{})
 	select {
-	case s.flushRequests <- done:
+	case c.s.flushRequests <- done:
 	case <-ctx.Done():
 	}
 

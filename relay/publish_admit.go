@@ -4,32 +4,14 @@ import (
 	"context"
 
 	"postrider/internal/record"
-	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
-// awaitReceiver delays a message for the devices until the receiver has subscribed. Once the wait has timed out, further
-// messages pass until the receiver is back. Only publishLoop calls it.
+// awaitReceiver delays a message for the devices until the receiver has subscribed, so that no answer is lost. With a Device,
+// only its publisher waits.
 func (s *session) awaitReceiver(ctx context.Context, it *outbox.Item) {
-	v := s.r.o.Receiver
-	if it.Kind != record.Message || v == nil || s.r.device != nil {
-		return
-	}
-	if v.receiving() {
-		s.receiverLate = false
-		return
-	}
-	if s.receiverLate || !v.ingress.Listens() {
-		return
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, maxReceiverWait)
-	defer cancel()
-	for i := 0; !v.receiving() && !s.receiverLate; i++ {
-		if i%pollsPerAttempt == 0 {
-			v.needed.Signal()
-		}
-		s.receiverLate = !retry.Sleep(ctx, receiverPoll)
+	if it.Kind == record.Message && s.r.device == nil {
+		s.receiverLate = s.r.o.Receiver.awaitSubscription(ctx, s.receiverLate)
 	}
 }
 

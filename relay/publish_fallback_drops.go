@@ -90,18 +90,18 @@ func (b *fallback) resent(events resend, delay time.Duration) (lost inFlightReco
 }
 
 // noteResend passes a resend to the fallback, and reports dropped frames.
-func (r *Relay) noteResend(events resend) {
+func (r *Relay) noteResend(fold, branch string, from, to int64) {
 	if !r.fallback.anyAcked.Load() {
 		return
 	}
 
 	const remedy = "upgrade the fold, raise the broker's message size limit to 66 KiB, or remove --batch"
 	r.fallback.warnOfResends.Do(func() {
-		r.log.Warn("a fold is missing events; sending them again singly", "fold", events.fold,
+		r.log.Warn("a fold is missing events; sending them again singly", "fold", fold,
 			"hint", "if every batch is lost, "+remedy)
 	})
 
-	lost, limited := r.fallback.resent(events, r.o.Batch)
+	lost, limited := r.fallback.resent(resend{fold, branch, from, to}, r.o.Batch)
 	if !limited {
 		return
 	}
@@ -109,6 +109,6 @@ func (r *Relay) noteResend(events resend) {
 	r.metrics.batchesRefused.Inc()
 	r.fallback.warnOfDrops.Do(func() {
 		r.log.Warn("acknowledged batches do not reach a fold; sending smaller batches or none for a while",
-			"fold", events.fold, "tenant", lost.key.Tenant, "run", lost.key.Run, "bytes", lost.size, "hint", remedy)
+			"fold", fold, "tenant", lost.key.Tenant, "run", lost.key.Run, "bytes", lost.size, "hint", remedy)
 	})
 }

@@ -66,13 +66,22 @@ var kindNames = map[record.Kind]string{record.Event: "event", record.Command: "c
 // probation is the state of poison detection, which outlasts sessions. It is owned by publishLoop, and by Run between
 // sessions.
 type probation struct {
-	branch, lsn        int64                    // the record that was first in flight when the last connection ended
-	failures           int                      // consecutive connections that ended with that record first in flight
-	connAge            time.Duration            // age of the last connection without a trial if the broker closed it, else 0
-	ignored            map[recordID]bool        // records on probation that the broker has ignored in a trial
-	probeNext, probing bool                     // whether the next and the current trial at a device broker have probes
+	branch, lsn        int64             // the record that was first in flight when the last connection ended
+	failures           int               // consecutive connections that ended with that record first in flight
+	connAge            time.Duration     // age of the last connection without a trial if the broker closed it, else 0
+	ignored            map[recordID]bool // records on probation that the broker has ignored in a trial
+	probeNext, probing bool              // whether the next and the current trial at a device broker have probes
+	probeTopic         string
 	trial              *trial                   // the trial in progress, or nil
 	kindAcked          [record.Message + 1]bool // whether a record of each kind has had a PUBACK; also written by ackLoop
+}
+
+// useDeviceProbes adapts the trials to a device broker, where an acknowledged probe stands for a record of any kind.
+func (p *probation) useDeviceProbes(topic string) {
+	p.probeTopic = topic
+	for kind := range p.kindAcked {
+		p.kindAcked[kind] = true
+	}
 }
 
 type recordID struct{ branch, lsn int64 }
@@ -140,7 +149,7 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 		return err
 	}
 	if probe != nil {
-		if err := s.awaitPuback(ctx, probe, s.r.ackTimeout); err != nil {
+		if err := s.outOfBand.awaitPuback(ctx, probe, s.r.ackTimeout); err != nil {
 			return err
 		}
 	}
@@ -214,8 +223,8 @@ func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64,
 // sendTrialProbe publishes the node's state, which the broker is known to accept. It returns a nil delivery if the
 // state cannot be published. A trial without probes never counts as a failed delivery.
 func (s *session) sendTrialProbe(ctx context.Context) (mqtt.Delivery, error) {
-	if s.r.forDevices && s.r.probation.probing {
-		return s.conn.Publish(s.r.topics.DeviceProbe(s.r.box.Node()), false, nil), nil
+	if p := &s.r.probation; p.probeTopic != "" && p.probing {
+		return s.conn.Publish(p.probeTopic, false, nil), nil
 	}
 	if s.r.o.Birth == nil {
 		return nil, nil
@@ -297,7 +306,7 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 	if o.Strike && !t.Requeued {
 		r.cursor.Rejected(t.Item)
 	}
-	if o.Strike && !p.kindAcked[t.Kind] && !r.forDevices {
+	if o.Strike && !p.kindAcked[t.Kind] {
 		o.Strike = false
 		o.Cause += fmt.Sprintf(causeRefused, kindNames[t.Kind])
 		if r.throttle.Allow("refused record") {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -65,104 +67,153 @@ func (o ReceiverOptions) withDefaults() ReceiverOptions {
 // The receiver subscribes on every connection, because a broker that has lost power may present an older session. That
 // makes the broker resend its retained messages; see catchUp for the order, and retainedGate for who gets them.
 type Receiver struct {
-	box           *outbox.Outbox
-	ingress       *ingress.Ingress
-	broker        mqtt.Options
-	receive       Receive
-	o             ReceiverOptions
-	log           *slog.Logger
-	sub           mqtt.Subscription
-	stored        *storedSession
-	recipients    []ingress.Rule // the rules and inboxes under sub.Filters
-	retained      retainedGate
-	reception     *reception
-	caughtUp      atomic.Bool                              // since the relay has taken the lock
-	subscribed    atomic.Bool                              // this connection has its SUBACKs, and they are recorded
-	granted       bool                                     // the database lists all filters as granted
-	staleFilters  []string                                 // no longer configured, but possibly still subscribed
-	filtersLoaded bool                                     // staleFilters has been read from the database
-	onSync        func(topic record.Topic, payload []byte) // passes a fold's request to the Relay
-	announced     peerStates
-	access        *topicAccess
-	peers         peerTable
-	followed      followedPeers
-	control       controlFilters
-	queuedSyncs   queuedSyncs
-	throttle      retry.Throttle
-	health        receiverHealth
-	monitor       *setup.Monitor                  // of the Relay; may be nil
-	conn          atomic.Pointer[mqtt.Subscriber] // nil between sessions
-	needed        retry.Wake                      // see awaitReceiver
+	box      *outbox.Outbox
+	ingress  *ingress.Ingress
+	broker   mqtt.Options
+	receive  Receive
+	o        ReceiverOptions
+	log      *slog.Logger
+	throttle retry.Throttle
+	health   receiverHealth
 
-	forDevices    bool            // it only commits inputs: it neither handles control messages nor sends any
-	other         *Receiver       // the receiver at the node's other broker; nil without a Device
-	onSubscribed  func()          // may be nil
-	filtersMoved  <-chan struct{} // if not nil, stale filters are removed only after it is closed
-	drainFailures int             // see maxDrainAttempts
-	uplinkBirth   *Birth
-	echoed        []atomic.Bool // for each rule, shared with other; see warnOfEcho
+	// connection names the receiver's connection for the monitor, which may be nil.
+	connection setup.Connection
+	monitor    *setup.Monitor
+	// loops is called for each new connection, and returns the loops that run beside consume. It is inputLoops or
+	// uplinkLoops.
+	loops func() []connectionLoop
 
-	connected prometheus.Gauge
-	messages  *prometheus.CounterVec
-	unmatched prometheus.Counter
+	// conn is nil between sessions.
+	conn atomic.Pointer[mqtt.Subscriber]
+	// subscribed is true once this connection has its SUBACKs, and they are recorded.
+	subscribed atomic.Bool
+	// caughtUp is true once the receiver has read the broker's queue, since the relay took the lock.
+	caughtUp atomic.Bool
+	// needed ends the backoff between two sessions, because a message waits for the subscription.
+	needed    retry.Wake
+	retained  retainedGate
+	reception *reception
+	// drainFailures counts the failed attempts to empty a former session, up to maxDrainAttempts.
+	drainFailures int
 
-	refusedReceipts prometheus.Counter
-	subscriptions   prometheus.Gauge
+	sub    mqtt.Subscription
+	stored *storedSession
+	// filtersLoaded is true once loadFilters has set the next three fields.
+	filtersLoaded bool
+	// recipients are the rules and inboxes under sub.Filters.
+	recipients []ingress.Rule
+	// granted is true if the database lists all filters as granted.
+	granted bool
+	// staleFilters are no longer configured, but may still be subscribed.
+	staleFilters []string
+
+	// Only the uplink's receiver handles control messages; see receiver_control.go. At a device broker, exchange, access
+	// and onSync are nil.
+	exchange    *peerExchange
+	access      *topicAccess
+	onSync      func(topic record.Topic, payload []byte)
+	control     controlFilters
+	queuedSyncs queuedSyncs
+
+	// moveRules sets these fields. other is the receiver at the node's other broker, and nil without a Device.
+	other *Receiver
+	// rulesMoved is true for the uplink's receiver if the rules are subscribed by a Device.
+	rulesMoved bool
+	// uplinkBirth tells the receiver of a Device whether another database has taken its inputs.
+	uplinkBirth *Birth
+	// If both use one broker, the Device's receiver calls onSubscribed, which closes the uplink's filtersMoved. The uplink
+	// removes its stale filters only after that. Otherwise both are nil.
+	onSubscribed func()
+	filtersMoved <-chan struct{}
+
+	// echoed says for each rule whether warnOfEcho has reported it. The two receivers of a node share it. It is nil if
+	// the rules are subscribed at another broker.
+	echoed []atomic.Bool
+
+	connected     prometheus.Gauge
+	messages      *prometheus.CounterVec
+	unmatched     prometheus.Counter
+	subscriptions prometheus.Gauge
 }
+
+// connectionLoop runs on one connection of a Receiver. The connection ends when any of its loops returns.
+type connectionLoop = func(context.Context, *mqtt.Subscriber) error
 
 // NewReceiver returns a receiver that subscribes to the topics of ingress and passes the inputs to receive. ingress
 // must have passed its Check method. The client ID in broker must differ from that of every publisher.
 func NewReceiver(
 	box *outbox.Outbox, decoder *ingress.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions,
 ) *Receiver {
-	o = o.withDefaults()
-	log := o.Logger.With("component", "receiver")
-	v := &Receiver{
-		box:     box,
-		ingress: decoder,
-		broker:  withThrottle(broker),
-		receive: receive,
-		o:       o,
-		log:     log,
-		sub:     inboundSubscription(decoder, box.Node()),
-		stored:  newStoredSession(box, broker.Broker, o.Session),
-		access:  newTopicAccess(decoder.Topics, box.Node(), log),
-		echoed:  make([]atomic.Bool, len(decoder.Rules)),
-		needed:  retry.NewWake(),
-
-		followed: followedPeers{changed: retry.NewWake(), byName: map[string]*followedPeer{}},
+	v := newReceiver(box, decoder, broker, receive, o, newStoredSession(box, broker.Broker, o.Session), setup.Uplink)
+	v.log = v.o.Logger.With("component", "receiver")
+	v.initMetrics(o.Metrics, "postrider_inbound_")
+	if o.Metrics != nil {
+		o.Metrics.MustRegister(v.subscriptions)
 	}
 
+	v.sub = inboundSubscription(decoder, box.Node())
 	v.sub.OnNewSession = v.sessionCreated
-	v.reception = newReception(v.stored, setup.Uplink, broker.ClientID, o.MaxAge)
+	v.echoed = make([]atomic.Bool, len(decoder.Rules))
+
+	v.loops = v.uplinkLoops
+	v.control.changed = retry.NewWake()
+	v.access = newTopicAccess(decoder.Topics, box.Node(), v.log)
+	v.exchange = newPeerExchange(box, decoder.Topics, v.access, o, v.log, v.control.changed)
 	if o.Birth != nil {
 		o.Birth.attachReceiver(broker)
 	}
-
-	v.initMetrics(o.Metrics, "postrider_inbound_")
 	return v
 }
 
-// inputsOnly returns a receiver that commits inputs as v does, from another session. It has no filters yet.
+// inputsOnly returns a receiver that commits inputs as v does, from another session. It neither handles control messages
+// nor sends any, and has no filters yet.
 func (v *Receiver) inputsOnly(broker mqtt.Options, o ReceiverOptions) *Receiver {
-	o = o.withDefaults()
-	d := &Receiver{
-		box:        v.box,
-		ingress:    v.ingress,
-		broker:     withThrottle(broker),
-		receive:    v.receive,
-		o:          o,
-		log:        o.Logger.With("component", "device"),
-		stored:     newDeviceSession(v.box, broker),
-		forDevices: true,
-		echoed:     v.echoed,
-		needed:     retry.NewWake(),
-	}
+	d := newReceiver(v.box, v.ingress, broker, v.receive, o, newDeviceSession(v.box, broker), setup.Device)
+	d.log = d.o.Logger.With("component", "device")
+	d.initMetrics(o.Metrics, "postrider_device_inbound_")
 
 	d.sub = mqtt.Subscription{Optional: true, Buffer: inboundBuffer, OnNewSession: d.sessionCreated}
-	d.reception = newReception(d.stored, setup.Device, broker.ClientID, o.MaxAge)
-	d.initMetrics(o.Metrics, "postrider_device_inbound_")
+	d.loops = d.inputLoops
 	return d
+}
+
+func newReceiver(
+	box *outbox.Outbox, decoder *ingress.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions,
+	stored *storedSession, role string,
+) *Receiver {
+	return &Receiver{
+		box:        box,
+		ingress:    decoder,
+		broker:     withThrottle(broker),
+		receive:    receive,
+		o:          o.withDefaults(),
+		connection: setup.Connection{Role: role, Inbound: true},
+		needed:     retry.NewWake(),
+		reception:  newReception(stored, role, broker.ClientID, o.MaxAge),
+		stored:     stored,
+	}
+}
+
+// moveRules returns a receiver that subscribes to the filters of v's rules instead of v, at a device broker. sameBroker
+// reports whether that is also v's broker.
+func (v *Receiver) moveRules(broker mqtt.Options, o ReceiverOptions, birth *Birth) (d *Receiver, sameBroker bool) {
+	o.MaxAge, o.ReadMaxAge = v.o.MaxAge, v.o.ReadMaxAge
+	d = v.inputsOnly(broker, o)
+	d.other, d.uplinkBirth, d.monitor, d.echoed = v, birth, v.monitor, v.echoed
+	d.sub.Filters = v.ingress.RuleFilters()
+
+	// v still decodes by the rules, for the inputs that are already queued in its session.
+	v.other, v.rulesMoved = d, true
+	v.sub.Filters = without(v.sub.Filters, d.sub.Filters)
+	if !slices.ContainsFunc(d.stored.hosts, v.stored.isAt) {
+		v.echoed = nil
+		return d, false
+	}
+
+	// An input that arrives while a filter moves must find one of the two subscriptions.
+	moved := make(chan struct{})
+	v.filtersMoved, d.onSubscribed = moved, sync.OnceFunc(func() { close(moved) })
+	return d, true
 }
 
 // withThrottle lets the connections subscribe to many filters faster than a cloud broker would allow.
@@ -185,11 +236,6 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 		Name: prefix + "subscriptions",
 		Help: "Rules and public agents that depend on the broker for inputs, whether or not it is connected.",
 	})
-	v.refusedReceipts = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: prefix + "refused_receipts_total",
-		Help: "Receipts refused because their topic names another writer, " +
-			"or is a legacy topic while those are turned off.",
-	})
 
 	for _, outcome := range []record.Outcome{
 		record.Stored, record.Duplicate, record.Conflict, record.DeadInput, record.Waiting, record.Skipped, record.Unawaited,
@@ -202,19 +248,15 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 	if reg != nil {
 		reg.MustRegister(v.connected, v.messages)
 	}
-	if reg != nil && !v.forDevices {
-		reg.MustRegister(v.refusedReceipts, v.subscriptions)
-	}
 }
 
 // run runs one session at a time until ctx is done. After any error or panic, it reconnects with backoff.
 func (v *Receiver) run(ctx context.Context) {
-	v.health.loop.Beat()
-	v.health.setRunning(true)
+	v.starting()
 	defer v.health.setRunning(false)
 
 	v.subscriptions.Set(float64(len(v.ingress.Public)))
-	if v.other == nil { // otherwise the rules are at the device broker
+	if !v.rulesMoved {
 		v.subscriptions.Add(float64(len(v.ingress.Rules)))
 	}
 	defer v.subscriptions.Set(0)
@@ -284,11 +326,8 @@ func (v *Receiver) runSession(ctx context.Context, end *sessionResult) error {
 	defer v.connected.Set(0)
 	connectedAt := time.Now()
 	defer func() { end.age = time.Since(connectedAt) }()
-	v.control.refusal.Store(nil)
 	v.health.connected(func() string { return v.missingFilters(conn) })
 
-	v.queuedSyncs.start()
-	v.announced.current.Clear()
 	return v.runLoops(ctx, conn, &end.progress)
 }
 
@@ -296,14 +335,14 @@ func (v *Receiver) runSession(ctx context.Context, end *sessionResult) error {
 func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress *bool) error {
 	var g run.Group
 	g.Add(actor(ctx, func(ctx context.Context) error { return v.consume(ctx, conn, progress) }))
-	g.Add(actor(ctx, func(ctx context.Context) error { return v.queueLoop(ctx, conn) }))
-	g.Add(actor(ctx, func(ctx context.Context) error { return v.filterLoop(ctx, conn) }))
-	if !v.forDevices {
-		v.addControlLoops(ctx, &g, conn)
+	for _, loop := range v.loops() {
+		g.Add(actor(ctx, func(ctx context.Context) error { return loop(ctx, conn) }))
 	}
-
 	return g.Run()
 }
+
+// inputLoops returns the loops that any receiver needs.
+func (v *Receiver) inputLoops() []connectionLoop { return []connectionLoop{v.queueLoop, v.filterLoop} }
 
 // ping tests the receiver's connection, which would otherwise notice a failed link only at its next keep-alive. v may
 // be nil.

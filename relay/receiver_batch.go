@@ -65,7 +65,7 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 		}
 
 		b.fill(v, conn.C())
-		b.applyControl(ctx, v)
+		b.applyControl(ctx, v, conn)
 		if _, err := v.o.Birth.revoked(); err != nil { // the batch belongs to another database
 			return err
 		}
@@ -176,10 +176,9 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, b, next *i
 		if err == nil {
 			v.health.committed(nil)
 			v.count(b.inputs, outcomes)
-			if v.forDevices {
-				return nil
-			}
-			if err := v.sendReceipts(commitCtx, conn, from, outcomes); err != nil && v.throttle.Allow("send receipts") {
+
+			err := v.exchange.sendReceipts(commitCtx, conn, from, outcomes)
+			if err != nil && v.throttle.Allow("send receipts") {
 				v.log.Warn("receipts could not be sent; the senders will resend their commands", "err", err)
 			}
 			return nil
@@ -230,7 +229,7 @@ func (v *Receiver) awaitRetry(
 			return nil
 		case m := <-more:
 			next.add(v, m)
-			next.applyControl(ctx, v)
+			next.applyControl(ctx, v, conn)
 		case <-conn.Lost():
 			return conn.Err()
 		case <-ctx.Done():

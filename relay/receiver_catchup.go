@@ -42,7 +42,7 @@ func (v *Receiver) catchUp(ctx context.Context, conn *mqtt.Subscriber) error {
 		return context.Cause(ctx)
 	}
 
-	if v.hasNewRecipients() || v.ingress.HasStates() && v.hasRules() {
+	if v.hasNewRecipients() || v.ingress.HasStates() && !v.rulesMoved {
 		if err := conn.AwaitQueue(ctx); err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func (v *Receiver) subscribeIfOverdue(ctx context.Context, conn *mqtt.Subscriber
 
 func (v *Receiver) reportCaughtUp() {
 	if !v.caughtUp.Swap(true) {
-		v.monitor.CaughtUp(connectionOf(v.forDevices, true).Role)
+		v.monitor.CaughtUp(v.connection.Role)
 	}
 }
 

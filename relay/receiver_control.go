@@ -4,27 +4,51 @@ import (
 	"context"
 	"sync"
 
-	"github.com/oklog/run"
-
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/setup"
 )
 
-// addControlLoops adds the goroutines that deal with other nodes and databases.
-func (v *Receiver) addControlLoops(ctx context.Context, g *run.Group, conn *mqtt.Subscriber) {
-	g.Add(actor(ctx, v.o.Birth.awaitRevocation)) // ends the session when another database takes over
-	g.Add(actor(ctx, func(ctx context.Context) error { return v.waitingLoop(ctx, conn) }))
+// Besides inputs, the uplink's receiver gets control messages: sync requests, receipts, the states of nodes, and its own
+// access probes. This file passes each to the part that owns it.
+
+// attach makes the receiver pass the sync requests of folds to onSync, and report to m, which may be nil.
+func (v *Receiver) attach(m *setup.Monitor, onSync func(record.Topic, []byte)) {
+	v.monitor, v.onSync = m, onSync
+}
+
+// topicAccess returns what the receiver's probes have shown about the broker's ACL.
+func (v *Receiver) topicAccess() *topicAccess { return v.access }
+
+// peerExchange returns the half of the commands that works on the receiver's connection. It is nil if v is.
+func (v *Receiver) peerExchange() *peerExchange {
+	if v == nil {
+		return nil
+	}
+	return v.exchange
+}
+
+// uplinkLoops resets what the receiver knows about the last connection. It returns inputLoops, and the loops that deal with
+// folds, other nodes and other databases.
+func (v *Receiver) uplinkLoops() []connectionLoop {
+	v.control.pending.Store(true)
+	v.queuedSyncs.start()
+	v.exchange.startConnection()
+	v.access.startConnection()
 
 	// The probes come after the subscriptions, because a broker may refuse either by disconnecting.
-	v.access.startConnection()
 	subscribed := make(chan struct{})
-	g.Add(actor(ctx, func(ctx context.Context) error {
-		return v.controlLoop(ctx, conn, sync.OnceFunc(func() { close(subscribed) }))
-	}))
-	g.Add(actor(ctx, func(ctx context.Context) error {
-		v.access.probeLoop(ctx, conn, subscribed)
-		return context.Cause(ctx)
-	}))
+	return append(v.inputLoops(),
+		func(ctx context.Context, _ *mqtt.Subscriber) error { return v.o.Birth.awaitRevocation(ctx) },
+		v.exchange.waitingLoop,
+		func(ctx context.Context, conn *mqtt.Subscriber) error {
+			return v.controlLoop(ctx, conn, sync.OnceFunc(func() { close(subscribed) }))
+		},
+		func(ctx context.Context, conn *mqtt.Subscriber) error {
+			v.access.probeLoop(ctx, conn, subscribed)
+			return context.Cause(ctx)
+		},
+	)
 }
 
 // controlMessage is a receipt or a state message from another node.
@@ -43,7 +67,7 @@ func (b *inboundBatch) addControl(v *Receiver, m mqtt.Message) bool {
 
 	isSync := topic.Kind == record.SyncTopic || topic.Kind == record.DirectSyncTopic
 	switch {
-	case v.forDevices: // a session that the uplink once used may still deliver control messages
+	case v.exchange == nil: // a session that the uplink once used may still deliver control messages to a Device
 		return isSync || topic.Kind == record.ReceiptsTopic || topic.Kind == record.NodeStateTopic
 	case topic.Kind != record.AgentInboxTopic && record.IsAccessProbe(m.Payload):
 		v.receiveAccessProbe(topic, m.Payload)
@@ -53,10 +77,7 @@ func (b *inboundBatch) addControl(v *Receiver, m mqtt.Message) bool {
 		v.queuedSyncs.add(topic, m.Payload, v.box.Node())
 		v.onSync(topic, m.Payload)
 	case topic.Kind == record.ReceiptsTopic, topic.Kind == record.NodeStateTopic:
-		v.peers.observe(topic, m.Payload)
-		if topic.Kind == record.NodeStateTopic {
-			v.followed.stateArrived(topic.Node)
-		}
+		v.exchange.observe(topic, m.Payload)
 		b.control = append(b.control, controlMessage{topic, m.Payload, m.Retained})
 	default:
 		return false
@@ -65,9 +86,9 @@ func (b *inboundBatch) addControl(v *Receiver, m mqtt.Message) bool {
 }
 
 // applyControl applies and removes the batch's control messages.
-func (b *inboundBatch) applyControl(ctx context.Context, v *Receiver) {
+func (b *inboundBatch) applyControl(ctx context.Context, v *Receiver, conn *mqtt.Subscriber) {
 	for _, s := range b.control {
-		v.applyControl(ctx, s.topic, s.payload, s.retained)
+		v.exchange.apply(ctx, conn, s.topic, s.payload, s.retained)
 	}
 	b.control = nil
 }

@@ -31,6 +31,10 @@ const (
 	maxFilterDisconnects = 2
 	// controlFiltersInterval is how often the node looks for peers that it no longer needs to follow.
 	controlFiltersInterval = 5 * time.Minute
+	// maxFiltersPerRequest is the limit that some brokers have for one SUBSCRIBE.
+	maxFiltersPerRequest = 8
+	// peerStateTimeout is how long the node waits for the retained states of other nodes.
+	peerStateTimeout = 3 * time.Second
 )
 
 // exactFiltersBackoff spaces the attempts at a broker that disconnects for exact filters. The disconnects may have had
@@ -43,22 +47,24 @@ var controlFilterPattern = regexp.MustCompile(`/v1/(\+/sync/[^/]+|nodes/[^/]+/st
 // controlFilters is the state of the subscriptions to sync requests and node states. The fields that are not atomic
 // belong to controlLoop while it runs.
 type controlFilters struct {
-	held        []string         // the filters that the broker's session may have
-	answers     map[string]error // the filters subscribed on this connection; not nil if the broker refused one
-	disconnects int              // consecutive disconnects while subscribing to exact filters
-	pause       cooldown         // the exact filters count as refused
+	// changed makes controlLoop choose the filters again.
+	changed retry.Wake
+	// inSession lists the filters that the broker's session may have.
+	inSession []string
+	// answers has the filters that were subscribed on this connection, with an error if the broker refused one.
+	answers map[string]error
+	// disconnects counts the consecutive disconnects while subscribing to exact filters. After too many, the exact filters
+	// count as refused during pause.
+	disconnects int
+	pause       cooldown
 
-	stale   atomic.Int64          // number of Receiver.staleFilters, which take room until they are removed
-	refusal atomic.Pointer[error] // see result; a nil pointer until the broker has answered
-}
-
-// result reports whether the broker has answered the first SUBSCRIBEs of this connection. refusal is not nil if it has
-// refused a filter and its alternative, so that sync requests or states do not arrive.
-func (c *controlFilters) result() (answered bool, refusal error) {
-	if err := c.refusal.Load(); err != nil {
-		return true, *err
-	}
-	return false, nil
+	// stale is the number of Receiver.staleFilters, which take room in the session until they are removed.
+	stale atomic.Int64
+	// pending is true until the broker has answered the first SUBSCRIBEs of this connection.
+	pending atomic.Bool
+	// refusal points to an error if the broker has refused a filter and its alternative, so that sync requests or states
+	// do not arrive.
+	refusal atomic.Pointer[error]
 }
 
 // refused returns the first refusal of one of the filters on this connection, or nil.
@@ -77,12 +83,12 @@ func (v *Receiver) controlWildcards() []string {
 
 // adoptControlFilters takes the control filters out of the stored ones that are not configured, and returns the rest.
 func (v *Receiver) adoptControlFilters(stored []string) (stale []string) {
-	if v.forDevices {
+	if v.exchange == nil { // the node needs none at a device broker
 		return stored
 	}
 
 	stale = slices.DeleteFunc(slices.Clone(stored), controlFilterPattern.MatchString)
-	v.control.held = union(without(stored, stale), without(v.controlWildcards(), v.sub.Filters))
+	v.control.inSession = union(without(stored, stale), without(v.controlWildcards(), v.sub.Filters))
 	v.control.stale.Store(int64(len(stale)))
 	return stale
 }
@@ -94,10 +100,10 @@ func (v *Receiver) controlRoom() int {
 
 // surplusControlFilters returns the filters that must be removed before newly configured ones fit into the session.
 func (v *Receiver) surplusControlFilters() []string {
-	if len(v.control.held) <= v.controlRoom() {
+	if len(v.control.inSession) <= v.controlRoom() {
 		return nil
 	}
-	return without(v.control.held, v.controlWildcards())
+	return without(v.control.inSession, v.controlWildcards())
 }
 
 // controlLoop keeps the control filters of one connection current. It calls subscribed once they have been granted.
@@ -113,7 +119,7 @@ func (v *Receiver) controlLoop(ctx context.Context, conn *mqtt.Subscriber, subsc
 	defer refresh.Stop()
 	ask := time.After(peerStateTimeout)
 
-	for err := v.refreshPeers(ctx); ; {
+	for err := v.exchange.refreshPeers(ctx); ; {
 		if err != nil && ctx.Err() == nil && v.throttle.Allow("peers") {
 			v.log.Warn("cannot ask other nodes whether they were restored", "err", err)
 		}
@@ -122,10 +128,10 @@ func (v *Receiver) controlLoop(ctx context.Context, conn *mqtt.Subscriber, subsc
 		}
 
 		select {
-		case <-v.followed.changed:
+		case <-v.control.changed:
 			err = nil
 		case <-refresh.C:
-			err = v.refreshPeers(ctx)
+			err = v.exchange.refreshPeers(ctx)
 		case <-ask:
 			err = v.askPeers(ctx, conn)
 		case <-ctx.Done():
@@ -137,12 +143,12 @@ func (v *Receiver) controlLoop(ctx context.Context, conn *mqtt.Subscriber, subsc
 // updateControlFilters subscribes to the wanted filters, or to their alternatives, and then removes the others.
 func (v *Receiver) updateControlFilters(ctx context.Context, conn *mqtt.Subscriber, subscribed func()) error {
 	c := &v.control
-	peers := v.followed.names()
+	peers := v.exchange.followedNodes()
 
 	wanted := v.wantedControlFilters(peers)
 	for missing := c.unanswered(wanted); len(missing) > 0; missing = c.unanswered(wanted) {
-		if len(union(c.held, missing)) > v.controlRoom() {
-			surplus := without(without(c.held, wanted), v.controlWildcards())
+		if len(union(c.inSession, missing)) > v.controlRoom() {
+			surplus := without(without(c.inSession, wanted), v.controlWildcards())
 			if err := v.unsubscribeControl(ctx, conn, surplus); err != nil {
 				return err
 			}
@@ -158,11 +164,12 @@ func (v *Receiver) updateControlFilters(ctx context.Context, conn *mqtt.Subscrib
 		refusal = fmt.Errorf("%w, and %w", refusal, wildcards)
 	}
 	c.refusal.Store(&refusal)
+	c.pending.Store(false)
 	v.warnOfRefusal(refusal)
-	v.followed.subscribed(peers, slices.Contains(wanted, v.ingress.Topics.NodeStateFilter()))
+	v.exchange.statesSubscribed(peers, slices.Contains(wanted, v.ingress.Topics.NodeStateFilter()))
 	subscribed()
 
-	return v.unsubscribeControl(ctx, conn, without(c.held, wanted))
+	return v.unsubscribeControl(ctx, conn, without(c.inSession, wanted))
 }
 
 func (c *controlFilters) unanswered(filters []string) []string {
@@ -218,7 +225,7 @@ func (v *Receiver) subscribeControl(ctx context.Context, conn *mqtt.Subscriber, 
 	if _, _, err := v.stored.subscribing(ctx, filters); err != nil {
 		return err
 	}
-	c.held = union(c.held, filters)
+	c.inSession = union(c.inSession, filters)
 
 	open := conn.Err() == nil
 	refused, err := conn.SubscribeQoS0(ctx, filters...)
@@ -258,34 +265,40 @@ func (v *Receiver) unsubscribeControl(ctx context.Context, conn *mqtt.Subscriber
 		return nil
 	}
 
-	var inSession []string
+	var present []string
 	for _, f := range filters {
 		refusal, answered := c.answers[f]
 		if refusal == nil {
 			delete(c.answers, f)
 		}
 		if answered && refusal == nil || conn.SessionPresent() {
-			inSession = append(inSession, f)
+			present = append(present, f)
 		}
 	}
-	if err := conn.Unsubscribe(ctx, inSession...); err != nil {
+	if err := conn.Unsubscribe(ctx, present...); err != nil {
 		return err
 	}
 
-	c.held = without(c.held, filters)
+	c.inSession = without(c.inSession, filters)
 	return v.stored.unsubscribed(ctx, filters)
 }
 
 func union[T comparable](a, b []T) []T { return slices.Concat(a, without(b, a)) }
 
-// fetchLegacyStates subscribes to the state topics of 0.1.0 nodes, a few at a time, to get their retained states.
-func (v *Receiver) fetchLegacyStates(ctx context.Context, conn *mqtt.Subscriber, topics []string) error {
-	room := min(v.controlRoom()-len(v.control.held), maxFiltersPerRequest)
+// askPeers obtains the states of the nodes that have sent receipts. If the node uses the wildcard, it subscribes to the exact
+// state topics of 0.1.0 nodes for a moment, a few at a time, to get their retained states.
+func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
+	legacyStates, err := v.exchange.askPeers(ctx, conn)
+	if err != nil {
+		return err
+	}
+
+	room := min(v.controlRoom()-len(v.control.inSession), maxFiltersPerRequest)
 	if room <= 0 || v.control.pause.remaining() > 0 {
 		return nil
 	}
 
-	for filters := range slices.Chunk(topics, room) {
+	for filters := range slices.Chunk(without(legacyStates, v.control.inSession), room) {
 		if err := conn.FetchRetained(ctx, peerStateTimeout, filters...); err != nil {
 			return err
 		}

@@ -89,7 +89,7 @@ func (v *Receiver) reportSubscribed(ctx context.Context, conn *mqtt.Subscriber) 
 	}
 
 	v.connected.Set(1)
-	v.monitor.Up(connectionOf(v.forDevices, true))
+	v.monitor.Up(v.connection)
 	v.log.Info("subscribed to inputs",
 		"client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
 	v.warnAboutSubscriptions(conn.Refused())
@@ -131,7 +131,7 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 	v.log.Info("removed subscriptions that are no longer configured", "filters", len(v.staleFilters))
 	v.staleFilters = nil
 	v.control.stale.Store(0)
-	v.followed.changed.Signal() // exact control filters may fit now
+	v.control.changed.Signal() // exact control filters may fit now
 	return nil
 }
 

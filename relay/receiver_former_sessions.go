@@ -16,6 +16,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
+	"postrider/internal/setup"
 )
 
 // A broker can change its role: the only broker of a gateway becomes its device broker, or the reverse. The node then
@@ -40,7 +41,8 @@ func (v *Receiver) formerSessions(ctx context.Context) (list []formerSession, er
 	all, defaultID, err := v.box.Subscriptions(ctx)
 	for key, filters := range all {
 		host, name, device := parseSessionKey(key)
-		if device == v.forDevices || !v.stored.isAt(host) || v.other != nil && slices.Contains(v.other.stored.keys, key) {
+		sameRole := device == (v.connection.Role == setup.Device)
+		if sameRole || !v.stored.isAt(host) || v.other != nil && slices.Contains(v.other.stored.keys, key) {
 			continue
 		}
 		if !device && name != "" && name != v.other.o.Session {

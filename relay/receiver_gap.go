@@ -166,14 +166,11 @@ func (r *reception) limitDelay(delay time.Duration) time.Duration {
 	return min(delay, max(r.maxAge/marksPerMaxAge, minMarkInterval))
 }
 
-// hasRules reports whether the messages of subscription rules arrive at this receiver.
-func (v *Receiver) hasRules() bool { return v.forDevices || v.other == nil }
-
-func (v *Receiver) needsPing() bool { return v.hasRules() && v.reception.needsPing() }
+func (v *Receiver) needsPing() bool { return !v.rulesMoved && v.reception.needsPing() }
 
 // limitDelay is reception.limitDelay for a session of this receiver, or of the publisher that it waits for. v may be nil.
 func (v *Receiver) limitDelay(end sessionResult, delay time.Duration) time.Duration {
-	if v == nil || !v.hasRules() || v.conn.Load() != nil || end.age > 0 { // flapping connections keep their backoff
+	if v == nil || v.rulesMoved || v.conn.Load() != nil || end.age > 0 { // flapping connections keep their backoff
 		return delay
 	}
 	return v.reception.limitDelay(delay)

@@ -101,7 +101,7 @@ func TestBriefOutageKeepsTheGapBelowTheMaxAge(t *testing.T) {
 	for name, c := range map[string]struct {
 		v      *Receiver
 		maxAge time.Duration
-	}{"no maximum age": {&Receiver{}, 0}, "the uplink beside a device broker": {&Receiver{other: &Receiver{}}, time.Minute}} {
+	}{"no maximum age": {&Receiver{}, 0}, "the uplink beside a device broker": {&Receiver{rulesMoved: true}, time.Minute}} {
 		pings := idle(c.v, c.maxAge, 5)
 		if delay := c.v.limitDelay(sessionResult{}, time.Hour); pings > 0 || delay != time.Hour {
 			t.Errorf("%s: %d pings, and a backoff of %s", name, pings, delay)

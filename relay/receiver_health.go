@@ -79,13 +79,23 @@ func (c *receiverHealth) ended(err error, progress bool, delay time.Duration) {
 	})
 }
 
+// starting makes Health report a running receiver, even before run has been called.
+func (v *Receiver) starting() {
+	v.health.loop.Beat()
+	v.health.setRunning(true)
+}
+
+// stopped makes Health forget the connection of a receiver whose run has returned.
+func (v *Receiver) stopped(cause error) { v.health.ended(cause, false, 0) }
+
 // missingFilters explains which subscriptions a connection lacks. It returns "" once the broker has granted all.
 func (v *Receiver) missingFilters(conn *mqtt.Subscriber) string {
-	answered, refusal := v.control.result()
-	if !v.subscribed.Load() || !answered && !v.forDevices {
+	if !v.subscribed.Load() || v.control.pending.Load() {
 		return "not subscribed to all topics yet"
 	}
-	if err := cmp.Or(conn.Refused(), refusal); err != nil {
+
+	refusal := cmp.Or(v.control.refusal.Load(), new(error))
+	if err := cmp.Or(conn.Refused(), *refusal); err != nil {
 		return "lost events or commands may not be sent again: " + err.Error()
 	}
 	return ""
@@ -130,5 +140,5 @@ func (v *Receiver) reportDown(err error) {
 	if refusal, ok := errors.AsType[*mqtt.SubscribeError](err); ok {
 		filter = refusal.Filter
 	}
-	v.monitor.Down(connectionOf(v.forDevices, true), err, filter)
+	v.monitor.Down(v.connection, err, filter)
 }

@@ -86,78 +86,93 @@ func (o Options) withDefaults() Options {
 
 // Relay publishes the outbox of one database to a broker.
 type Relay struct {
-	box           *outbox.Outbox
-	topics        record.Topics
-	dial          func(context.Context) (Conn, error)
-	o             Options
-	log           *slog.Logger
-	metrics       *metrics
-	wake          retry.Wake
-	ackTimeout    time.Duration   // current PUBACK timeout; doubles after each session that times out without progress
-	server        clusterConn     // the last connection; nil if it cannot fail over
-	minAckTimeout time.Duration   // Options.AckTimeout, extended for the round trip of the current connection
-	unacked       map[int64]int64 // per branch, the highest LSN that earlier sessions published but did not acknowledge
-	cursor        outbox.Cursor   // owned by the batchReader of the current session, and by Run between sessions
-	probation     probation
-	fallback      fallback
-	throttle      retry.Throttle
-	forward       forwardState
-	health        relayHealth
-	device        *Device       // nil without a device broker
-	status        *DeviceStatus // may be nil
-	forDevices    bool          // this is the publisher of a Device
+	box      *outbox.Outbox
+	topics   record.Topics
+	o        Options
+	log      *slog.Logger
+	throttle retry.Throttle
+	metrics  *metrics
+	health   relayHealth
+	wake     retry.Wake
 
-	syncRequests     *syncQueue  // requests from folds that await a reply
-	lostDuringResend atomic.Bool // the last connection ended during a reply to a fold or a command retry
-	resendPause      cooldown    // see pauseResendsAfterDisconnect
-	headsPause       cooldown    // no heads are sent after the broker rejected some
-	announcePause    cooldown    // the same for heads that no fold requested
-	headsSent        sentHeads
-	isolateCommands  cooldown // commands are retried one at a time after the broker rejected a burst
+	// The constructor decides what a session does besides publishing. It calls each of prepare with its fence, dials, and
+	// then runs the loops. connection names it for the monitor.
+	prepare    []func(ctx context.Context, fence int64) error
+	dial       dialFunc
+	loops      []func(context.Context, *sideChannel) error
+	connection setup.Connection
+
+	commands *commandSender
+	repair   *repairer     // nil without a Receiver, and for the publisher of a Device
+	device   *Device       // nil without a device broker
+	status   *DeviceStatus // nil without a status topic
+
+	// The remaining fields carry what one session has learned to the next.
+
+	// cursor belongs to the batchReader of the current session, and to Run between sessions.
+	cursor outbox.Cursor
+	// unacked has, for each branch, the highest LSN that earlier sessions have published but not acknowledged.
+	unacked map[int64]int64
+	// ackTimeout is the current PUBACK timeout. It doubles after each session that times out without progress.
+	ackTimeout time.Duration
+	// minAckTimeout is Options.AckTimeout, extended for the round trip of the current connection.
+	minAckTimeout time.Duration
+	// server is the last connection, or nil if that cannot fail over.
+	server    clusterConn
+	probation probation
+	fallback  fallback
+	// lostDuringResend is true if the last connection ended during a reply to a fold or a command retry. The next session
+	// then starts resendPause.
+	lostDuringResend atomic.Bool
+	resendPause      cooldown
 }
 
 // New returns a relay that publishes the records in box. The relay calls dial once per session to connect to the
 // broker. New does no I/O; call Run to start the relay.
 func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (Conn, error), o Options) *Relay {
-	return newRelay(box, topics, dial, o, false)
+	r := newPublisher(box, topics, dial, o, "relay", setup.Uplink)
+	r.metrics.addBatches(o.Metrics, r.o.Batch)
+
+	r.prepare = append(r.prepare, r.commands.prepare)
+	if o.Forward != nil {
+		r.loops = append(r.loops, r.commands.forwardLoop)
+	}
+
+	if o.Receiver != nil { // sync requests and receipts arrive through the receiver
+		r.repair = newRepairer(box, topics, r.o, r.log, r.noteResend)
+		o.Receiver.attach(o.Monitor, r.repair.handleSync)
+		r.prepare = append(r.prepare, r.repair.prepare)
+		r.loops = append(r.loops, r.repair.replyLoop, r.repair.announceHeadsLoop, r.commands.retryLoop)
+	}
+
+	if o.Birth != nil {
+		o.Birth.attachRelay(r.o.Batch, o.Monitor)
+		direct := r.dial
+		r.dial = func(ctx context.Context) (Conn, error) { return o.Birth.connect(ctx, direct) }
+	}
+	return r
 }
 
-func newRelay(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Options, forDevices bool) *Relay {
-	component := "relay"
-	if forDevices {
-		component = "device"
-	}
-
+// newPublisher returns a relay whose sessions only publish records. component names it in the log and the metrics, and
+// role for the monitor.
+func newPublisher(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Options, component, role string) *Relay {
 	o = o.withDefaults()
 	r := &Relay{
-		box:          box,
-		topics:       topics,
-		o:            o,
-		log:          o.Logger.With("component", component),
-		forDevices:   forDevices,
-		metrics:      newMetrics(o.Metrics, "postrider_"+component+"_"),
-		wake:         retry.NewWake(),
-		ackTimeout:   o.AckTimeout,
-		unacked:      map[int64]int64{},
-		forward:      forwardState{wake: retry.NewWake()},
-		syncRequests: newSyncQueue(),
+		box:        box,
+		topics:     topics,
+		o:          o,
+		log:        o.Logger.With("component", component),
+		metrics:    newMetrics(o.Metrics, "postrider_"+component+"_"),
+		wake:       retry.NewWake(),
+		connection: setup.Connection{Role: role},
+		unacked:    map[int64]int64{},
+		ackTimeout: o.AckTimeout,
+		probation:  probation{ignored: map[recordID]bool{}},
 	}
-	if !forDevices {
-		r.metrics.addBatches(o.Metrics, o.Batch)
-	}
+
+	r.dial = r.adaptDial(dial)
+	r.commands = newCommandSender(box, topics, o, r.log)
 	box.LogTo(r.log)
-	r.probation.ignored = map[recordID]bool{}
-
-	dial = r.adaptDial(dial)
-	r.dial = dial
-	if o.Birth != nil {
-		o.Birth.attachRelay(o.Batch, o.Monitor)
-		r.dial = func(ctx context.Context) (Conn, error) { return o.Birth.connect(ctx, dial) }
-	}
-
-	if o.Receiver != nil {
-		o.Receiver.onSync, o.Receiver.monitor = r.handleSync, o.Monitor
-	}
 	return r
 }
 
@@ -174,7 +189,7 @@ func (r *Relay) StateChecked() <-chan struct{} {
 // blocks. It only reduces latency: the relay also polls, so a missed call loses nothing.
 func (r *Relay) Notify() {
 	r.wake.Signal()
-	r.forward.wake.Signal()
+	r.commands.notify()
 	if r.device != nil {
 		r.device.publisher.wake.Signal()
 	}

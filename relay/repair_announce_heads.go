@@ -42,8 +42,8 @@ func (s *sentHeads) get(tenant string, part int) control.Cursor {
 	return s.cursors[syncKey{tenant: tenant, part: part}]
 }
 
-// startAnnouncingHeads notes where announcements begin. It must be called before a session ships anything.
-func (r *Relay) startAnnouncingHeads(ctx context.Context) error {
+// prepare notes where announcements begin. It must be called before a session ships anything.
+func (r *repairer) prepare(ctx context.Context, _ int64) error {
 	if r.headsSent.announced != nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (r *Relay) startAnnouncingHeads(ctx context.Context) error {
 }
 
 // announceHeadsLoop runs until ctx ends. Its errors do not end the session.
-func (r *Relay) announceHeadsLoop(ctx context.Context) error {
+func (r *repairer) announceHeadsLoop(ctx context.Context, _ *sideChannel) error {
 	tick := time.NewTicker(announceHeadsInterval)
 	defer tick.Stop()
 
@@ -80,7 +80,7 @@ func (r *Relay) announceHeadsLoop(ctx context.Context) error {
 
 // announceHeads queues one page of heads for each partition in which something was shipped since the last call. A fold
 // whose cursor is before that page, or that sees that more follow, requests the others.
-func (r *Relay) announceHeads(ctx context.Context) error {
+func (r *repairer) announceHeads(ctx context.Context) error {
 	since := r.headsSent.announced
 	stored, err := r.box.Standing(ctx)
 	if err != nil || stored.ShipSeq == since.Seq {

@@ -23,9 +23,9 @@ const stopReadTimeout = 4 * time.Second
 
 // announceLastHeads publishes those heads after a session has stopped shipping. From the first message, it takes at
 // most Options.Grace, and reports whether the broker has acknowledged everything in that time. last has the heads'
-// events, latest shipment first.
-func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (last []control.LastEvent, acked bool) {
-	if r.forDevices || r.o.Receiver == nil || r.o.Birth.lostName() {
+// events, latest shipment first. r may be nil.
+func (r *repairer) announceLastHeads(stopped context.Context, conn Conn) (last []control.LastEvent, acked bool) {
+	if r == nil || r.o.Birth.lostName() {
 		return nil, true
 	}
 	if r.headsPause.remaining() > 0 || r.announcePause.remaining() > 0 {
@@ -70,7 +70,7 @@ func lastEvents(heads []control.Head) (last []control.LastEvent) {
 }
 
 // eachLastHeads visits the messages of the last heads.
-func (r *Relay) eachLastHeads(ctx context.Context, visit func(tenant string, part int, h *control.Heads) error) error {
+func (r *repairer) eachLastHeads(ctx context.Context, visit func(tenant string, part int, h *control.Heads) error) error {
 	stored, err := r.box.Standing(ctx)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (r *Relay) eachLastHeads(ctx context.Context, visit func(tenant string, par
 
 // lastHeadsStarts returns the shipment after which the last heads of each partition start. No fold that is up to date
 // has its cursor before it, so each can advance to the end.
-func (r *Relay) lastHeadsStarts(
+func (r *repairer) lastHeadsStarts(
 	ctx context.Context, folds []outbox.FoldStatus, tenant string,
 ) (starts [record.Partitions]int64, err error) {
 	unconfirmed := r.headsSent.firstSeq
@@ -128,7 +128,7 @@ func (r *Relay) lastHeadsStarts(
 }
 
 // eachHeadsPage visits the messages that list all heads of a partition after a cursor.
-func (r *Relay) eachHeadsPage(
+func (r *repairer) eachHeadsPage(
 	ctx context.Context, tenant string, part int, after control.Cursor, visit func(*control.Heads) error,
 ) error {
 	for {

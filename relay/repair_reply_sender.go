@@ -25,7 +25,9 @@ const (
 // event that is also rejected in isolation is skipped. The fold counts that as a failed resend, and after several
 // failed resends it requests a mark instead.
 type replySender struct {
-	s        *session
+	r   *repairer
+	out *sideChannel
+
 	unsent   []*reply // read from the database, but not completely published
 	next     int      // index of the next message of unsent[0]
 	inFlight []sentReply
@@ -42,41 +44,39 @@ type sentReply struct {
 	at       time.Time
 }
 
-// syncLoop replies to sync requests until ctx ends. Its errors and panics do not end the session.
-func (s *session) syncLoop(ctx context.Context) error {
-	retry.Sleep(ctx, s.r.resendPause.remaining())
+// replyLoop replies to sync requests until ctx ends. Its errors and panics do not end the session.
+func (r *repairer) replyLoop(ctx context.Context, out *sideChannel) error {
+	retry.Sleep(ctx, out.resendPause())
 
-	w := replySender{s: s}
-	for ctx.Err() == nil && s.conn.Err() == nil { // otherwise, leave the queued requests to the next session
-		if len(w.unsent) == 0 && s.r.syncRequests.empty() {
+	w := replySender{r: r, out: out}
+	for ctx.Err() == nil && out.open() { // otherwise, leave the queued requests to the next session
+		if len(w.unsent) == 0 && r.syncRequests.empty() {
 			select {
 			case <-ctx.Done():
-			case <-s.r.syncRequests.added:
+			case <-r.syncRequests.added:
 			}
 			continue
 		}
 
-		s.yield(ctx)
+		out.yield(ctx)
 		err := recovering(func() error { return w.turn(ctx) })()
-		if err == nil || ctx.Err() != nil && s.conn.Err() == nil {
+		if err == nil || ctx.Err() != nil && out.open() {
 			continue
 		}
 
 		if possiblyRejected(err) {
 			w.isolate()
 		}
-		w = replySender{s: s}
-		if s.conn.Err() != nil {
-			s.r.lostDuringResend.Store(true)
-		}
-		s.r.warnReplyFailed(err)
+		w = replySender{r: r, out: out}
+		out.resendFailed()
+		r.warnReplyFailed(err)
 	}
 
 	<-ctx.Done()
 	return nil
 }
 
-func (r *Relay) warnReplyFailed(err error, attrs ...any) {
+func (r *repairer) warnReplyFailed(err error, attrs ...any) {
 	if r.throttle.Allow("answer") {
 		r.log.With(attrs...).Warn("reply to a sync request failed; the fold will retry", "err", err)
 	}
@@ -84,27 +84,27 @@ func (r *Relay) warnReplyFailed(err error, attrs ...any) {
 
 // turn publishes replies until there are none or other traffic should go first, and then waits for their PUBACKs.
 func (w *replySender) turn(ctx context.Context) error {
-	s := w.s
-	s.outOfBand.Lock()
-	defer s.outOfBand.Unlock()
-	defer s.burstAt.Store(nil)
+	r, out := w.r, w.out
+	out.Lock()
+	defer out.Unlock()
+	defer out.setBurstStart(nil)
 
 	w.acksCommitted = false
 	began := time.Now()
 	sent := 0 // payload bytes
 	for {
-		open := ctx.Err() == nil && s.conn.Err() == nil && time.Since(began) < maxTurn
+		open := ctx.Err() == nil && out.open() && time.Since(began) < maxTurn
 		var wake <-chan struct{}
 		switch {
 		case !open:
-		case len(w.unsent) == 0 && s.r.syncRequests.empty():
-			wake = s.r.syncRequests.added
+		case len(w.unsent) == 0 && r.syncRequests.empty():
+			wake = r.syncRequests.added
 		case len(w.unsent) == 0:
 			w.read(ctx)
 			continue
 		default:
 			size := len(w.unsent[0].messages[w.next].payload)
-			yield := sent > 0 && sent+size > burstBytes && s.inFlightBytes.Load() > 0
+			yield := sent > 0 && sent+size > burstBytes && out.busy()
 			if !yield && w.hasRoom(size) {
 				w.publish()
 				sent += size
@@ -123,11 +123,11 @@ func (w *replySender) turn(ctx context.Context) error {
 
 // read takes requests from the queue and adds their replies to unsent, unless they are empty.
 func (w *replySender) read(ctx context.Context) {
-	r := w.s.r
+	r := w.r
 	for size := 0; size < readAhead && !r.syncRequests.empty(); {
 		q := r.syncRequests.pop()
 		if !q.unrequested && !w.acksCommitted {
-			w.s.commitAcks(ctx)
+			w.out.commitAcks(ctx)
 			w.acksCommitted = true
 		}
 
@@ -168,13 +168,13 @@ func (w *replySender) publish() {
 	now := time.Now()
 	m := p.messages[w.next]
 	if w.next == len(p.messages)-1 && len(p.request.Ranges) > 0 {
-		w.s.r.syncRequests.cancel(p.request)
+		w.r.syncRequests.cancel(p.request)
 	}
 
 	if len(w.inFlight) == 0 {
-		w.s.burstAt.Store(&now)
+		w.out.setBurstStart(&now)
 	}
-	delivery := w.s.conn.Publish(m.topic, false, m.payload)
+	delivery := w.out.publish(m)
 	w.inFlight = append(w.inFlight, sentReply{reply: p, index: w.next, delivery: delivery, at: now})
 	w.bytes += len(m.payload)
 
@@ -187,9 +187,8 @@ func (w *replySender) publish() {
 
 // awaitOldest waits for the PUBACK of the oldest message in flight. It returns early if wake receives a value.
 func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) error {
-	s := w.s
 	oldest := w.inFlight[0]
-	timeout := s.r.ackTimeout + time.Duration((s.inFlightBytes.Load()+int64(w.bytes))/minLinkRate)*time.Second
+	timeout := w.out.timeout(int64(w.bytes))
 
 	if wake != nil {
 		select {
@@ -199,7 +198,7 @@ func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) err
 		case <-time.After(maxTurn):
 		}
 	}
-	if err := s.awaitPuback(ctx, oldest.delivery, timeout); err != nil {
+	if err := w.out.awaitPuback(ctx, oldest.delivery, timeout); err != nil {
 		return err
 	}
 
@@ -208,14 +207,14 @@ func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) err
 	w.inFlight[0] = sentReply{}
 	w.inFlight = w.inFlight[1:]
 	if len(w.inFlight) > 0 {
-		s.burstAt.Store(new(w.inFlight[0].at))
+		w.out.setBurstStart(new(w.inFlight[0].at))
 	} else {
-		s.burstAt.Store(nil)
+		w.out.setBurstStart(nil)
 	}
 
 	// Queue the rest behind the other requests, so that a long one does not delay them.
 	if oldest.index == len(p.messages)-1 && p.rest != nil {
-		s.r.enqueueSync(*p.rest)
+		w.r.enqueueSync(*p.rest)
 	}
 	return nil
 }
@@ -223,7 +222,7 @@ func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) err
 // isolate queues the unacknowledged part of each range again, after the broker may have rejected a message. The oldest
 // is the most likely cause, so it goes last.
 func (w *replySender) isolate() {
-	r := w.s.r
+	r := w.r
 	for _, p := range w.unsent {
 		if !slices.ContainsFunc(w.inFlight, func(m sentReply) bool { return m.reply == p }) {
 			r.enqueueSync(*p.request)

@@ -15,8 +15,8 @@ func TestRejectionQueuesUnsentRepliesAgain(t *testing.T) {
 		return &reply{request: request, messages: make([]message, 3), lsns: []int64{1, 2, 0}}
 	}
 	sent, partlySent := replyFor("sent"), replyFor("partly-sent")
-	r := &Relay{syncRequests: newSyncQueue()}
-	w := replySender{s: &session{r: r}, unsent: []*reply{partlySent, replyFor("a"), replyFor("b")}, next: 1,
+	r := &repairer{syncRequests: newSyncQueue()}
+	w := replySender{r: r, unsent: []*reply{partlySent, replyFor("a"), replyFor("b")}, next: 1,
 		inFlight: []sentReply{{reply: sent, index: 1}, {reply: sent, index: 2}, {reply: partlySent}}}
 	w.isolate()
 	var got string

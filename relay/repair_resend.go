@@ -8,12 +8,10 @@ import (
 	"postrider/internal/record/control"
 )
 
-// A broker can acknowledge an event and still lose it, so folds check for gaps themselves. A fold sends sync requests
-// for the heads (the last shipped event of each branch) and for ranges of missing events. Requests are not stored: a
-// fold that gets no reply repeats its request. This file turns requests into replies, and replySender publishes them.
+// This file turns the sync requests of folds into replies, and replySender publishes them.
 
 // handleSync parses a message from a sync topic and queues the requests that concern this node.
-func (r *Relay) handleSync(topic record.Topic, payload []byte) {
+func (r *repairer) handleSync(topic record.Topic, payload []byte) {
 	m, err := control.ParseSync(payload)
 	if err != nil {
 		if r.throttle.Allow("sync") {
@@ -51,7 +49,7 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 	}
 }
 
-func (r *Relay) enqueueSync(q syncRequest) {
+func (r *repairer) enqueueSync(q syncRequest) {
 	if !r.syncRequests.push(q) && r.throttle.Allow("sync queue") {
 		r.log.Warn("too many sync requests are waiting; the fold will repeat the dropped ones",
 			"fold", q.Fold, "tenant", q.tenant)
@@ -73,7 +71,7 @@ func (p *reply) add(lsn int64, messages ...message) {
 	}
 }
 
-func (r *Relay) readReply(ctx context.Context, q *syncRequest) (*reply, error) {
+func (r *repairer) readReply(ctx context.Context, q *syncRequest) (*reply, error) {
 	if q.probe {
 		return r.readProbeAnswer(ctx, q)
 	}
@@ -88,7 +86,7 @@ func (r *Relay) readReply(ctx context.Context, q *syncRequest) (*reply, error) {
 
 // readHeads reads one page of the heads of the branches that were shipped after the request's cursor. All folds receive
 // it.
-func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
+func (r *repairer) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	p := &reply{request: q}
 	if r.headsPause.remaining() > 0 || q.unrequested && r.announcePause.remaining() > 0 {
 		return p, nil
@@ -135,7 +133,7 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 }
 
 // readRange reads the events of a range, until they fill about one burst.
-func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
+func (r *repairer) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 	p := &reply{request: q}
 	g := q.Ranges[0]
 	topic := r.topics.Resend(q.tenant, q.Fold, g.Node, g.Run)
@@ -147,7 +145,7 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 		}
 
 		if len(a.Events) > 0 {
-			r.noteResend(resend{q.Fold, g.Branch, a.Events[0].LSN, a.Events[len(a.Events)-1].LSN})
+			r.onResend(q.Fold, g.Branch, a.Events[0].LSN, a.Events[len(a.Events)-1].LSN)
 		}
 		if a.Hole != nil {
 			p.add(0, message{topic, a.Hole.Append(nil)})
@@ -175,7 +173,7 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 
 // handleStatus passes a fold's sync request to the tracker of known folds, and queues the answer to a probe of this
 // node.
-func (r *Relay) handleStatus(topic record.Topic, m *control.Sync) {
+func (r *repairer) handleStatus(topic record.Topic, m *control.Sync) {
 	if r.o.Folds != nil {
 		r.o.Folds.Observe(topic.Tenant, topic.Part, m)
 	}
@@ -198,7 +196,7 @@ func (r *Relay) handleStatus(topic record.Topic, m *control.Sync) {
 // expandCheck queues a heads request for each partition of a check, from where the fold has confirmed it. The node
 // therefore repeats its heads at every check until both they and the fold's confirmation have arrived. The numbers in a
 // poll take precedence over the stored ones, which may come from an earlier fold database of the same name.
-func (r *Relay) expandCheck(ctx context.Context, q *syncRequest) error {
+func (r *repairer) expandCheck(ctx context.Context, q *syncRequest) error {
 	cursors, err := r.box.ConfirmedCursors(ctx, q.Fold, q.tenant)
 	if err != nil {
 		return err
@@ -231,7 +229,7 @@ func (r *Relay) expandCheck(ctx context.Context, q *syncRequest) error {
 
 // readProbeAnswer returns heads that list nothing and advance no cursor. They show the fold that the node's heads can
 // reach it.
-func (r *Relay) readProbeAnswer(ctx context.Context, q *syncRequest) (*reply, error) {
+func (r *repairer) readProbeAnswer(ctx context.Context, q *syncRequest) (*reply, error) {
 	p := &reply{request: q}
 	if r.headsPause.remaining() > 0 {
 		return p, nil
@@ -256,7 +254,7 @@ func (r *Relay) readProbeAnswer(ctx context.Context, q *syncRequest) (*reply, er
 
 // headsMessages returns the messages that deliver heads to the fold that sent q. There are none if that fold reads only
 // the legacy topics and they are turned off.
-func (r *Relay) headsMessages(ctx context.Context, q syncRequest, payload []byte) []message {
+func (r *repairer) headsMessages(ctx context.Context, q syncRequest, payload []byte) []message {
 	to := publishedTo{named: true}
 	switch {
 	case q.Topics == "" && r.topics.NoLegacy:
@@ -268,8 +266,7 @@ func (r *Relay) headsMessages(ctx context.Context, q syncRequest, payload []byte
 	case q.Topics == "":
 		to = publishedTo{legacy: true}
 	case q.Topics == record.ReadsBoth && !r.topics.NoLegacy:
-		named := r.o.Receiver.access.decision(ctx, namedForm)
-		to = publishedTo{named: named != denied, legacy: named != allowed}
+		to = r.access.preferred(ctx)
 	}
 
 	return to.messages(r.topics.Heads(q.tenant, q.part), r.box.Node(), payload)

@@ -34,15 +34,13 @@ type session struct {
 	inFlightBytes atomic.Int64
 	window        byteWindow // limits inFlightBytes
 	windowFreed   retry.Wake
-	outOfBand     channelLock     // held while sending outside the window
+	outOfBand     sideChannel
 	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
 	receiverLate  bool            // see awaitReceiver; likewise
 	acked         atomic.Bool     // at least one acknowledgement was committed
 	handledOwn    atomic.Bool     // a record that is not the Device's was acknowledged or skipped
 	unacked       map[int64]int64 // per branch, the highest LSN published but not acknowledged when the session ended
 	firstUnacked  *inFlightRecord // the first record that got no PUBACK
-
-	burstAt atomic.Pointer[time.Time] // when the burst in flight was sent; nil if there is none
 
 	mu          sync.Mutex
 	committed   map[int64]int64  // per branch, the LSN acknowledged in the outbox since the last pruneCursor
@@ -57,8 +55,10 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	if err != nil {
 		return sessionResult{err: err}
 	}
-	if err := r.prepareUplink(ctx, fence); err != nil {
-		return sessionResult{err: err}
+	for _, prepare := range r.prepare {
+		if err := prepare(ctx, fence); err != nil {
+			return sessionResult{err: err}
+		}
 	}
 
 	r.o.Birth.stopStandby()
@@ -99,29 +99,17 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	s := r.newSession(conn, fence, watch)
 	r.pauseResendsAfterDisconnect()
 	r.health.connected(s)
-	r.o.Monitor.Up(connectionOf(r.forDevices, false))
+	r.o.Monitor.Up(r.connection)
 	return s.run(ctx)
 }
 
 // announceStop publishes the last heads, and then the offline state, because Close cancels the will. responsive means
 // that the broker has acknowledged all records; otherwise the wait for more PUBACKs would only delay the shutdown.
 func (r *Relay) announceStop(ctx context.Context, conn Conn, responsive bool) {
-	last, acked := r.announceLastHeads(ctx, conn)
+	last, acked := r.repair.announceLastHeads(ctx, conn)
 	if b := r.o.Birth; b != nil {
 		b.announceOffline(ctx, conn, last, responsive && acked, r.o.Grace)
 	}
-}
-
-// prepareUplink prepares a session for commands and folds. The publisher of a Device has neither.
-func (r *Relay) prepareUplink(ctx context.Context, fence int64) error {
-	if r.forDevices {
-		return nil
-	}
-
-	if err := r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout); err != nil {
-		return err
-	}
-	return r.startAnnouncingHeads(ctx)
 }
 
 func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session {
@@ -135,12 +123,13 @@ func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session
 		inFlight:      make(chan inFlightRecord, r.o.Window),
 		flushRequests: make(chan chan struct{}),
 		windowFreed:   retry.NewWake(),
-		outOfBand:     make(channelLock, 1),
 		lastPublished: map[int64]int64{},
 		unacked:       map[int64]int64{},
 		committed:     map[int64]int64{},
 		uncommitted:   map[string]int64{},
 	}
+
+	s.outOfBand = sideChannel{channelLock: make(channelLock, 1), s: s}
 
 	s.window.ceiling = maxWindowBytes
 	if r.probation.failures > 0 {
@@ -179,13 +168,8 @@ func (s *session) run(ctx context.Context) sessionResult {
 	)
 
 	g.Add(actor(ctx, s.watchConnection))
-	if s.r.o.Forward != nil {
-		g.Add(actor(ctx, s.forwardLoop))
-	}
-	if s.r.o.Receiver != nil && !s.r.forDevices { // sync requests and receipts arrive through the receiver
-		g.Add(actor(ctx, s.syncLoop))
-		g.Add(actor(ctx, s.r.announceHeadsLoop))
-		g.Add(actor(ctx, s.retryCommandsLoop))
+	for _, loop := range s.r.loops {
+		g.Add(actor(ctx, func(ctx context.Context) error { return loop(ctx, &s.outOfBand) }))
 	}
 	if b := s.r.o.Birth; b != nil {
 		g.Add(actor(ctx, func(running context.Context) error {

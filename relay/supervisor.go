@@ -143,7 +143,7 @@ func (r *Relay) prepareRestart(ctx context.Context, end sessionResult, failures 
 func (r *Relay) reportRestart(ctx context.Context, end sessionResult, reason string, delay time.Duration) {
 	localFault := reason == "other" || reason == "panic"
 	r.health.ended(end, localFault, delay)
-	r.o.Monitor.Down(connectionOf(r.forDevices, false), end.err, "")
+	r.o.Monitor.Down(r.connection, end.err, "")
 	r.metrics.restarts.WithLabelValues(reason).Inc()
 
 	log := r.log.With("reason", reason, "err", end.err, "next_in", delay.Round(time.Millisecond))

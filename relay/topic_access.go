@@ -117,6 +117,13 @@ func (a *topicAccess) decision(ctx context.Context, form topicForm) (d decision)
 	return d
 }
 
+// preferred returns the forms for a reader that reads both: the named one if the broker allows it, the legacy one if it does
+// not, and both while there is no decision.
+func (a *topicAccess) preferred(ctx context.Context) publishedTo {
+	named := a.decision(ctx, namedForm)
+	return publishedTo{named: named != denied, legacy: named != allowed}
+}
+
 // decide records a decision. The caller holds the lock.
 func (a *topicAccess) decide(form topicForm, d decision) {
 	f := &a.forms[form]

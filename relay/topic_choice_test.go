@@ -25,7 +25,7 @@ func choosingRelay(noLegacy bool, named, legacy decision) (*Relay, *Receiver) {
 
 func (v *Receiver) observeState(db string, online bool) {
 	b := control.Birth{Node: "peer", Instance: "i", Online: online, DB: db}
-	v.peers.observe(record.Topic{Kind: record.NodeStateTopic, Node: "peer"}, b.Append(nil))
+	v.exchange.peers.observe(record.Topic{Kind: record.NodeStateTopic, Node: "peer"}, b.Append(nil))
 }
 
 func formNames(messages []message) string {
@@ -59,7 +59,7 @@ func TestTopicsOfACommand(t *testing.T) {
 		"large first retry":       {size: burstBytes, sends: 1, want: "legacy"},
 		"large second retry":      {size: burstBytes, sends: 2, want: "named"},
 		"after a named receipt": {named: allowed, want: "named", state: func(v *Receiver) {
-			v.peers.observe(record.Topic{Kind: record.ReceiptsTopic, Node: "me", Writer: "peer"}, nil)
+			v.exchange.peers.observe(record.Topic{Kind: record.ReceiptsTopic, Node: "me", Writer: "peer"}, nil)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestTopicsOfACommand(t *testing.T) {
 					c.state(v)
 				}
 				command := record.Record{Kind: record.Command, Node: "me", ToNode: "peer", Key: record.BranchKey{Tenant: "t"}}
-				if got := formNames(r.commandMessages(t.Context(), &command, c.sends, make([]byte, c.size))); got != c.want {
+				if got := formNames(r.commands.messages(t.Context(), &command, c.sends, make([]byte, c.size))); got != c.want {
 					t.Errorf("got %q, want %q", got, c.want)
 				}
 			})
@@ -93,7 +93,7 @@ func TestTopicsOfHeads(t *testing.T) {
 			r, _ := choosingRelay(c.noLegacy, c.named, undecided)
 			var got []string
 			for _, reads := range []string{"", record.ReadsBoth, record.ReadsNamed} {
-				got = append(got, formNames(r.headsMessages(t.Context(), syncRequest{tenant: "t", Sync: control.Sync{Topics: reads}}, nil)))
+				got = append(got, formNames(r.repair.headsMessages(t.Context(), syncRequest{tenant: "t", Sync: control.Sync{Topics: reads}}, nil)))
 			}
 			if !slices.Equal(got, c.want) {
 				t.Errorf("%+v: got %q", c, got)
@@ -107,7 +107,7 @@ func TestWhichReceiptsAreAccepted(t *testing.T) {
 	r, v := choosingRelay(false, allowed, allowed)
 	expect := func(why, writer string, want bool) {
 		t.Helper()
-		if got := v.acceptsReceipt(record.Topic{Kind: record.ReceiptsTopic, Node: "me", Writer: writer}, &record.Receipt{From: "peer"}); got != want {
+		if got := v.exchange.acceptsReceipt(record.Topic{Kind: record.ReceiptsTopic, Node: "me", Writer: writer}, &record.Receipt{From: "peer"}); got != want {
 			t.Errorf("%s: accepted is %t", why, got)
 		}
 	}
@@ -116,11 +116,11 @@ func TestWhichReceiptsAreAccepted(t *testing.T) {
 	expect("legacy from an unknown node", "", true)
 	v.observeState(record.DatabaseID("peer"), true)
 	expect("legacy from a node that got no legacy command", "", false)
-	r.commandMessages(t.Context(), &record.Record{Kind: record.Command, Node: "me", ToNode: "peer"}, sendsBeforeFallback, nil)
+	r.commands.messages(t.Context(), &record.Record{Kind: record.Command, Node: "me", ToNode: "peer"}, sendsBeforeFallback, nil)
 	expect("legacy after a legacy command", "", true)
-	v.ingress.Topics.NoLegacy = true
+	v.exchange.topics.NoLegacy = true
 	expect("legacy while turned off", "", false)
-	if got := testutil.ToFloat64(v.refusedReceipts); got != 2 {
+	if got := testutil.ToFloat64(v.exchange.refusedReceipts); got != 2 {
 		t.Errorf("%v refusals were counted, want 2", got)
 	}
 }

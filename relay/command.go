@@ -1,0 +1,81 @@
+package relay
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/internal/record"
+	"postrider/internal/retry"
+	"postrider/outbox"
+)
+
+// The commands between nodes have two halves, one for each of the node's connections.
+
+// commandSender works on the publisher's connection. publishLoop ships a command like any other record, on the topics that
+// messages chooses. A session also calls prepare, and runs retryLoop and forwardLoop.
+type commandSender struct {
+	box      *outbox.Outbox
+	topics   record.Topics
+	o        Options
+	log      *slog.Logger
+	throttle retry.Throttle
+	forward  forwardState
+
+	// exchange knows the broker's ACL and the other nodes. It is nil without a Receiver.
+	exchange *peerExchange
+
+	// Commands are retried one at a time for a while after the broker has rejected a burst.
+	isolation cooldown
+}
+
+func newCommandSender(box *outbox.Outbox, topics record.Topics, o Options, log *slog.Logger) *commandSender {
+	return &commandSender{
+		box: box, topics: topics, o: o, log: log, exchange: o.Receiver.peerExchange(),
+		forward: forwardState{wake: retry.NewWake()},
+	}
+}
+
+// prepare stores the receipt timeout at the start of a session.
+func (c *commandSender) prepare(ctx context.Context, fence int64) error {
+	return c.box.SetReceiptTimeout(ctx, fence, c.o.ReceiptTimeout)
+}
+
+// peerExchange works on the Receiver's connection. It sends and applies receipts, keeps the commands of each stream in
+// order, and follows the states of the other nodes.
+type peerExchange struct {
+	box      *outbox.Outbox
+	topics   record.Topics
+	access   *topicAccess
+	birth    *Birth // may be nil
+	log      *slog.Logger
+	throttle retry.Throttle
+
+	followed  followedPeers
+	peers     peerTable
+	announced peerStates
+
+	refusedReceipts prometheus.Counter
+}
+
+// newPeerExchange returns an exchange that signals followedChanged when the Receiver must subscribe to other states.
+func newPeerExchange(
+	box *outbox.Outbox, topics record.Topics, access *topicAccess, o ReceiverOptions, log *slog.Logger,
+	followedChanged retry.Wake,
+) *peerExchange {
+	x := &peerExchange{
+		box: box, topics: topics, access: access, birth: o.Birth, log: log,
+		followed: followedPeers{changed: followedChanged, byName: map[string]*followedPeer{}},
+		refusedReceipts: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "postrider_inbound_refused_receipts_total",
+			Help: "Receipts refused because their topic names another writer, " +
+				"or is a legacy topic while those are turned off.",
+		}),
+	}
+
+	if o.Metrics != nil {
+		o.Metrics.MustRegister(x.refusedReceipts)
+	}
+	return x
+}
