@@ -12,8 +12,9 @@ import (
 // pubackCheckInterval is how often the PUBACK timeout is checked while records are in flight.
 const pubackCheckInterval = 10 * time.Millisecond
 
-// ackLoop waits for PUBACKs in publish order and commits the acknowledged prefix in batches; see ackBatch. The loop
-// returns at the first record that gets no PUBACK, after committing the earlier records.
+// ackLoop waits for PUBACKs in publish order, and adds each acknowledged record to an ackBatch. ackBatch.flush commits them
+// with outbox.Outbox.Ack, and only then do they stop being pending. The loop returns at the first record that gets no PUBACK,
+// after committing the earlier records, so a failure causes duplicates and never gaps.
 func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error) {
 	w := &ackWaiter{
 		s:     s,
@@ -36,19 +37,8 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 			s.markUnacked(f)
 			return err
 		}
-		if !isSkipped(f.delivery) {
-			s.r.probation.kindAcked[f.kind] = true
-			s.window.acked(&f, time.Now())
-			if f.alone && f.size > minWindowBytes { // on a slow link, such records never overlap
-				w.rate.sampleStart, w.rate.bytes = f.sentAt, 0
-			}
-		}
 
-		w.rate.acked(f.size)
-		if len(s.inFlight) == 0 {
-			w.rate.sampleStart = time.Time{} // exclude idle time from the measured rate
-		}
-
+		w.measure(&f)
 		s.releaseWindow(f.size)
 		if err := w.accept(ctx, &f); err != nil {
 			return err
@@ -69,6 +59,22 @@ type ackWaiter struct {
 	graceLimit   time.Time // see extendGrace
 	unproven     unprovenFrame
 	largestFrame int64 // of those that have had a PUBACK
+}
+
+// measure learns from a PUBACK how fast the link is, and that the broker accepts this kind of record.
+func (w *ackWaiter) measure(f *inFlightRecord) {
+	if !isSkipped(f.delivery) {
+		w.s.r.probation.kindAcked[f.kind] = true
+		w.s.window.acked(f, time.Now())
+		if f.alone && f.size > minWindowBytes { // on a slow link, such records never overlap
+			w.rate.sampleStart, w.rate.bytes = f.sentAt, 0
+		}
+	}
+
+	w.rate.acked(f.size)
+	if len(w.s.inFlight) == 0 {
+		w.rate.sampleStart = time.Time{} // exclude idle time from the measured rate
+	}
 }
 
 // startGrace gives the records in flight a limited time for their PUBACKs.

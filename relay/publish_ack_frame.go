@@ -3,8 +3,6 @@ package relay
 import (
 	"context"
 	"time"
-
-	"postrider/internal/mqtt"
 )
 
 // Mosquitto may acknowledge a message above its size limit, drop it, and then disconnect. So the PUBACK of a frame that is
@@ -24,11 +22,6 @@ type unprovenFrame struct {
 // includes reports whether f has no PUBACK other than the frame's.
 func (u *unprovenFrame) includes(f *inFlightRecord) bool {
 	return len(u.records) > 0 && (f.inFrame || isSkipped(f.delivery))
-}
-
-func isSkipped(d mqtt.Delivery) bool {
-	_, skipped := d.(skippedDelivery)
-	return skipped
 }
 
 // accept adds an acknowledged or skipped record to the batch, unless it must wait for a proof.

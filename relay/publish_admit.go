@@ -2,10 +2,88 @@ package relay
 
 import (
 	"context"
+	"fmt"
 
 	"postrider/internal/record"
 	"postrider/outbox"
 )
+
+// gate admits the publications of one batch, in order.
+type gate struct {
+	s *session
+	// readBytes is the size that the batch was read for.
+	readBytes int64
+	// inOrder has, by topic, the branch of the batch's last message, if that was neither superseded nor moved by a restore.
+	inOrder map[string]int64
+}
+
+func (s *session) newGate(batch outboundBatch) gate {
+	s.r.commands.followReceivers(batch.items)
+
+	readBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
+	return gate{s: s, readBytes: readBytes, inOrder: map[string]int64{}}
+}
+
+// admit waits until p may be published. If it returns false without an error, p and the rest of the batch stay pending,
+// and are read again.
+//
+// A wait here delays every branch, so it must be short or concern the whole connection. A record that must wait while the
+// other branches ship is left out by the outbox instead; the package comment says where.
+func (g *gate) admit(ctx context.Context, p *publication) (admitted bool, err error) {
+	s, first := g.s, &p.items[0]
+
+	s.giveWay(p)
+	s.awaitReceiver(ctx, first)
+	s.r.health.publisher.Beat()
+	if p.order, err = g.awaitTopicOrder(ctx, first); err != nil {
+		return false, unlessStopping(ctx, err)
+	}
+	if !s.awaitWindow(ctx, len(p.items), p.size) {
+		return false, nil
+	}
+
+	// The checks come after all waits. So at most one publication, the one being sent at that moment, escapes a rewind.
+	if err := s.checkSequence(first); err != nil {
+		return false, err
+	}
+	if rewound, err := s.watch.Rewound(ctx); rewound || err != nil {
+		return false, unlessStopping(ctx, err)
+	}
+
+	var expiryKnown bool // false if the clock was set after the read, or is not yet synchronized
+	p.expired, expiryKnown = s.r.box.CheckExpiry(first)
+	return expiryKnown && ctx.Err() == nil && !g.linkHasSlowed(p), nil
+}
+
+// unlessStopping returns err, or nil if the end of ctx may have caused it.
+func unlessStopping(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// giveWay lets steps run. Otherwise paho and publishLoop keep the processor between them.
+func (s *session) giveWay(p *publication) {
+	if p.index%16 == 15 || len(p.items) > 1 {
+		s.r.box.GiveWay()
+	}
+}
+
+// checkSequence returns an error unless a record follows the last one that was published on its branch. An acknowledgement
+// advances the shipped mark past all lower LSNs, so a record missing from the sequence would be lost.
+func (s *session) checkSequence(it *outbox.Item) error {
+	if last, ok := s.lastPublished[it.Branch]; ok && it.LSN != last+1 {
+		return fmt.Errorf("record %d of branch %s is out of sequence: the previous record was %d",
+			it.LSN, it.Key.Branch, last)
+	}
+	return nil
+}
+
+// linkHasSlowed reports whether the rest of the batch is too large for the link by now, and would delay fresh records.
+func (g *gate) linkHasSlowed(p *publication) bool {
+	return p.index > 0 && g.s.window.tooSlowFor(g.readBytes)
+}
 
 // awaitReceiver delays a message for the devices until the receiver has subscribed, so that no answer is lost. With a Device,
 // only its publisher waits.
@@ -15,31 +93,18 @@ func (s *session) awaitReceiver(ctx context.Context, it *outbox.Item) {
 	}
 }
 
-// acquireWindow waits until a message of size bytes with n records fits into the window, and takes their slots. It
-// returns false if ctx ends first.
-func (s *session) acquireWindow(ctx context.Context, n int, size int64) bool {
+// awaitWindow waits until a message of size bytes with n records fits into the window. It returns false if ctx ends first.
+func (s *session) awaitWindow(ctx context.Context, n int, size int64) bool {
 	full := func() bool { return len(s.slots)+n > cap(s.slots) || !s.window.fits(s.inFlightBytes.Load(), size) }
-
-	if full() {
-		s.r.health.waitingForAcks.Store(true)
-		fits := s.waitWhile(ctx, full)
-		s.r.health.publisher.Beat()
-		s.r.health.waitingForAcks.Store(false)
-		if !fits {
-			return false
-		}
+	if !full() {
+		return true
 	}
 
-	for range n {
-		s.slots <- struct{}{} // never blocks, because only this goroutine takes slots
-	}
-	return true
-}
-
-func (s *session) releaseSlots(n int) {
-	for range n {
-		<-s.slots
-	}
+	s.r.health.waitingForAcks.Store(true)
+	fits := s.waitWhile(ctx, full)
+	s.r.health.publisher.Beat()
+	s.r.health.waitingForAcks.Store(false)
+	return fits
 }
 
 // waitWhile waits until a PUBACK or its commit makes blocked false. It returns false if ctx ends first.

@@ -127,9 +127,9 @@ func (s *session) publishFrame(items []outbox.Item, frame message, size int64) {
 	}
 }
 
-// publish runs publishLoop until ctx ends. If stopping has ended too, it then flushes the open batches, for at most as long
+// publishAndFlush runs publishLoop until ctx ends. If stopping has ended too, it then flushes the open batches, for at most as long
 // as acking lasts. startGrace starts the grace period of the records in flight.
-func (s *session) publish(ctx, stopping, acking context.Context, startGrace func()) error {
+func (s *session) publishAndFlush(ctx, stopping, acking context.Context, startGrace func()) error {
 	reader := s.newBatchReader()
 	defer reader.wait()
 
@@ -157,8 +157,7 @@ func (s *session) flushBatches(ctx context.Context, reader *batchReader, startGr
 	reader.cursor.Flush()
 
 	for first := true; ; first = false {
-		reader.start(ctx)
-		batch := reader.wait()
+		batch := reader.next(ctx)
 		if first {
 			startGrace()
 			limit.Reset(flushGraces*s.r.o.Grace - s.r.o.Grace/2)

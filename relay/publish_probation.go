@@ -94,8 +94,14 @@ type trial struct {
 	ignored bool          // the broker acknowledged the second probe but not the record
 }
 
-// runDueTrial runs a trial if one is due. Otherwise, delay is the time until the next trial.
+// runDueTrial runs a trial if one is due. Trials alternate with ordinary batches, which go first, unless the session is idle.
+// If it is idle and no trial is due, delay is the time until the next.
 func (s *session) runDueTrial(ctx context.Context, idle bool) (tried bool, delay time.Duration, err error) {
+	defer func() { s.trialTurn = !tried }()
+	if !s.trialTurn && !idle {
+		return false, 0, nil
+	}
+
 	delay, err = s.r.box.UntilSuspect(ctx)
 	if err != nil || delay > 0 {
 		return false, delay, err

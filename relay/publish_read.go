@@ -10,6 +10,12 @@ import (
 	"postrider/outbox"
 )
 
+const (
+	drainLimit      = 512 // maximum number of records per read of the outbox
+	smallEventBytes = 512 // typical size on the wire of an event with little data
+	envelopeBytes   = 768 // buffer capacity for a CloudEvent, in addition to its data
+)
+
 // Reading the outbox after every commit would take CPU time from the steps, and make a fold commit as often. So once
 // the relay has caught up, it lingers between reads: the more records the last read found, the longer.
 const (
@@ -18,15 +24,56 @@ const (
 	maxLinger       = 50 * time.Millisecond
 )
 
+// drain returns the next records to publish, and waits if there are none. The batch is empty only after an error or the end
+// of ctx. Between two batches, it retries a record that is on probation.
+func (s *session) drain(ctx context.Context, reader *batchReader) (outboundBatch, error) {
+	for {
+		batch := reader.next(ctx)
+		if batch.err != nil {
+			return outboundBatch{}, batch.err
+		}
+
+		idle := len(batch.items) == 0
+		tried, untilTrial, err := s.runDueTrial(ctx, idle)
+		switch {
+		case err != nil || ctx.Err() != nil:
+			reader.cursor.Return(batch.items)
+			return outboundBatch{}, err
+		case tried: // read the batch again, because the trial may have consumed the notice of a rewind
+			reader.cursor.Return(batch.items)
+		case !idle:
+			reader.readAhead(ctx, batch)
+			return batch, nil
+		case !reader.awaitRecords(ctx, untilTrial):
+			return outboundBatch{}, nil
+		}
+	}
+}
+
+// pace delays the read that follows a published batch, unless it has begun. On a slow link, small batches are thus read as
+// late as possible, so that they include fresh records.
+func (s *session) pace(ctx context.Context, reader *batchReader, published outboundBatch) {
+	if !reader.reading && reader.linger(ctx, published.linger()) {
+		s.awaitWindow(ctx, 1, published.lastSize()) // assume that the next message is like the last
+	}
+}
+
 // batchReader reads and encodes pending records in the background, one batch at a time. publishLoop owns it.
 type batchReader struct {
-	s           *session
-	cursor      *outbox.Cursor
-	result      chan outboundBatch
-	reading     bool      // a goroutine is reading the next batch and owns the cursor
-	startedAt   time.Time // of the last read
-	behindSince time.Time // since when every read has filled its batch; zero if the last did not
-	recordBytes int64     // of the last batch
+	s      *session
+	cursor *outbox.Cursor
+	result chan outboundBatch
+
+	// poll waits for a commit of any process, for wake, or for the delay. It returns false if ctx ends first.
+	poll func(ctx context.Context, wake <-chan struct{}, delay time.Duration) bool
+	// reading is true while a goroutine reads the next batch. That goroutine owns the cursor.
+	reading bool
+	// startedAt is when the last read began.
+	startedAt time.Time
+	// behindSince is the time since which every read has filled its batch. It is zero if the last read did not.
+	behindSince time.Time
+	// recordBytes is the typical size of a record in the last batch.
+	recordBytes int64
 }
 
 func (s *session) newBatchReader() *batchReader {
@@ -35,7 +82,33 @@ func (s *session) newBatchReader() *batchReader {
 	if s.r.o.Batch > 0 {
 		b.cursor.Batch(s.r.o.Batch)
 	}
+
+	poller := s.r.box.Poller(s.r.o.Poll)
+	poller.OnIdle, b.poll = s.r.health.publisher.Beat, poller.Wait
 	return b
+}
+
+// next returns the next batch, which is empty if no record is ready.
+func (b *batchReader) next(ctx context.Context) outboundBatch {
+	b.start(ctx)
+	b.s.r.health.publisher.Beat()
+	return b.wait()
+}
+
+// readAhead begins to read the batch after current, if there is a backlog and the link is fast.
+func (b *batchReader) readAhead(ctx context.Context, current outboundBatch) {
+	if current.full() && current.limit == drainLimit {
+		b.start(ctx)
+	}
+}
+
+// awaitRecords waits for a commit, or until a trial, a retry or a compressed batch is due. It returns false if ctx ends first.
+func (b *batchReader) awaitRecords(ctx context.Context, untilTrial time.Duration) bool {
+	r := b.s.r
+	delay := max(min(untilTrial, r.box.UntilRetry(b.cursor)), r.o.Poll)
+	delay = min(delay, r.box.UntilBatch(b.cursor))
+	linger := lingerAfter(b.cursor.NewRecords()) // they all wait for their batches
+	return b.poll(ctx, r.wake, delay) && b.linger(ctx, linger)
 }
 
 // start begins to read the next batch, unless a read is in progress.
@@ -156,4 +229,18 @@ func (d *outboundBatch) encode(topics record.Topics) {
 		buffer = it.AppendCloudEvent(buffer)
 		w.payload, buffer = slices.Clip(buffer), buffer[len(buffer):]
 	}
+}
+
+// pruneCursor drops the positions of the cursor and of lastPublished that the shipped marks have reached.
+func (s *session) pruneCursor(cursor *outbox.Cursor) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for branch, lsn := range s.committed {
+		cursor.Settle(branch, lsn)
+		if s.lastPublished[branch] <= lsn { // otherwise a session would remember every run
+			delete(s.lastPublished, branch)
+		}
+	}
+	clear(s.committed)
 }

@@ -49,20 +49,19 @@ func (s *session) awaitMessageOrder(ctx context.Context, it *outbox.Item) (outbo
 	return outbox.RetainedOrder{}, context.Cause(ctx)
 }
 
-// orderInBatch is awaitMessageOrder without the lookup for a message that continues a series of its branch. inOrder has,
-// by topic, the branch of the batch's last message, if that was neither superseded nor moved by a restore.
-func (s *session) orderInBatch(ctx context.Context, it *outbox.Item, inOrder map[string]int64) (outbox.RetainedOrder, error) {
+// awaitTopicOrder is awaitMessageOrder without the lookup for a message that continues a series of its branch.
+func (g *gate) awaitTopicOrder(ctx context.Context, it *outbox.Item) (outbox.RetainedOrder, error) {
 	if it.Kind != record.Message || it.Withheld {
 		return outbox.RetainedOrder{}, nil
 	}
-	if inOrder[it.Topic] == it.Branch {
+	if g.inOrder[it.Topic] == it.Branch {
 		return outbox.RetainedOrder{Position: it.ID}, nil
 	}
 
-	order, err := s.awaitMessageOrder(ctx, it)
-	delete(inOrder, it.Topic)
+	order, err := g.s.awaitMessageOrder(ctx, it)
+	delete(g.inOrder, it.Topic)
 	if order.Position == it.ID && !order.Superseded() {
-		inOrder[it.Topic] = it.Branch
+		g.inOrder[it.Topic] = it.Branch
 	}
 	return order, err
 }

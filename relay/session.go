@@ -23,28 +23,47 @@ import (
 //	                  ▲  window: records, bytes   │
 //	                  └─────── windowFreed ◀──────┘
 type session struct {
-	r             *Relay
-	conn          Conn
-	fence         int64
-	connectedAt   time.Time
-	watch         *outbox.Watch
-	slots         chan struct{}       // semaphore: one slot per record in flight
-	inFlight      chan inFlightRecord // in publish order
-	flushRequests chan chan struct{}  // see commitAcks
-	inFlightBytes atomic.Int64
-	window        byteWindow // limits inFlightBytes
-	windowFreed   retry.Wake
-	outOfBand     sideChannel
-	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
-	receiverLate  bool            // see awaitReceiver; likewise
-	acked         atomic.Bool     // at least one acknowledgement was committed
-	handledOwn    atomic.Bool     // a record that is not the Device's was acknowledged or skipped
-	unacked       map[int64]int64 // per branch, the highest LSN published but not acknowledged when the session ended
-	firstUnacked  *inFlightRecord // the first record that got no PUBACK
+	r           *Relay
+	conn        Conn
+	connectedAt time.Time
+	outOfBand   sideChannel
+	// fence is the number of the session's lease. The outbox rejects its writes once a newer lease exists.
+	fence int64
+	// watch tells publishLoop of rewinds.
+	watch *outbox.Watch
 
-	mu          sync.Mutex
-	committed   map[int64]int64  // per branch, the LSN acknowledged in the outbox since the last pruneCursor
-	uncommitted map[string]int64 // per topic, the position of the last message whose PUBACK is not yet committed
+	// inFlight has the records that await their PUBACKs, in publish order. Each has one of the slots, and window limits
+	// the sum of their sizes, which is inFlightBytes.
+	inFlight      chan inFlightRecord
+	slots         chan struct{}
+	inFlightBytes atomic.Int64
+	window        byteWindow
+	// windowFreed wakes publishLoop after a PUBACK or its commit.
+	windowFreed retry.Wake
+	// flushRequests makes ackLoop commit its batch, and then close the channel that it has received.
+	flushRequests chan chan struct{}
+
+	// publishLoop owns these three fields. lastPublished has, for each branch, the last LSN that it passed to the client.
+	lastPublished map[int64]int64
+	// receiverLate is true after a wait for the receiver has timed out, until the receiver is back.
+	receiverLate bool
+	// trialTurn is true if a trial may go before the next batch.
+	trialTurn bool
+
+	// handledOwn is true once a record that is not the Device's has been acknowledged or skipped, and acked once that is
+	// committed. The session has then made progress.
+	handledOwn, acked atomic.Bool
+
+	// When the session ends, unacked has the highest LSN of each branch that was published but not acknowledged.
+	// firstUnacked is the first record that got no PUBACK, or nil.
+	unacked      map[int64]int64
+	firstUnacked *inFlightRecord
+
+	mu sync.Mutex
+	// committed has, for each branch, the LSN that was acknowledged in the outbox since the last pruneCursor.
+	committed map[int64]int64
+	// uncommitted has, for each topic, the position of the last message whose PUBACK is not yet committed.
+	uncommitted map[string]int64
 }
 
 // runSession takes the lease, checks the node's retained state and connects. It then ships records until an error
@@ -150,7 +169,7 @@ func (s *session) run(ctx context.Context) sessionResult {
 	g.Add(actor(ctx, func(publishing context.Context) error {
 		defer startGrace()
 		defer close(s.inFlight)
-		return s.publish(publishing, ctx, acking, startGrace)
+		return s.publishAndFlush(publishing, ctx, acking, startGrace)
 	}))
 
 	// ackLoop outlives ctx, because the records in flight get a grace period. With batches, that starts once the publisher
