@@ -54,50 +54,66 @@ type Birth struct {
 	public []string
 	log    *slog.Logger
 
-	batch   time.Duration  // Options.Batch of the relay
-	monitor *setup.Monitor // Options.Monitor of the relay, which has the node's inventory; may be nil
+	// readPresence is presence.Read, except in tests.
+	readPresence func(context.Context, presence.Query) (presence.Report, error)
 
-	readPresence func(context.Context, presence.Query) (presence.Report, error) // presence.Read, except in tests
+	// The attach methods set these fields. batch and monitor are the relay's options, and inbound is the Receiver's
+	// connection. The pointers may be nil.
+	batch     time.Duration
+	monitor   *setup.Monitor
+	inbound   *mqtt.Options
+	hasDevice bool
 
-	// These fields are set between sessions.
-	will           *mqtt.Will   // for the next session
-	features       features     // what the broker accepted in the last session
-	progressUsable bool         // the broker permits the progress topic
-	checkFailures  int          // consecutive failed checks
-	topicErr       error        // why the state topic is unusable; nil if it is usable
-	warned         bool         // about topicErr
-	lastOlder      olderStateID // the last state of an older database that caused queued inputs to be discarded
+	// The fields from here to lastOlder change only between sessions. will is for the next session.
+	will *mqtt.Will
+	// features says what the broker refused in the last session.
+	features features
+	// progressUsable is true if the broker permits the progress topic.
+	progressUsable bool
+	// checkFailures counts the consecutive checks that have failed.
+	checkFailures int
+	// topicErr says why the state topic is unusable, or is nil. warned is true once that has been logged.
+	topicErr error
+	warned   bool
+	// lastOlder is the last state of an older database that caused queued inputs to be discarded.
+	lastOlder olderStateID
 
-	inbound   *mqtt.Options // of the Receiver; nil if there is none
-	admission admission
-	displaced admission   // refuses the Device; see birth_displaced.go
-	deciding  channelLock // held while displaced is changed and stored
-	contested atomic.Bool // another database has been seen since the last session began
-	sharedID  atomic.Bool // the broker gives all of the node's connections one client ID
-
-	hasDevice   bool
+	// admission refuses the Receiver, and displaced refuses the Device; see birth_displaced.go. deciding is locked while
+	// displaced is changed and stored.
+	admission, displaced admission
+	deciding             channelLock
+	// deviceTaken is true from when the database regains its name until the Device has discarded its queued inputs.
 	deviceTaken atomic.Bool
+	// contested is true if another database has been seen since the last session began.
+	contested atomic.Bool
+	// sharedID is true if the broker gives all of the node's connections one client ID.
+	sharedID atomic.Bool
 
-	cache           stateCache
-	problemsChanged retry.Wake // since the last retained state
-	endStandby      func()     // nil while standby is not running
+	cache stateCache
+	// endStandby is nil while standby is not running.
+	endStandby func()
 
-	retaining        channelLock  // held while a retained state is built and published, so that the newest stays
-	retainedAt       cooldown     // until the next retained state may be published
-	progressAt       cooldown     // the same for the progress topic
-	announcedSeq     atomic.Int64 // ship sequence in the last retained state
-	announcedTenants atomic.Int64 // number of tenants in it
+	// retaining is locked while a retained state is built and published, so that the newest stays.
+	retaining channelLock
+	// retainedAt and progressAt delay the next retained message on the state topic and on the progress topic.
+	retainedAt, progressAt cooldown
+	// These fields describe the last retained state: its ship sequence, its number of tenants, and its inventory, which
+	// is nil before the first.
+	announcedSeq, announcedTenants atomic.Int64
+	retainedInventory              atomic.Pointer[retainedInventory]
 
-	retainedInventory atomic.Pointer[retainedInventory] // nil before the first retained state
+	// Each of these signals wakes one loop of run.
+	asked           retry.Wake // a probe or a request for the state has arrived
+	replaced        retry.Wake // another message has overwritten the retained state
+	advanced        retry.Wake // the ship sequence has grown
+	wantParts       retry.Wake // the further parts of a long state must be published
+	problemsChanged retry.Wake // the problems differ from those in the last retained state
+	// yielded ends the session, because another database takes precedence.
+	yielded chan error
 
-	asked     retry.Wake // a probe or a request for the state has arrived
-	replaced  retry.Wake // another message has overwritten the retained state
-	advanced  retry.Wake // the ship sequence has grown
-	wantParts retry.Wake // the further parts of a long state must be published
-	yielded   chan error // ends the session, because another database takes precedence
-
-	checked     chan struct{} // closed after the first state check
-	markChecked func()        // closes checked, once
+	// markChecked closes checked, after the first check of the state. It may be called again.
+	checked     chan struct{}
+	markChecked func()
 }
 
 // NewBirth returns the Birth for the node that owns box. public lists the agents that accept inputs from any MQTT

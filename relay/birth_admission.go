@@ -16,12 +16,16 @@ var (
 	errInputsTaken = errors.New("an older database has taken the node's inputs")
 )
 
-// admission tells the Receiver whether the node's inputs belong to this database. Birth sets it.
+// admission tells the Receiver whether the node's inputs belong to this database. Birth sets it. A Device and a DeviceStatus
+// use the type too, for the reason why they are not working.
 type admission struct {
-	mu      sync.Mutex
-	refusal error          // why the Receiver must not connect; nil if it may
-	takenBy *control.Birth // an older database that has received the inputs that are queued for this one; nil if none
-	changed chan struct{}  // closed and replaced on every change
+	mu sync.Mutex
+	// refusal says why the Receiver must not connect. It is nil if the Receiver may.
+	refusal error
+	// takenBy is an older database that has received the inputs that are queued for this one, or nil.
+	takenBy *control.Birth
+	// changed is closed and replaced on every change.
+	changed chan struct{}
 }
 
 func (a *admission) update(change func()) {

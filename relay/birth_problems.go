@@ -19,8 +19,9 @@ var standbyBackoff = retry.Backoff{Min: 2 * time.Second, Max: time.Minute}
 
 // stateCache holds the variable parts of the node's state, so that a problem can be published without the disk.
 type stateCache struct {
-	mu       sync.Mutex
-	stored   outbox.Standing // as last read; the ship sequence never decreases
+	mu sync.Mutex
+	// stored is the result of the last read, except that its ship sequence never decreases within an epoch.
+	stored   outbox.Standing
 	problems []control.Problem
 }
 

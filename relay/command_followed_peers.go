@@ -23,18 +23,23 @@ const retainedDelay = 500 * time.Millisecond
 
 // followedPeers is the set of those nodes.
 type followedPeers struct {
-	changed retry.Wake // the control filters must be updated
+	// changed tells the Receiver to update its control filters.
+	changed retry.Wake
 
-	mu       sync.Mutex
-	byName   map[string]*followedPeer
-	wildcard bool // the states of all nodes are subscribed
+	mu     sync.Mutex
+	byName map[string]*followedPeer
+	// wildcard is true if the states of all nodes are subscribed.
+	wildcard bool
 }
 
 type followedPeer struct {
-	used       bool            // since the last call of expire
-	subscribed bool            // its state has been subscribed
-	settled    <-chan struct{} // closed when its retained state has arrived or is no longer expected
-	settle     func()
+	// used is true if follow has named the node since the last call of expire.
+	used bool
+	// subscribed is true once the node's state has been subscribed.
+	subscribed bool
+	// settle closes settled, when the node's retained state has arrived or is no longer expected.
+	settled <-chan struct{}
+	settle  func()
 }
 
 // follow adds a node. It returns a channel that is closed once it is pointless to wait for the node's state.

@@ -36,8 +36,9 @@ var reportBackoff = retry.Backoff{Min: 2 * time.Second, Max: 30 * time.Second}
 
 // waitReports is the state of a cyclic scan of the streams that have a waiting command.
 type waitReports struct {
-	cursor            ingress.Waiting
-	previous, current map[ingress.Waiting]waitReport // the waits found in the last cycle, and in this one so far
+	cursor ingress.Waiting
+	// previous has the waits that the last cycle found, and current those of this cycle so far.
+	previous, current map[ingress.Waiting]waitReport
 }
 
 type waitReport struct {

@@ -23,8 +23,9 @@ type peerState struct {
 
 // peerStates holds the last state that was applied for each node.
 type peerStates struct {
-	byName  sync.Map
-	current sync.Map // set of the nodes whose state arrived on this connection; the others may have been restored since
+	byName sync.Map
+	// current is the set of nodes whose states arrived on this connection. The others may have been restored since.
+	current sync.Map
 }
 
 func (p *peerStates) set(node string, s peerState) {
@@ -81,7 +82,7 @@ func (x *peerExchange) applyPeerState(ctx context.Context, b *control.Birth) err
 // its epoch.
 func (x *peerExchange) applyReceipt(ctx context.Context, m *record.Receipt) error {
 	var instance string
-	if last := x.announced.get(m.From); m.DB == "" && last.epoch == m.Epoch {
+	if last := x.announced.get(m.From); control.IsLegacy(m.DB) && last.epoch == m.Epoch {
 		instance = last.instance
 	}
 

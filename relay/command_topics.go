@@ -15,10 +15,12 @@ const sendsBeforeFallback = 2
 
 // peer is what this process knows about another node. The zero value means nothing is known.
 type peer struct {
-	known      bool // readsNamed is valid
+	// readsNamed is valid only if known is true.
+	known      bool
 	readsNamed bool
 	offline    bool
-	sentLegacy bool // a command was sent on the legacy topic since the peer's last named receipt
+	// sentLegacy is true if a command was sent on the legacy topic since the peer's last named receipt.
+	sentLegacy bool
 }
 
 // peerTable holds the peers by name.
@@ -57,7 +59,7 @@ func (t *peerTable) observe(topic record.Topic, payload []byte) {
 	switch {
 	case topic.Kind == record.NodeStateTopic:
 		if b, err := control.ParseBirth(payload); err == nil && b.Node == topic.Node {
-			t.update(b.Node, func(p *peer) { p.known, p.readsNamed, p.offline = true, b.DB != "", !b.Online })
+			t.update(b.Node, func(p *peer) { p.known, p.readsNamed, p.offline = true, !control.IsLegacy(b.DB), !b.Online })
 		}
 	case topic.Kind == record.ReceiptsTopic && !topic.Legacy():
 		t.update(topic.Writer, func(p *peer) { *p = peer{known: true, readsNamed: true} })

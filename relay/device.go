@@ -25,14 +25,18 @@ var errNoRelayLock = errors.New("this process does not hold the relay lock")
 // A Device never waits for the uplink, except briefly for the first check of the node's state. It works while the
 // uplink's Relay holds the relay lock, unless the database is known to be a stale copy or to have lost its node name.
 type Device struct {
-	birth      *Birth // of the uplink
+	// birth is the uplink's.
+	birth      *Birth
 	publisher  *Relay
 	receiver   *Receiver
 	sameBroker bool
 
-	locked chan context.Context // delivers a context that ends when the relay lock is about to be released
-	active channelLock          // held while the Device relies on that lock
-	idle   admission            // why the Device is not working; no refusal while it is
+	// locked delivers a context that ends when the relay lock is about to be released.
+	locked chan context.Context
+	// active is locked while the Device relies on the relay lock.
+	active channelLock
+	// idle says why the Device is not working. It has no refusal while the Device works.
+	idle admission
 }
 
 // NewDevice moves the messages and rules of uplink to a device broker. uplink must have a Receiver and a Birth, and must
@@ -148,7 +152,7 @@ func (d *Device) connect(ctx context.Context) {
 	d.receiver.stopped(err)
 }
 
-// Health is like Relay.Health, for both connections to the device broker. It also reports a held message.
+// Health is like Relay.Health, for both connections to the device broker. It also reports a message on probation.
 func (d *Device) Health(ctx context.Context) (trouble string, err error) {
 	if reason := d.idle.err(); reason != nil {
 		return "not used: " + reason.Error(), nil
@@ -161,12 +165,12 @@ func (d *Device) Health(ctx context.Context) (trouble string, err error) {
 		return trouble, err
 	}
 
-	held, err := d.publisher.box.Held(ctx, 1)
+	blocked, err := d.publisher.box.Held(ctx, 1)
 	if err != nil {
 		return err.Error(), nil // the checks of the database decide whether that is a failure
 	}
-	if len(held) > 0 {
-		m := held[0]
+	if len(blocked) > 0 {
+		m := blocked[0]
 		trouble = fmt.Sprintf("the messages of run %s/%s wait behind record %d: %s", m.Tenant, m.Run, m.ID, m.LastError)
 	}
 	return trouble, nil

@@ -35,7 +35,8 @@ type DeviceStatus struct {
 	topic    string
 	log      *slog.Logger
 	throttle retry.Throttle
-	trouble  admission // why the status is not published; no refusal while it is
+	// trouble says why the status is not published. It has no refusal while the status is online.
+	trouble admission
 }
 
 // NewDeviceStatus makes uplink keep the status at the devices' broker. uplink must have a Birth, and must not be running

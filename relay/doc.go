@@ -7,6 +7,17 @@
 // The executor never waits for the broker. It commits each step's records to the outbox and calls [Relay.Notify], which
 // only wakes the relay. Broker and relay errors therefore never reach a run.
 //
+// # Read first
+//
+// The path of a record, in reading order:
+//
+//	Relay.Run            supervisor.go         restarts failed sessions, so that no error leaves the relay
+//	session.publishLoop  publish.go            drains a batch from the outbox, and admits and publishes each record
+//	gate.admit           publish_admit.go      waits until a record may be published
+//	session.ackLoop      publish_ack.go        waits for the PUBACKs, in publish order
+//	ackBatch.flush       publish_ack_batch.go  acknowledges the records in the outbox, which makes them shipped
+//	Receiver.consume     receiver_batch.go     commits inputs, and only then acknowledges them to the broker
+//
 // # Sessions
 //
 // [Relay.Run] supervises one session at a time. A session is one connection to the broker. It reads pending records
@@ -19,36 +30,64 @@
 // (BranchKey, LSN). The outbox is the only queue, and only Run reconnects: the MQTT client neither stores messages nor
 // reconnects by itself.
 //
+// Poison records are found by experiment, because MQTT 3.1.1 has no negative acknowledgement. The relay sends a suspect
+// record alone between two probes, which tells a rejected record from an outage.
+//
 // # One relay per database
 //
 // Run holds an OS lock on a file next to the database, so a second relay waits. Each session also takes a lease with a
 // new fence number and passes that number with its writes. The outbox rejects writes with an old fence, so a session
 // that has been replaced cannot change anything. [Birth] detects a copy of the database, which the lock cannot do.
 //
+// # Holding a record back
+//
+// A committed record can be kept from the broker in three ways. The effect on the other records decides which:
+//
+//   - Its branch waits, and the others ship. The outbox then leaves the branch out of [outbox.Outbox.Drain]; see its
+//     drainBranch. Examples are probation, a damaged record, and a parent branch that must go first.
+//   - All records wait. That belongs in gate.admit. Examples are a full window, and a receiver that is about to subscribe.
+//   - It is never sent, and its branch continues. session.publishItem skips it, and ackLoop acknowledges it like any other.
+//     Examples are expired and superseded messages.
+//
+// session.tryRecord sends a record on probation or a requeued dead letter outside this path, and has its own checks.
+//
+// # Parts
+//
+// The package has five parts. Each owns the fields of the types in its files, and the others only call its methods;
+// TestRelayPartsOwnTheirState checks that. New and NewDevice connect them.
+//
+//	publishing  Relay, session               ships the outbox, and lends its connection to the others as a sideChannel
+//	receiving   Receiver                     commits inputs, and passes control messages to the other parts
+//	presence    Birth                        announces the node's state, and decides whether the database may use its name
+//	repair      repairer                     answers the folds that ask for heads or missing events
+//	commands    commandSender, peerExchange  retries commands until they have receipts, and keeps them in order
+//
 // # Files
 //
-// The path of a record, in reading order:
+// Publishing:
 //
-//	relay.go              the options, New and Notify
-//	supervisor.go         Run: the lock, and the reports of failed sessions
-//	reconnect.go          the loop of sessions, which the receiver shares
-//	session.go            one connection and its goroutines
-//	publish_read.go       reads and encodes the pending records
-//	publish.go            publishes them within the window
-//	publish_ack.go        waits for PUBACKs
-//	publish_ack_batch.go  commits the shipped marks
+//	relay.go       the options, New and Notify
+//	supervisor.go  Run: the lock, and the reports of failed sessions
+//	session.go     one connection and its goroutines
+//	dial.go        adapts the timeouts to a new connection
+//	publish*       the path above; also compressed batches, the order on a topic, poison records and the sideChannel
+//	broker_off.go  settles the records of a node whose broker is off
+//	device*        a second publisher and receiver for a device broker, and the node's status there
+//	health.go      Health and CheckProgress
+//	metrics.go     the metrics of publishing
 //
-// A file's prefix names its job:
+// The other parts:
 //
-//	publish   ships records singly or in batches, orders retained messages, detects poison records, and sends outside the window
-//	receiver  subscribes to inputs, commits and acknowledges them, selects retained messages, and measures gaps
-//	birth     checks and announces the node's state, and keeps the receiver away from another database's inputs
-//	repair    replies to folds that request heads or missing events, and announces new heads
-//	command   sends and applies receipts, retries commands, and forwards the inputs of best-effort routes
-//	device    runs a second publisher and receiver for a device broker, moves the rules' subscriptions, and keeps the status
-//	broker    settles the records of a node whose broker is off
-//	topic     probes the broker's ACL, and chooses the named or the legacy topic
+//	receiver*  subscriptions, retained messages, control messages, and the gaps in reception
+//	birth*     the check of the node's state, its announcements, and the admission of the receiver
+//	repair*    heads and resends
+//	command*   receipts, retries, command order, other nodes' states, and the inputs of best-effort routes
 //
-// Poison records are found by experiment, because MQTT 3.1.1 has no negative acknowledgement. The relay sends a suspect
-// record alone between two probes, which tells a rejected record from an outage.
+// Shared by all parts:
+//
+//	topic_access.go  probes whether the broker's ACL allows the named or the legacy topics
+//	message.go       a message, and the forms of its topic
+//	reconnect.go     the loop of sessions
+//	concurrency.go   actors, locks and cooldowns
+//	errors.go        the reasons for which a session ends
 package relay

@@ -15,17 +15,23 @@ import (
 
 // relayHealth is the state that Relay.Health reports.
 type relayHealth struct {
-	supervisor     retry.Heartbeat // updated by Run, and by ackLoop during a session
-	publisher      retry.Heartbeat // updated by publishLoop
-	waitingForAcks atomic.Bool     // publishLoop is waiting for PUBACKs, which is not a stall
+	// Run updates the supervisor's heartbeat, and so does ackLoop during a session. publishLoop updates the publisher's.
+	supervisor retry.Heartbeat
+	publisher  retry.Heartbeat
+	// waitingForAcks is true while publishLoop waits for PUBACKs, which is not a stall.
+	waitingForAcks atomic.Bool
 
-	mu            sync.Mutex
-	session       *session // nil while disconnected
-	lastErr       error    // why the last session ended; nil if none has
-	localFault    bool     // lastErr was not caused by the broker
-	since         time.Time
-	retryAt       time.Time
-	shortSessions int // consecutive connections that the broker accepted and soon closed
+	mu sync.Mutex
+	// session is nil while the relay is disconnected.
+	session *session
+	// lastErr is why the last session ended, or nil if none has. localFault is true if the broker did not cause that.
+	lastErr    error
+	localFault bool
+	// since is when the outage began, and retryAt when the next session starts.
+	since   time.Time
+	retryAt time.Time
+	// shortSessions counts the consecutive connections that the broker accepted and soon closed.
+	shortSessions int
 }
 
 // MQTT 3.1.1 does not notify a client that another client has connected with its ID. The only symptom is a series of

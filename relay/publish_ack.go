@@ -51,14 +51,19 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 type ackWaiter struct {
 	s     *session
 	batch *ackBatch
-	check *time.Ticker // for the PUBACK timeout; stopped while no record is in flight
+	// check is the ticker of the PUBACK timeout. It is stopped while no record is in flight.
+	check *time.Ticker
 	rate  ackRate
-	stop  <-chan struct{}  // closed when the session is stopping; nil during the grace period
-	grace <-chan time.Time // ends the grace period; nil before it starts
+	// stop is closed when the session is stopping. startGrace then sets it to nil, and sets grace, which ends the grace
+	// period.
+	stop  <-chan struct{}
+	grace <-chan time.Time
 
-	graceLimit   time.Time // see extendGrace
-	unproven     unprovenFrame
-	largestFrame int64 // of those that have had a PUBACK
+	// graceLimit is the latest time to which extendGrace moves the end of the grace period.
+	graceLimit time.Time
+	unproven   unprovenFrame
+	// largestFrame is the size of the largest frame that has had a PUBACK on this connection.
+	largestFrame int64
 }
 
 // measure learns from a PUBACK how fast the link is, and that the broker accepts this kind of record.
@@ -211,10 +216,12 @@ func (s *session) markUnacked(f inFlightRecord) {
 
 // ackRate measures the rate at which bytes are acknowledged, to distinguish a slow link from an unresponsive broker.
 type ackRate struct {
-	lastAck        time.Time
-	sampleStart    time.Time
-	bytes          int64   // acknowledged in the current sample
-	bytesPerSecond float64 // moving average; 0 until the first sample is complete
+	lastAck time.Time
+	// The current sample began at sampleStart, and bytes have been acknowledged since then.
+	sampleStart time.Time
+	bytes       int64
+	// bytesPerSecond is a moving average. It is 0 until the first sample is complete.
+	bytesPerSecond float64
 }
 
 func (p *ackRate) acked(n int64) {

@@ -29,18 +29,25 @@ const (
 //   - otherwise with the node's next transaction after a tick, so that it needs no fsync of its own, or after
 //     maxAckDelay. The end of a run waits only for runEndAckDelay, because the run cannot be removed until then.
 type ackBatch struct {
-	s     *session
-	stop  <-chan struct{} // closed when the session is stopping
-	timer *time.Timer     // calls for tick; stopped while the batch is empty
+	s *session
+	// stop is closed when the session is stopping.
+	stop <-chan struct{}
+	// timer makes ackLoop call tick. It is stopped while the batch is empty.
+	timer *time.Timer
 
-	marks      map[int64]outbox.Shipped
-	n          int           // records
-	since      time.Time     // none of them was acknowledged earlier
-	delay      time.Duration // how long they may wait for another transaction
-	prompt     bool
-	afterLarge bool // the previous batch was large
+	// marks has the new shipped mark of each branch. Together they cover n records.
+	marks map[int64]outbox.Shipped
+	n     int
+	// No record of the batch was acknowledged before since. They may wait for another transaction until delay after that.
+	since time.Time
+	delay time.Duration
+	// prompt is true if the batch is committed within promptAckDelay.
+	prompt bool
+	// afterLarge is true if the previous batch was large.
+	afterLarge bool
 
-	deferred *deferredAcks // nil if no part of the batch awaits the next transaction
+	// deferred is the part of the batch that awaits the node's next transaction, or nil.
+	deferred *deferredAcks
 }
 
 // deferredAcks is a copy of a batch in which only events were sent. They stay in the batch until the copy is known to be

@@ -15,8 +15,10 @@ const survivalTime = 250 * time.Millisecond
 
 // unprovenFrame is such a frame, between its PUBACK and the proof.
 type unprovenFrame struct {
-	records  []inFlightRecord // of the frame, and the skipped ones after it; empty if there is no frame
-	survived <-chan time.Time // nil if there is no frame, or survivalTime has passed
+	// records has those of the frame, and the skipped ones after it. It is empty if there is no frame.
+	records []inFlightRecord
+	// survived fires after survivalTime. It is nil if there is no frame, or after it has fired.
+	survived <-chan time.Time
 }
 
 // includes reports whether f has no PUBACK other than the frame's.

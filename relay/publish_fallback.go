@@ -43,18 +43,25 @@ func (r frameRules) single(it *outbox.Item) bool {
 
 // fallback is the state of that experiment, which outlasts sessions.
 type fallback struct {
-	mu       sync.Mutex
-	current  frameRules
-	until    time.Time       // when current.maxBytes expires
-	period   time.Duration   // the duration of the last limit; 0 if the broker has since accepted what it refused
-	refused  int64           // the size of the last refused frame
-	accepted int64           // the largest frame that has been acknowledged since then
-	failures int             // consecutive connections that ended with a frame first in flight
-	failed   int64           // the size of the last of those frames
-	suspect  *inFlightRecord // the frame whose events this session sends singly; nil outside an experiment
-	drops    drops
+	mu sync.Mutex
+	// current.maxBytes applies before until.
+	current frameRules
+	until   time.Time
+	// period is the duration of the last limit. It is 0 if the broker has since accepted what it refused.
+	period time.Duration
+	// refused is the size of the last refused frame, and accepted that of the largest that was acknowledged since then.
+	refused  int64
+	accepted int64
+	// failures counts the consecutive connections that ended with a frame first in flight. failed is the size of the last
+	// of those frames.
+	failures int
+	failed   int64
+	// suspect is the frame whose events this session sends singly. It is nil outside an experiment.
+	suspect *inFlightRecord
+	drops   drops
 
-	anyAcked                                atomic.Bool // a frame has had a PUBACK
+	// anyAcked is true once a frame has had a PUBACK.
+	anyAcked                                atomic.Bool
 	warnRefusal, warnOfResends, warnOfDrops sync.Once
 }
 

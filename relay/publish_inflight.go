@@ -11,19 +11,24 @@ import (
 
 // inFlightRecord is a record that was published and awaits its PUBACK.
 type inFlightRecord struct {
-	shipped  outbox.Shipped
-	kind     record.Kind
-	key      record.BranchKey
-	size     int64
-	sentAt   time.Time
-	alone    bool // no other record was in flight at sentAt
+	shipped outbox.Shipped
+	kind    record.Kind
+	key     record.BranchKey
+	size    int64
+	sentAt  time.Time
+	// alone is true if no other record was in flight at sentAt.
+	alone    bool
 	delivery mqtt.Delivery
 
-	endsRun   bool  // it reports that its run is done or has failed
-	forDevice bool  // it is skipped here, because the Device publishes it
-	frameEnd  int64 // for the first record of a frame, the LSN of the last; otherwise 0
-	inFrame   bool  // it is a later record of a frame
-	unproven  bool  // it starts a frame whose PUBACK did not count at once; see unprovenFrame
+	// endsRun is true if the record reports that its run is done or has failed.
+	endsRun bool
+	// forDevice is true if the record is skipped here, because the Device publishes it.
+	forDevice bool
+	// The first record of a frame has the LSN of the last in frameEnd, and the others have inFrame set.
+	frameEnd int64
+	inFrame  bool
+	// unproven is true if the record starts a frame whose PUBACK did not count at once; see unprovenFrame.
+	unproven bool
 }
 
 func newInFlightRecord(it *outbox.Item) inFlightRecord {

@@ -14,7 +14,7 @@ import (
 
 // A broker may disconnect because of a poison record or because of an outage, and MQTT 3.1.1 does not report which. The
 // relay finds out by experiment. If the same record was first in flight when two consecutive connections ended, the
-// relay puts it on probation: its branch is held while the other branches keep shipping, and the record is retried
+// relay puts it on probation: its branch waits while the other branches keep shipping, and the record is retried
 // periodically.
 //
 // Each retry is a trial. With nothing else in flight, the relay publishes a probe, the record, and a second probe. A
@@ -66,14 +66,22 @@ var kindNames = map[record.Kind]string{record.Event: "event", record.Command: "c
 // probation is the state of poison detection, which outlasts sessions. It is owned by publishLoop, and by Run between
 // sessions.
 type probation struct {
-	branch, lsn        int64             // the record that was first in flight when the last connection ended
-	failures           int               // consecutive connections that ended with that record first in flight
-	connAge            time.Duration     // age of the last connection without a trial if the broker closed it, else 0
-	ignored            map[recordID]bool // records on probation that the broker has ignored in a trial
-	probeNext, probing bool              // whether the next and the current trial at a device broker have probes
+	// branch and lsn name the record that was first in flight when the last connection ended. failures counts the
+	// consecutive connections that ended like that.
+	branch, lsn int64
+	failures    int
+	// connAge is the age of the last connection without a trial, if the broker closed it, and otherwise 0.
+	connAge time.Duration
+	// ignored has the records on probation that the broker has ignored in a trial.
+	ignored map[recordID]bool
+	// At a device broker, probeNext and probing say whether the next and the current trial send probes to probeTopic,
+	// which is empty elsewhere.
+	probeNext, probing bool
 	probeTopic         string
-	trial              *trial                   // the trial in progress, or nil
-	kindAcked          [record.Message + 1]bool // whether a record of each kind has had a PUBACK; also written by ackLoop
+	// trial is the trial in progress, or nil.
+	trial *trial
+	// kindAcked says for each kind whether a record has had a PUBACK. ackLoop writes it too.
+	kindAcked [record.Message + 1]bool
 }
 
 // useDeviceProbes adapts the trials to a device broker, where an acknowledged probe stands for a record of any kind.

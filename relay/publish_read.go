@@ -171,14 +171,18 @@ func (b *batchReader) linger(ctx context.Context, d time.Duration) bool {
 
 // outboundBatch is one result of Drain, encoded for publishing.
 type outboundBatch struct {
-	budget   int64 // byte limit of the read
-	limit    int   // record limit of the read
-	items    []outbox.Item
-	messages []message // one per item
-	inFrame  []bool    // whether an earlier item's message carries the item; nil without Options.Batch
-	err      error
+	// The read was limited to budget bytes and limit records.
+	budget int64
+	limit  int
+	items  []outbox.Item
+	// messages has one entry for each item.
+	messages []message
+	// inFrame says for each item whether an earlier item's message carries it. It is nil without Options.Batch.
+	inFrame []bool
+	err     error
 
-	plainBytes int64 // the size of the messages before compress; 0 without Options.Batch
+	// plainBytes is the size of the messages before compress. It is 0 without Options.Batch.
+	plainBytes int64
 }
 
 // recordBytes returns the size of a record for converting a byte budget to a number of records. The budget of Drain

@@ -29,14 +29,17 @@ const (
 // The round trip is the shortest wait for a PUBACK. Longer waits mean either a queue or a longer path. To tell which,
 // the window occasionally closes until nothing is in flight, and the next record measures the round trip again.
 type byteWindow struct {
-	mu         sync.Mutex
-	ceiling    int64 // bounds the limit, and grows by the size of each acknowledged record
+	mu sync.Mutex
+	// ceiling bounds the limit, and grows by the size of each acknowledged record.
+	ceiling int64
+	// A PUBACK last confirmed roundTrip at measuredAt. If that is too long ago, the window is closed.
 	roundTrip  time.Duration
-	measuredAt time.Time // when a PUBACK last confirmed roundTrip
+	measuredAt time.Time
 	closed     bool
 
-	recent      []ackedBytes // oldest first
-	recentBytes int64        // their sum
+	// recent has the PUBACKs that still count, oldest first, and recentBytes is their sum.
+	recent      []ackedBytes
+	recentBytes int64
 }
 
 type ackedBytes struct {

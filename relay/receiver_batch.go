@@ -17,9 +17,11 @@ import (
 const idleBeatInterval = 5 * time.Second
 
 const (
-	inboundBuffer    = 128     // messages buffered before the commit; the subscriber also limits their total size
-	maxBatchMessages = 256     // messages per commit, and inputs; the last message may exceed the limit
-	maxBatchBytes    = 8 << 20 // decoded payload bytes per commit; likewise
+	// inboundBuffer is how many messages are buffered before the commit. The subscriber also limits their total size.
+	inboundBuffer = 128
+	// A commit is full at this number of messages or inputs, or of decoded payload bytes. Its last message may exceed both.
+	maxBatchMessages = 256
+	maxBatchBytes    = 8 << 20
 )
 
 // storeBackoff spaces the retries of a database write that may succeed later.
@@ -92,8 +94,10 @@ type inboundBatch struct {
 	acks    []func()
 	bytes   int
 
-	arrivals []arrival // one for each input
-	retained []string  // the topics of the retained messages that gave inputs
+	// arrivals has one entry for each input.
+	arrivals []arrival
+	// retained has the topics of the retained messages that gave inputs.
+	retained []string
 }
 
 // arrival has the fields of an mqtt.Message that tell whether it may have waited.

@@ -34,19 +34,27 @@ const (
 type reception struct {
 	sessions      setup.Sessions
 	role, session string
-	paused        retry.Wake // the end of the queue must be found again
+	// paused signals that the end of the queue must be found again.
+	paused retry.Wake
 
-	mu        sync.Mutex
-	maxAge    time.Duration // the node's shortest; 0: pauses are ignored, and nothing is saved
-	heard     setup.Instant // every message from before this time has been taken
-	turned    setup.Instant // when the consumer was last ready for messages
-	saved     setup.Instant // when heard was last saved
-	pingedFor setup.Instant // heard, at the last ping
-	bytesRead int64         // by the connection, at turned
+	mu sync.Mutex
+	// maxAge is the node's shortest maximum age. If it is 0, pauses are ignored, and nothing is saved.
+	maxAge time.Duration
+	// Every message from before heard has been taken.
+	heard setup.Instant
+	// turned is when the consumer was last ready for messages. The connection had read bytesRead by then.
+	turned setup.Instant
+	// saved is when heard was last saved.
+	saved setup.Instant
+	// pingedFor is the value of heard at the last ping.
+	pingedFor setup.Instant
+	bytesRead int64
 
-	gap      time.Duration // 0 while messages are live
+	// gap is 0 while messages are live.
+	gap      time.Duration
 	gapStart setup.Instant
-	pauses   int // on this connection
+	// pauses counts the consumer's pauses on this connection.
+	pauses int
 }
 
 func newReception(stored *storedSession, role, clientID string, maxAge time.Duration) *reception {

@@ -16,15 +16,19 @@ import (
 type receiverHealth struct {
 	loop retry.Heartbeat
 
-	mu             sync.Mutex
-	running        bool
-	subscribed     bool
-	missingFilters func() string // explains which subscriptions this connection lacks; empty if none
-	commitErr      error         // why the current commit is failing; nil if it is not
-	lastErr        error         // why the last session ended
-	refusal        error         // why the receiver is not allowed to connect; nil if it is
-	since          time.Time
-	retryAt        time.Time
+	mu         sync.Mutex
+	running    bool
+	subscribed bool
+	// missingFilters explains which subscriptions this connection lacks, or returns "".
+	missingFilters func() string
+	// commitErr is why the current commit is failing, or nil.
+	commitErr error
+	// lastErr is why the last session ended.
+	lastErr error
+	// refusal is why the receiver is not allowed to connect, or nil.
+	refusal error
+	since   time.Time
+	retryAt time.Time
 }
 
 func (c *receiverHealth) update(change func()) {

@@ -24,8 +24,10 @@ type queuedSyncs struct {
 type syncSource struct {
 	topic record.Topic
 	fold  string
-	part  int    // of a direct request
-	check uint16 // tells a poll from the heads requests that follow it
+	// part is the partition that a direct request names.
+	part int
+	// check tells a poll from the heads requests that follow it.
+	check uint16
 }
 
 // start begins a count for a new connection.

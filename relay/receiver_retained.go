@@ -15,12 +15,15 @@ import (
 //
 // A rule is recorded as served only after its retained messages are committed, so a crash repeats them and loses none.
 type retainedGate struct {
-	requested   atomic.Bool  // the SUBACK that announces them has arrived on this connection
-	uncommitted atomic.Int64 // messages of this connection whose inputs are not stored yet
+	// requested is true once the SUBACK that announces the retained messages has arrived on this connection.
+	requested atomic.Bool
+	// uncommitted counts the retained messages of this connection whose inputs are not stored yet.
+	uncommitted atomic.Int64
 
 	mu     sync.Mutex
 	opened bool
-	served []ingress.Rule // when it opened, so that a new rule also gets a message that comes late
+	// served has the rules that were served when the gate opened, so that a new rule also gets a message that comes late.
+	served []ingress.Rule
 
 	// taken has the topics whose retained message is committed, until the new rules are recorded as served. A lost
 	// connection then repeats nothing.

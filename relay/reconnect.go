@@ -19,13 +19,18 @@ const startupFailures = 1
 
 // sessionResult describes how a session ended. A receiver's has only err, progress and age.
 type sessionResult struct {
-	err             error
-	fence           int64           // 0 if the session did not get a lease
-	connected       bool            // the connection was established
-	progress        bool            // at least one record was acknowledged in the outbox, or one input committed
-	unackedBranches []int64         // branches with records that were published but not acknowledged
-	firstUnacked    *inFlightRecord // the first record that got no PUBACK, or nil
-	age             time.Duration   // how long the session was connected
+	err error
+	// fence is 0 if the session did not get a lease.
+	fence int64
+	// connected is true if the connection was established, and age is how long it lasted.
+	connected bool
+	age       time.Duration
+	// progress is true if at least one record was acknowledged in the outbox, or one input committed.
+	progress bool
+	// unackedBranches have records that were published but not acknowledged.
+	unackedBranches []int64
+	// firstUnacked is the first record that got no PUBACK, or nil.
+	firstUnacked *inFlightRecord
 }
 
 // reconnect is the loop of every publisher and receiver. It runs one session after another until ctx is done. A panic

@@ -22,8 +22,10 @@ type sentHeads struct {
 	mu      sync.Mutex
 	cursors map[syncKey]control.Cursor
 
-	announced *control.Cursor // shipments up to here have been announced in all partitions; owned by announceHeadsLoop
-	firstSeq  int64           // the last shipment before the first session
+	// The shipments up to announced have been announced in all partitions. announceHeadsLoop owns it.
+	announced *control.Cursor
+	// firstSeq is the last shipment before the first session.
+	firstSeq int64
 }
 
 // set records the end of the last heads. The zero cursor means that they were incomplete.

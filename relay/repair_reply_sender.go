@@ -28,12 +28,16 @@ type replySender struct {
 	r   *repairer
 	out *sideChannel
 
-	unsent   []*reply // read from the database, but not completely published
-	next     int      // index of the next message of unsent[0]
+	// unsent has the replies that were read from the database, but are not completely published. next is the index of the
+	// next message of the first.
+	unsent []*reply
+	next   int
+	// inFlight has the messages that await their PUBACKs, and bytes is the size of their payloads.
 	inFlight []sentReply
-	bytes    int // payload size of inFlight
+	bytes    int
 
-	acksCommitted bool // in this turn; a commit for each request would slow down a long repair
+	// acksCommitted is true once this turn has called commitAcks. A commit for each request would slow down a long repair.
+	acksCommitted bool
 }
 
 // sentReply is a message of a reply that awaits its PUBACK.

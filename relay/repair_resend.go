@@ -98,7 +98,7 @@ func (r *repairer) readHeads(ctx context.Context, q *syncRequest) (*reply, error
 	}
 	var after control.Cursor
 	for _, c := range q.After {
-		if c.DB == db || c.DB == "" && after.DB == "" {
+		if c.DB == db || control.IsLegacy(c.DB) && control.IsLegacy(after.DB) {
 			after = c
 		}
 	}

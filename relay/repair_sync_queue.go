@@ -32,7 +32,8 @@ type syncKey struct {
 	probe        bool
 	check        uint16
 	afterCheck   bool
-	wanted       control.Range // without From, which advances while the range is served
+	// wanted has no From, because that advances while the range is served.
+	wanted control.Range
 }
 
 func (q *syncRequest) key() syncKey {

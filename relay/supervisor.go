@@ -19,38 +19,38 @@ const maxLockRetryDelay = 2 * time.Second
 // second relay of this database stays locked out and can report which process holds the lock. The receiver and the
 // Device work for as long as the lock is held.
 func (r *Relay) Run(ctx context.Context) error {
-	held := heldLock{r: r}
-	defer held.release()
+	locked := relayLock{r: r}
+	defer locked.release()
 
 	if r.o.Batch > 0 {
 		r.log.Info("events wait for their batches, and count as pending until then", "max_wait", r.o.Batch)
 	}
-	r.supervise(ctx, func() error { return held.acquire(ctx) })
-	if r.o.Batch > 0 && held.lock != nil {
+	r.supervise(ctx, func() error { return locked.acquire(ctx) })
+	if r.o.Batch > 0 && locked.lock != nil {
 		r.warnOfPending(ctx)
 	}
 	return nil
 }
 
-// heldLock is the relay lock, with the parts that work only while it is held.
-type heldLock struct {
+// relayLock is the relay lock, with the parts that work only while it is held.
+type relayLock struct {
 	r     *Relay
 	lock  *outbox.Lock
 	stops []func() // empty until the parts have started
 }
 
 // acquire takes the lock and starts the parts, unless that is already done.
-func (h *heldLock) acquire(ctx context.Context) (err error) {
-	r := h.r
-	if h.lock != nil && !h.lock.Stands() { // the lock file was removed, so another relay may have started
-		h.release()
+func (l *relayLock) acquire(ctx context.Context) (err error) {
+	r := l.r
+	if l.lock != nil && !l.lock.Stands() { // the lock file was removed, so another relay may have started
+		l.release()
 	}
-	if h.lock == nil {
-		if h.lock, err = r.box.Exclude(processID()); err != nil {
+	if l.lock == nil {
+		if l.lock, err = r.box.Exclude(processID()); err != nil {
 			return err
 		}
 	}
-	if len(h.stops) > 0 {
+	if len(l.stops) > 0 {
 		return nil
 	}
 
@@ -63,27 +63,27 @@ func (h *heldLock) acquire(ctx context.Context) (err error) {
 	}
 
 	stopMonitor := r.o.Monitor.Start(ctx)
-	h.stops = append(h.stops, r.o.Birth.stopStandby, r.device.start(ctx))
+	l.stops = append(l.stops, r.o.Birth.stopStandby, r.device.start(ctx))
 	if r.o.Receiver != nil && !r.o.BrokerOff {
-		h.stops = append(h.stops, startLoop(ctx, r.o.Receiver.run))
+		l.stops = append(l.stops, startLoop(ctx, r.o.Receiver.run))
 	}
 	if r.status != nil {
-		h.stops = append(h.stops, startLoop(ctx, r.status.run))
+		l.stops = append(l.stops, startLoop(ctx, r.status.run))
 	}
-	h.stops = append(h.stops, stopMonitor)
+	l.stops = append(l.stops, stopMonitor)
 	return nil
 }
 
-func (h *heldLock) release() {
-	for _, stop := range h.stops {
+func (l *relayLock) release() {
+	for _, stop := range l.stops {
 		stop()
 	}
-	if h.lock != nil {
-		if err := h.lock.Release(); err != nil {
-			h.r.log.Warn("lock could not be released", "err", err)
+	if l.lock != nil {
+		if err := l.lock.Release(); err != nil {
+			l.r.log.Warn("lock could not be released", "err", err)
 		}
 	}
-	h.lock, h.stops = nil, nil
+	l.lock, l.stops = nil, nil
 }
 
 // supervise runs one session after another until ctx is done. An error of prepare takes the place of a session.

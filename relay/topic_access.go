@@ -43,10 +43,13 @@ const (
 
 // formAccess is what the probes have shown about one form.
 type formAccess struct {
-	decision    decision
-	askedAt     time.Time // when a message first waited for the decision; zero if none has
-	returned    int       // probes that have come back
-	disconnects int       // consecutive disconnects during a probe
+	decision decision
+	// askedAt is when a message first waited for the decision, or zero if none has.
+	askedAt time.Time
+	// returned counts the probes that have come back.
+	returned int
+	// disconnects counts the consecutive disconnects during a probe. After too many, the form is not probed during pause.
+	disconnects int
 	pause       cooldown
 }
 
@@ -56,11 +59,14 @@ type topicAccess struct {
 	node   string
 	log    *slog.Logger
 
-	mu      sync.Mutex
-	forms   [2]formAccess
-	nonce   string        // is part of each probe of the current connection
-	awaited []byte        // the probe in flight; nil after it has come back
-	changed chan struct{} // closed and replaced by update
+	mu    sync.Mutex
+	forms [2]formAccess
+	// nonce is part of each probe of the current connection.
+	nonce string
+	// awaited is the probe in flight, or nil after it has come back.
+	awaited []byte
+	// update closes and replaces changed.
+	changed chan struct{}
 }
 
 func newTopicAccess(topics record.Topics, node string, log *slog.Logger) *topicAccess {
