@@ -87,7 +87,6 @@
 //
 //	topic_access.go  probes whether the broker's ACL allows the named or the legacy topics
 //	message.go       a message, and the forms of its topic
-//	reconnect.go     the loop of sessions
+//	reconnect.go     the loop of sessions, and the reasons for which one ends
 //	concurrency.go   actors, locks and cooldowns
-//	errors.go        the reasons for which a session ends
 package relay
