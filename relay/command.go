@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"postrider/internal/record"
 	"postrider/internal/retry"
@@ -16,12 +17,8 @@ import (
 // commandSender works on the publisher's connection. publishLoop ships a command like any other record, on the topics that
 // messages chooses. A session also calls prepare, and runs retryLoop and forwardLoop.
 type commandSender struct {
-	box      *outbox.Outbox
-	topics   record.Topics
-	o        Options
-	log      *slog.Logger
-	throttle retry.Throttle
-	forward  forwardState
+	shared
+	forward forwardState
 
 	// exchange knows the broker's ACL and the other nodes. It is nil without a Receiver.
 	exchange *peerExchange
@@ -30,11 +27,8 @@ type commandSender struct {
 	isolation cooldown
 }
 
-func newCommandSender(box *outbox.Outbox, topics record.Topics, o Options, log *slog.Logger) *commandSender {
-	return &commandSender{
-		box: box, topics: topics, o: o, log: log, exchange: o.Receiver.peerExchange(),
-		forward: forwardState{wake: retry.NewWake()},
-	}
+func newCommandSender(c shared) *commandSender {
+	return &commandSender{shared: c, exchange: c.o.Receiver.peerExchange(), forward: forwardState{wake: retry.NewWake()}}
 }
 
 // prepare stores the receipt timeout at the start of a session.
@@ -64,18 +58,13 @@ func newPeerExchange(
 	box *outbox.Outbox, topics record.Topics, access *topicAccess, o ReceiverOptions, log *slog.Logger,
 	followedChanged retry.Wake,
 ) *peerExchange {
-	x := &peerExchange{
+	return &peerExchange{
 		box: box, topics: topics, access: access, birth: o.Birth, log: log,
 		followed: followedPeers{changed: followedChanged, byName: map[string]*followedPeer{}},
-		refusedReceipts: prometheus.NewCounter(prometheus.CounterOpts{
+		refusedReceipts: promauto.With(o.Metrics).NewCounter(prometheus.CounterOpts{
 			Name: "postrider_inbound_refused_receipts_total",
 			Help: "Receipts refused because their topic names another writer, " +
 				"or is a legacy topic while those are turned off.",
 		}),
 	}
-
-	if o.Metrics != nil {
-		o.Metrics.MustRegister(x.refusedReceipts)
-	}
-	return x
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 type metrics struct {
@@ -27,31 +28,26 @@ func (r *Relay) Shipped() int64 { return r.metrics.shipped.Load() }
 
 // addBatches adds the metrics of Options.Batch.
 func (m *metrics) addBatches(reg prometheus.Registerer, delay time.Duration) {
-	m.batches = prometheus.NewCounter(prometheus.CounterOpts{
+	m.batches = promauto.With(reg).NewCounter(prometheus.CounterOpts{
 		Name: "postrider_relay_batches_total",
 		Help: "Compressed batches of events passed to the MQTT client.",
 	})
-	m.batchesRefused = prometheus.NewCounter(prometheus.CounterOpts{
+	m.batchesRefused = promauto.With(reg).NewCounter(prometheus.CounterOpts{
 		Name: "postrider_relay_batches_refused_total",
 		Help: "Refused or dropped batches that made the relay send smaller batches or single events.",
 	})
-	maxDelay := prometheus.NewGauge(prometheus.GaugeOpts{
+	promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 		Name: "postrider_relay_batch_delay_seconds",
 		Help: "How long an event may wait for its batch, or 0 if the relay sends no batches.",
-	})
-	maxDelay.Set(delay.Seconds())
-
-	if reg != nil {
-		reg.MustRegister(m.batches, m.batchesRefused, maxDelay)
-	}
+	}).Set(delay.Seconds())
 }
 
 func newMetrics(reg prometheus.Registerer, prefix string) *metrics {
 	gauge := func(name, help string) prometheus.Gauge {
-		return prometheus.NewGauge(prometheus.GaugeOpts{Name: prefix + name, Help: help})
+		return promauto.With(reg).NewGauge(prometheus.GaugeOpts{Name: prefix + name, Help: help})
 	}
 	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: prefix + name, Help: help})
+		return promauto.With(reg).NewCounter(prometheus.CounterOpts{Name: prefix + name, Help: help})
 	}
 
 	m := &metrics{
@@ -66,7 +62,7 @@ func newMetrics(reg prometheus.Registerer, prefix string) *metrics {
 			"Records published again because an earlier session did not acknowledge them."),
 		superseded: counter("superseded_total",
 			"Retained messages skipped because the broker had acknowledged a later one on their topic."),
-		restarts: prometheus.NewCounterVec(prometheus.CounterOpts{
+		restarts: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 			Name: prefix + "restarts_total",
 			Help: "Relay sessions that failed or could not start, by reason.",
 		}, []string{"reason"}),
@@ -78,12 +74,6 @@ func newMetrics(reg prometheus.Registerer, prefix string) *metrics {
 	}
 	for _, reason := range reasons {
 		m.restarts.WithLabelValues(reason)
-	}
-
-	if reg != nil {
-		reg.MustRegister(
-			m.connected, m.lastAck, m.sessions, m.published, m.acked, m.redelivered, m.superseded, m.restarts,
-		)
 	}
 	return m
 }

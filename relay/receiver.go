@@ -11,6 +11,7 @@ import (
 
 	"github.com/oklog/run"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
@@ -223,11 +224,11 @@ func withThrottle(broker mqtt.Options) mqtt.Options {
 }
 
 func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
-	v.connected = prometheus.NewGauge(prometheus.GaugeOpts{
+	v.connected = promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 		Name: prefix + "connected",
 		Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0.",
 	})
-	v.messages = prometheus.NewCounterVec(prometheus.CounterOpts{
+	v.messages = promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 		Name: prefix + "messages_total",
 		Help: "Inputs received over MQTT, one per message and target agent, by outcome; " +
 			"unmatched and ignored count dropped messages.",
@@ -244,10 +245,6 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 	}
 	v.unmatched = v.messages.WithLabelValues("unmatched")
 	v.messages.WithLabelValues("ignored")
-
-	if reg != nil {
-		reg.MustRegister(v.connected, v.messages)
-	}
 }
 
 // run runs one session at a time until ctx is done. After any error or panic, it reconnects with backoff.

@@ -86,14 +86,10 @@ func (o Options) withDefaults() Options {
 
 // Relay publishes the outbox of one database to a broker.
 type Relay struct {
-	box      *outbox.Outbox
-	topics   record.Topics
-	o        Options
-	log      *slog.Logger
-	throttle retry.Throttle
-	metrics  *metrics
-	health   relayHealth
-	wake     retry.Wake
+	shared
+	metrics *metrics
+	health  relayHealth
+	wake    retry.Wake
 
 	// The constructor decides what a session does besides publishing. It calls each of prepare with its fence, dials, and
 	// then runs the loops. connection names it for the monitor.
@@ -139,7 +135,7 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 	}
 
 	if o.Receiver != nil { // sync requests and receipts arrive through the receiver
-		r.repair = newRepairer(box, topics, r.o, r.log, r.noteResend)
+		r.repair = newRepairer(r.shared, r.noteResend)
 		o.Receiver.attach(o.Monitor, r.repair.handleSync)
 		r.prepare = append(r.prepare, r.repair.prepare)
 		r.loops = append(r.loops, r.repair.replyLoop, r.repair.announceHeadsLoop, r.commands.retryLoop)
@@ -157,11 +153,9 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 // role for the monitor.
 func newPublisher(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Options, component, role string) *Relay {
 	o = o.withDefaults()
+	log := o.Logger.With("component", component)
 	r := &Relay{
-		box:        box,
-		topics:     topics,
-		o:          o,
-		log:        o.Logger.With("component", component),
+		shared:     shared{box: box, topics: topics, o: o, log: log, throttle: new(retry.Throttle)},
 		metrics:    newMetrics(o.Metrics, "postrider_"+component+"_"),
 		wake:       retry.NewWake(),
 		connection: setup.Connection{Role: role},
@@ -171,7 +165,7 @@ func newPublisher(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Opt
 	}
 
 	r.dial = r.adaptDial(dial)
-	r.commands = newCommandSender(box, topics, o, r.log)
+	r.commands = newCommandSender(r.shared)
 	box.LogTo(r.log)
 	return r
 }

@@ -1,14 +1,11 @@
 package relay
 
 import (
-	"log/slog"
 	"slices"
 	"sync"
 
-	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/retry"
-	"postrider/outbox"
 )
 
 // repairer helps the folds to find and fill the gaps in what they have received. A broker can acknowledge an event and
@@ -18,12 +15,8 @@ import (
 // The Receiver passes the requests to handleSync. A session calls prepare, runs replyLoop and announceHeadsLoop, and calls
 // announceLastHeads at shutdown.
 type repairer struct {
-	box      *outbox.Outbox
-	topics   record.Topics
-	access   *topicAccess
-	o        Options
-	log      *slog.Logger
-	throttle retry.Throttle
+	shared
+	access *topicAccess
 
 	// onResend learns that a fold gets the events of a branch again, from one LSN to another.
 	onResend func(fold, branch string, from, to int64)
@@ -36,14 +29,9 @@ type repairer struct {
 	headsPause, announcePause cooldown
 }
 
-// newRepairer needs o.Receiver.
-func newRepairer(
-	box *outbox.Outbox, topics record.Topics, o Options, log *slog.Logger, onResend func(string, string, int64, int64),
-) *repairer {
-	return &repairer{
-		box: box, topics: topics, access: o.Receiver.topicAccess(), o: o, log: log, onResend: onResend,
-		syncRequests: newSyncQueue(),
-	}
+// newRepairer needs Options.Receiver.
+func newRepairer(c shared, onResend func(fold, branch string, from, to int64)) *repairer {
+	return &repairer{shared: c, access: c.o.Receiver.topicAccess(), onResend: onResend, syncRequests: newSyncQueue()}
 }
 
 // maxQueuedSyncs limits the memory of the queue. A fold has at most a few hundred ranges outstanding, and one heads

@@ -1,6 +1,21 @@
 package relay
 
-import "postrider/internal/record"
+import (
+	"log/slog"
+
+	"postrider/internal/record"
+	"postrider/internal/retry"
+	"postrider/outbox"
+)
+
+// shared is what a Relay shares with its repairer and its commandSender. None of it changes after New.
+type shared struct {
+	box      *outbox.Outbox
+	topics   record.Topics
+	o        Options
+	log      *slog.Logger
+	throttle *retry.Throttle
+}
 
 // message is an MQTT message to publish.
 type message struct {
