@@ -17,9 +17,12 @@ import (
 
 const (
 	maxTimedOut = 100
-	maxDepth    = rawjson.MaxDepth - 10 // of data, which the journal nests further
 
-	statusUnconfirmed = "unconfirmed" // of a cancelled child that may still act
+	// maxDepth limits the nesting of data. It leaves room for the levels that the journal adds.
+	maxDepth = rawjson.MaxDepth - 10
+
+	// statusUnconfirmed is the status of a cancelled child that may still act.
+	statusUnconfirmed = "unconfirmed"
 )
 
 // readInput returns the entry for the step's input, or nil if the workflow does not need it. refused says that the node

@@ -28,8 +28,12 @@ type message struct {
 	Topic              string
 	JSON, Text, Base64 json.RawMessage
 	Retained           bool
-	Filters            []string // for which a retained message is meant; nil: all
-	Waits              []string // the operations that wait for it
+
+	// Filters lists the topic filters for which a retained message is meant. nil means all.
+	Filters []string
+
+	// Waits has the IDs of the operations that wait for the message.
+	Waits []string
 }
 
 // messageOf returns nil unless the input has a plain message.

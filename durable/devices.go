@@ -18,8 +18,10 @@ import (
 // Devices are at rest unless they are held. Every hold ends, and a command is repeated until the device reports it. V is
 // the type of their values. docs/reference/devices.md has the rules.
 type Devices[V any] struct {
-	group   device.Group
-	invalid error // the App reports it
+	group device.Group
+
+	// invalid is an error in the declaration, which the App reports.
+	invalid error
 }
 
 // DeviceOptions says how devices are commanded, and how they behave. Set Command and Report, or else Tool.

@@ -14,9 +14,13 @@ import (
 )
 
 const (
-	maxInFlight = 512 // functions of an app; half the usual limit on open files
-	jobLimit    = 15 * time.Minute
-	keepResult  = time.Hour // for a run that takes no step, because it is paused
+	// maxInFlight limits the functions of an app that run at once. It is half the usual limit on open files.
+	maxInFlight = 512
+
+	jobLimit = 15 * time.Minute
+
+	// keepResult is how long a result is kept for a run that takes no step, because it is paused.
+	keepResult = time.Hour
 )
 
 // restartBackoff delays a function from its third start on. The delays are random, so that a function which crashes the

@@ -16,7 +16,9 @@ import (
 
 const (
 	typeCancelChild = "postrider.ask.cancel"
-	childDeadline   = 5 * time.Minute // for the cancelled children of an unattended workflow
+
+	// childDeadline is how long an unattended workflow waits for the children that it has cancelled.
+	childDeadline = 5 * time.Minute
 )
 
 func cancellation(reason *string) error {

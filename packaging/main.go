@@ -22,7 +22,7 @@ import (
 
 // platform is a target of the release.
 type platform struct {
-	name         string // in the archive's name
+	name         string // appears in the archive's name
 	goos, goarch string
 	debArch      string // empty if there is no deb package
 	npmCPU       string
@@ -45,7 +45,7 @@ func (p platform) env() []string {
 // release is what the files of all platforms share.
 type release struct {
 	version string    // without the leading v
-	date    time.Time // of the commit, so that building it again gives the same files
+	date    time.Time // the commit's date, so that building it again gives the same files
 	docs    files     // the manual, at its paths in the repository, and the license notices
 	shell   files     // man pages and completions
 }

@@ -61,7 +61,7 @@ func licenseNotices(ctx context.Context) ([]byte, error) {
 // component is a module, or Go itself.
 type component struct {
 	root string
-	dirs map[string]bool // of its linked packages, and their parents up to root
+	dirs map[string]bool // the directories of the linked packages, and their parents up to root
 }
 
 func (c *component) writeNotices(out *bytes.Buffer, name string) error {

@@ -52,12 +52,15 @@ type message struct {
 
 // broker takes the place of the relay and the broker, whose sockets cannot be used in a bubble.
 type broker struct {
-	node       *wiring.Virtual // the one that has connected last
+	node       *wiring.Virtual // the node that has connected last
 	disconnect func()
 	stopped    time.Time // zero while the node is connected
 	queue      []message
-	served     []ingress.Rule // those that have had the retained messages
-	forwarded  int64          // the outbox.id of the app's last message that the broker has
+
+	// served lists the rules that have had the retained messages.
+	served []ingress.Rule
+
+	forwarded int64 // the outbox.id of the app's last message that the broker has
 
 	mu       sync.Mutex
 	retained map[string][]byte

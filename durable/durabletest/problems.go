@@ -30,7 +30,7 @@ func (n *Node) Errors() []string {
 
 // problems has what needs an operator on a real node.
 type problems struct {
-	runs     map[string]runProblem // the latest of each run
+	runs     map[string]runProblem // the latest problem of each run
 	dead     lines
 	deadRows []int64
 

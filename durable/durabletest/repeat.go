@@ -43,10 +43,12 @@ type workflow interface {
 
 // steps has the steps of workflows that are repeated after the test.
 type steps struct {
-	mu     sync.Mutex
-	first  []step
-	kinds  map[string]int
-	latest map[runOf]step // unless first has it
+	mu    sync.Mutex
+	first []step
+	kinds map[string]int
+
+	// latest has the latest step of each run, unless that step is in first.
+	latest map[runOf]step
 }
 
 type step struct {
@@ -156,7 +158,7 @@ func members(e agent.Effects) map[string]string {
 	delete(all, "starts")
 
 	e.State = nil
-	encoded, _ := json.Marshal(e) // likewise
+	encoded, _ := json.Marshal(e) // package durable has built the effects, so they are valid
 	_ = json.Unmarshal(encoded, &all)
 
 	texts := map[string]string{}

@@ -36,7 +36,8 @@ type Options struct {
 	// Verify fails if a record of the database or backup at path is damaged.
 	Verify func(ctx context.Context, path string) error
 
-	Store sqlite.Options // for reading the database
+	// Store has the options for reading the database.
+	Store sqlite.Options
 }
 
 // Rotated is the result of Rotate.

@@ -36,7 +36,9 @@ func lacksRoom(err error) bool { return errors.Is(err, ErrNoRoom) || sqlite.IsDi
 
 // space is measured in bytes.
 type space struct {
-	needed   float64 // by a new backup; an estimate that is usually too high
+	// needed is an estimate of the space that a new backup needs. It is usually too high.
+	needed float64
+
 	free     float64
 	reserved float64 // the part of free that belongs to the node
 }

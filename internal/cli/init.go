@@ -172,9 +172,9 @@ func findCheckout(flag string) (starter.Checkout, error) {
 
 // appSteps has the commands that try a new app.
 type appSteps struct {
-	next      string // introduces test
+	next      string // the sentence that introduces the command test
 	test, dev string
-	program   string // has the commands send and fold
+	program   string // the program that has the commands send and fold
 }
 
 func (a *app) printAppSteps(lang string, files []string, s appSteps) error {

@@ -51,10 +51,10 @@ func (h *appNode) tuneGC(ctx context.Context) (stop func()) {
 }
 
 type gcTuner struct {
-	percent int // the last that it has set
+	percent int // the GC percentage that the tuner has set last
 
 	sampled   time.Time
-	allocated uint64  // bytes in total, at that time
+	allocated uint64  // the total of allocated bytes at the last sample
 	recent    float64 // a moving average of the bytes per allocationWindow
 }
 

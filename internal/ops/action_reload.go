@@ -26,7 +26,7 @@ type Reloaded = reload.Outcome
 // The ways in which a reload fails.
 var (
 	ErrNoNode        = errors.New("no node is running")
-	ErrReloadFailed  = errors.New("reload failed")       // for at least one agent; the others were reloaded
+	ErrReloadFailed  = errors.New("reload failed")       // at least one agent has failed; the others were reloaded
 	ErrReloadRefused = fmt.Errorf("%w", ErrReloadFailed) // a failure that Force would override
 	ErrReloadTimeout = errors.New("the node did not answer in time; if it has reloaded, the audit log has the outcome")
 )

@@ -118,7 +118,7 @@ func (r Restart) Do(ctx context.Context, store *sqlite.Store) (admin.Resumed, er
 type ResumeAll struct {
 	Tenant, Reason string
 	Agents         []string       // nil: every agent
-	DropOlder      *time.Duration // as in Restart
+	DropOlder      *time.Duration // see Restart.DropOlder
 }
 
 // Validate returns a *RuleError or nil.

@@ -14,14 +14,16 @@ type NodeProblem int
 
 // The problems of a node.
 const (
-	NodeRefusing NodeProblem = iota // by its last report, like NodeFailing and NodeDegraded
+	// NodeRefusing, NodeFailing and NodeDegraded go by the node's last report.
+	NodeRefusing NodeProblem = iota
+
 	NodeFailing
 	NodeSilent
-	NodeLostEvents  // or undelivered ones; repair will not bring them
-	NodeLacksEvents // repair may bring them
-	NodeUnconfirmed // it is not online, so it cannot report its last shipments
+	NodeLostEvents  // the node has lost or undelivered events, which repair will not bring
+	NodeLacksEvents // events are missing, and repair may bring them
+	NodeUnconfirmed // the node is not online, so it cannot report its last shipments
 	NodeDegraded
-	NodeNeedsOperator // it has dead letters or waits
+	NodeNeedsOperator // the node has dead letters or waits
 	NodeOffline
 	NodeUnknown
 	NoNodeProblem

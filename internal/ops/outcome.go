@@ -23,10 +23,10 @@ const (
 	Dead
 	Dropped
 	Cancelled
-	Paused      // its run is paused at this input
-	RunEnded    // its run is done or failed
-	Unhosted    // the node does not host its agent
-	BehindPause // its run is paused, but not at this input
+	Paused      // the run is paused at this input
+	RunEnded    // the run is done or failed
+	Unhosted    // the node does not host the input's agent
+	BehindPause // the run is paused, but not at this input
 )
 
 // Classify returns the outcome of an input.

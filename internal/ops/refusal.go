@@ -58,17 +58,17 @@ const (
 	FollowCallStatus         // Call, State
 	ListFolds                // the node does not know the fold
 	VerifyFold               // the fold does not know the node
-	ListNodes                // the same, for a node that need not lack events
+	ListNodes                // the fold does not know the node, and the node need not lack events
 	StopNode                 // the node may be running
-	StartFold                // the same, and the fold is not running or not connected
+	StartFold                // the node may be running, and the fold is not running or not connected
 )
 
 // Remedy is advice with the objects that it applies to.
 type Remedy struct {
 	Advice    Advice
 	Run, Call string
-	State     string // of records, or of the call
-	Backlog   string // see PausedQueue
+	State     string // the state of the records, or of the call
+	Backlog   string // the result of PausedQueue
 	Queue     Queue
 	Row       int64
 	Awaited   []int64 // commands that await a receipt

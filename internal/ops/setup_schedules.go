@@ -27,7 +27,7 @@ type SetupSchedule struct {
 	NextTick Time   `json:"next_tick"`
 	Cause    string `json:"cause"`
 
-	OriginalName string `json:"original_name,omitempty"` // of Run
+	OriginalName string `json:"original_name,omitempty"` // the text from which Run was derived
 }
 
 // schedulePosition is a row of the table schedule, with its run.

@@ -69,8 +69,12 @@ func (f fence) String() string {
 
 // lease is what the claims mean for the fold with one token.
 type lease struct {
-	scope          // without the partitions that are fenced completely
-	own    []claim // the rows of these partitions, as far as they exist
+	// scope lacks the partitions that are fenced completely.
+	scope
+
+	// own has the rows of the partitions in scope, as far as they exist.
+	own []claim
+
 	fences []fence
 }
 

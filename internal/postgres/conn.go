@@ -19,8 +19,10 @@ import (
 )
 
 const (
-	connectTimeout = 10 * time.Second // for each address, unless the URL sets connect_timeout
-	closeTimeout   = time.Second
+	// connectTimeout applies to each address, unless the URL sets connect_timeout.
+	connectTimeout = 10 * time.Second
+
+	closeTimeout = time.Second
 )
 
 // The SQLSTATE codes that the sink acts on.
@@ -102,7 +104,7 @@ type conn struct {
 	pg           *pgx.Conn
 	address      string
 	closeSockets context.CancelFunc
-	timeout      time.Duration // of a transaction
+	timeout      time.Duration // limits a transaction
 }
 
 // requireWritable makes pgx skip a standby and try the next host.

@@ -53,7 +53,7 @@ func findShortfalls(
 
 	type found struct {
 		events, lastLSN int64
-		accepted        bool // the loss of the range's last event
+		accepted        bool // the loss of the range's last event has been accepted
 	}
 	var all []found
 	var one found

@@ -26,9 +26,11 @@ type session struct {
 	inserting bool
 
 	witnesses witnessSet
-	horizon   horizon // as of the last transaction
+	horizon   horizon // the horizon as of the last transaction
 
-	stored                         fold.Cursor // in the fold
+	// stored is the cursor that was last stored in the fold.
+	stored fold.Cursor
+
 	resumedAt, storedAt, checkedAt time.Time
 }
 

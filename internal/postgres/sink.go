@@ -27,10 +27,18 @@ type Options struct {
 
 // timing holds the intervals that tests shorten.
 type timing struct {
-	poll    time.Duration // between reads of the feed, once the sink has caught up
-	check   time.Duration // between checks of the schema, the claims and the missing events
-	store   time.Duration // between writes of the cursor to the fold, each of which is an fsync
-	timeout time.Duration // of a transaction; it doubles with each timeout in a row, so that a large retraction succeeds
+	// poll is the time between reads of the feed, once the sink has caught up.
+	poll time.Duration
+
+	// check is the time between checks of the schema, the claims and the missing events.
+	check time.Duration
+
+	// store is the time between writes of the cursor to the fold, each of which is an fsync.
+	store time.Duration
+
+	// timeout limits a transaction. It doubles with each timeout in a row, so that a large retraction succeeds.
+	timeout time.Duration
+
 	backoff retry.Backoff
 }
 
@@ -59,9 +67,9 @@ type Sink struct {
 	resumed  bool  // a session has resumed before
 	token    int64 // 0 until the first claim
 	fences   []fence
-	cursor   fold.Cursor // the last one that is known to be committed in PostgreSQL
+	cursor   fold.Cursor // the last cursor that is known to be committed in PostgreSQL
 	failures int         // sessions in a row that made no progress
-	timeouts int         // how many of them timed out
+	timeouts int         // how many of the failures were timeouts
 
 	mu     sync.Mutex
 	status status

@@ -18,8 +18,8 @@ const maxLag = time.Minute
 // status is what Run tells Health and the metrics.
 type status struct {
 	writing   bool      // the sink has written a batch or found none, and nothing has failed since
-	failure   error     // the last one, until the sink works again
-	resumedAt time.Time // of the current session
+	failure   error     // the last failure, until the sink works again
+	resumedAt time.Time // when the current session resumed
 	fences    []fence
 	missing   int64
 	inexact   bool // missing is an upper bound

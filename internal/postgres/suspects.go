@@ -21,7 +21,7 @@ type suspects struct {
 	list     []*suspect
 	byKey    map[lsnRange]*suspect
 	byBranch map[branchKey][]*suspect
-	wide     map[branchKey][]*suspect // those with more than one LSN
+	wide     map[branchKey][]*suspect // the suspects with more than one LSN
 }
 
 func (s *suspects) add(kind string, r lsnRange, events int64) *suspect {

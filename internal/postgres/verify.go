@@ -16,8 +16,11 @@ import (
 )
 
 const (
-	maxDifferences = 100    // that a Comparison lists
-	maxSuspects    = 50_000 // that wait in memory to be confirmed
+	// maxDifferences limits the differences that a Comparison lists.
+	maxDifferences = 100
+
+	// maxSuspects limits the suspects that wait in memory to be confirmed.
+	maxSuspects = 50_000
 )
 
 // The kinds of Difference.

@@ -55,7 +55,7 @@ var errNoWitness = errors.New("the sink has no witness")
 // witnessSet is a session's witnesses.
 type witnessSet struct {
 	list       []witness // at most two, the older one first
-	stored     []witness // in postrider.partitions
+	stored     []witness // the witnesses in postrider.partitions
 	editor     bool      // another program was changing the table when the sink last looked
 	retracting bool      // the batch that is being written retracts the older witness
 	needsNew   bool      // the list has become empty, so the sink must look for another witness

@@ -45,7 +45,8 @@ type refusal interface {
 }
 
 const (
-	agentTimeout = 30 * time.Second // for one call of an agent's Reload
+	// agentTimeout limits one call of an agent's Reload.
+	agentTimeout = 30 * time.Second
 
 	// While apps are checked, the node extends the open requests, so that their senders keep waiting.
 	extendInterval = 5 * time.Second

@@ -28,9 +28,9 @@ const forever = math.MaxInt64
 type openEffects struct {
 	commands map[string]span // every ID that a step has used, because a repeat is dropped
 	calls    map[string]span
-	overflow bool // an ID is missing from those maps
+	overflow bool // an ID is missing from commands or calls
 
-	cancelledCalls map[int64][]call // by the step that may have cancelled them
+	cancelledCalls map[int64][]call // keyed by the step that may have cancelled them
 }
 
 func (o *openEffects) add(s *step) {

@@ -19,7 +19,7 @@ const maxBatch = 4 << 20
 
 // Target is the code against which a run is checked.
 type Target struct {
-	Missing  bool // it no longer has the run's agent
+	Missing  bool // the code no longer has the run's agent
 	Workflow bool
 
 	// Results has the tools whose results the agent handles, or "*". If it is nil, the agent is asked only about a
@@ -38,7 +38,7 @@ type Problem struct {
 	Subject         string // the part of the run, such as State; it does not depend on the code
 	Message, Detail string
 	Fault           bool // the code has crashed or timed out
-	Reported        bool // it comes from a request, and not from the code's declarations
+	Reported        bool // the problem comes from a request, and not from the code's declarations
 }
 
 // State is the Subject of a problem that keeps a run from taking any step.

@@ -24,9 +24,9 @@ import (
 // command is a stored command. ExpiresIn says only whether it expires.
 type command struct {
 	agent.Command
-	index   int  // its position in the reply; -1 if it has an ID
-	record  bool // it is in the outbox, where a route and an explicit @node look the same
-	noDelay bool // it is a timer from before the node stored the delay
+	index   int  // the command's position in the reply; -1 if it has an ID
+	record  bool // the command is in the outbox, where a route and an explicit @node look the same
+	noDelay bool // the command is a timer from before the node stored the delay
 	pending span
 }
 

@@ -19,9 +19,9 @@ import (
 // nodeFacts has the facts about a node that explain why a row is missing or has changed.
 type nodeFacts struct {
 	name          string
-	setup         setup.Node // as last reported
+	setup         setup.Node // what the node has last reported
 	lastRun       int64      // later runs are left out, because new ones could keep arriving
-	deletesInputs bool       // it prunes steps or has removed runs, and with them the inputs that they consumed
+	deletesInputs bool       // the node prunes steps or has removed runs, and with them the inputs that they consumed
 
 	// The times of the last operator actions that change rows of earlier steps; 0: never.
 	droppedUS  int64 // the input is deleted later
@@ -73,7 +73,7 @@ type run struct {
 	originalName              string
 	oldest, head              int64
 	cancellable               bool
-	state                     []byte   // after head; nil: damaged
+	state                     []byte   // the state after head; nil: damaged
 	lineage                   []branch // from the root to the live branch
 
 	previous struct { // the step that was read last
@@ -91,7 +91,7 @@ type branch struct {
 	id                          int64
 	ulid                        string
 	forkStep, lastStep, forkLSN int64
-	openedUS                    int64 // the latest among it and its ancestors
+	openedUS                    int64 // when the branch or one of its ancestors was last opened
 }
 
 func (r *run) at(step int64) Place { return Place{r.tenant, r.name, step} }
@@ -179,9 +179,9 @@ type step struct {
 	next      agent.Next
 	records   records
 	commands  []command
-	sent      []string // the IDs that it gave its commands for other runs; only known if latest is nil
+	sent      []string // the IDs that the step gave its commands for other runs; only known if latest is nil
 	calls     []call
-	cancelled []string // the IDs of the commands that it has cancelled
+	cancelled []string // the IDs of the commands that the step has cancelled
 }
 
 // checkpoint is a row of table checkpoint.

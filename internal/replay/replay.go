@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	stepDeadline = 15 * time.Minute // as on a node
+	stepDeadline = 15 * time.Minute // the same limit as on a node
 
 	// maxFaults is the number of crashes and timeouts in a row after which an agent gets no more requests. Otherwise a
 	// program that does not start would be started for every step.
@@ -42,7 +42,7 @@ var ErrNoRun = errors.New("no such run")
 type Options struct {
 	Tenant string          // "": all tenants
 	Run    string          // "": every unfinished run
-	Code   map[string]Code // by the agent's name
+	Code   map[string]Code // keyed by the agent's name
 	Limit  int             // maximum number of groups of differences for each agent and field; 0: 10
 
 	// Expected reports whether Code ought to have an agent that the node hosts with the given kind. The runs of such an
@@ -56,8 +56,8 @@ type Options struct {
 // Code is the new code of an agent.
 type Code struct {
 	Agent    agent.Agent
-	Workflow bool    // it gets only checks, whatever a run's state is
-	Model    bool    // it is an llm agent, and gets no request
+	Workflow bool    // the agent gets only checks, whatever a run's state is
+	Model    bool    // the agent is an llm agent, and gets no request
 	App      *Target // nil unless the agent belongs to an app
 }
 
@@ -80,7 +80,7 @@ type replayer struct {
 	node     nodeFacts
 	report   *Report
 	total    int64
-	faults   map[string]int // by agent, in a row
+	faults   map[string]int // each agent's consecutive faults
 	warned   map[string]bool
 }
 

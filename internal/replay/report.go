@@ -22,7 +22,7 @@ const (
 
 // Report is the result of Run, and the output of `replay -o json`.
 type Report struct {
-	Runs      int64 `json:"runs"`      // all that were selected
+	Runs      int64 `json:"runs"`      // all runs that were selected
 	Checked   int64 `json:"checked"`   // runs for which the new code got at least one request
 	Differing int64 `json:"differing"` // runs with a difference
 	Unstarted int64 `json:"unstarted"` // runs that have no step yet
@@ -57,7 +57,7 @@ func (p Place) run() Place { return Place{Tenant: p.Tenant, Run: p.Run} }
 type Occurrences struct {
 	Runs   int64   `json:"runs"`
 	Steps  int64   `json:"steps"`
-	Places []Place `json:"places"` // the first ones; if there are several runs, one for each
+	Places []Place `json:"places"` // the first places; if there are several runs, one for each
 
 	last Place
 }
@@ -86,7 +86,7 @@ func (o *Occurrences) add(p Place, steps int64) {
 const (
 	Missing  = "missing"  // the new code no longer has the run's agent
 	Journal  = "journal"  // the new code rejects a workflow's journal
-	Stranded = "stranded" // it cannot continue from the run's state, inputs, calls or undo list
+	Stranded = "stranded" // the new code cannot continue from the run's state, inputs, calls or undo list
 	Failed   = "error"    // the new code failed, or its reply is invalid
 	Added    = "added"
 	Removed  = "removed"

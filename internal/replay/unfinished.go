@@ -50,9 +50,9 @@ type Unfinished struct {
 	Step      agent.Step // the request for a check; its State is nil if that is damaged
 	Revision  string     // see Runs.Revision
 	LastError string
-	Orphaned  bool // it has work left, but the node no longer hosts its agent, which was a process
+	Orphaned  bool // the run has work left, but the node no longer hosts its agent, which was a process
 
-	formerKind string // of its agent, if it has work left and the node neither hosts nor routes that agent
+	formerKind string // the kind of the run's agent, if the run has work left and the node neither hosts nor routes that agent
 
 	paused  bool
 	pending []agent.Input

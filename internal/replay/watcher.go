@@ -30,7 +30,7 @@ const (
 // StrandedRun is an unfinished run that some code cannot continue.
 type StrandedRun struct {
 	name, message, revision string
-	subjects                []string // of its problems
+	subjects                []string // the subjects of the run's problems
 }
 
 // NewStrandedRun describes a run by the first of its problems.
@@ -200,7 +200,7 @@ var errOutdated = errors.New("the code has changed during the survey")
 type survey struct {
 	watcher *Watcher
 	runs    *Runs
-	faults  map[string]int // by agent
+	faults  map[string]int // keyed by agent
 	logged  int
 	err     error // why the code of an agent could not be asked
 }

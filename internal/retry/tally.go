@@ -9,9 +9,14 @@ import (
 )
 
 const (
-	maxCauses   = 16               // of one subject; further ones are counted together
-	minRecent   = 10 * time.Minute // see tallied.recent
-	forgetAfter = 25 * time.Hour   // so that a daily failure is remembered
+	// maxCauses limits the causes of one subject. Further ones are counted together.
+	maxCauses = 16
+
+	// minRecent is the least time for which a cause may still exist after its last failure; see tallied.recent.
+	minRecent = 10 * time.Minute
+
+	// forgetAfter is longer than a day, so that a daily failure is remembered.
+	forgetAfter = 25 * time.Hour
 )
 
 // reportBackoff spaces the reports of one cause.
@@ -34,7 +39,7 @@ type Tally struct {
 type tallied struct {
 	count int64
 	last  time.Time
-	gap   time.Duration // between the last two failures
+	gap   time.Duration // the time between the last two failures
 	over  bool
 
 	reports    int

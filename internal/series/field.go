@@ -11,10 +11,17 @@ import (
 )
 
 const (
-	maxDepth       = 8   // of a field; each level scans its content again
-	maxNumberBytes = 64  // of a number's text
-	maxKeyBytes    = 200 // of the keys that Fields lists
-	listedElements = 16  // of each array that Fields lists
+	// maxDepth limits the nesting of a field, because each level scans its content again.
+	maxDepth = 8
+
+	// maxNumberBytes limits the text of a number.
+	maxNumberBytes = 64
+
+	// maxKeyBytes limits the keys that Fields lists.
+	maxKeyBytes = 200
+
+	// listedElements is how many elements of each array Fields lists.
+	listedElements = 16
 
 	// MaxFields is the number of fields at which a Fields stops growing.
 	MaxFields = 200

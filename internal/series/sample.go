@@ -62,7 +62,7 @@ type Coverage struct {
 	Unread  int64 // an estimate; 0 if and only if the period was read completely
 	Skipped int   // runs that have values, but were not read
 
-	Spent Budget // also on records outside the period
+	Spent Budget // includes what was spent on records outside the period
 
 	MoreRuns     bool // runs that are neither read nor counted in Skipped may have values
 	ClockChanged bool // times go backward, so that records of the period may be in a part that was not read
@@ -99,8 +99,8 @@ type sampler struct {
 	visit    func(Record)
 
 	gaps               []gap // the next to read comes last
-	records, bytes     int   // spent
-	positions          int64 // covered by the reads
+	records, bytes     int   // the budget that has been spent
+	positions          int64 // the positions that the reads have covered
 	inPeriod, oldestUS int64
 	backward           bool
 }

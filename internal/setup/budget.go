@@ -10,7 +10,7 @@ import (
 
 // Budget is the state of a node's disk budget. Losing it loses no data: retention finds the oldest history again.
 type Budget struct {
-	Bytes    int64 `json:"bytes"`    // for the database and its WAL; 0: the node has no budget
+	Bytes    int64 `json:"bytes"`    // the limit for the database and its WAL; 0: the node has no budget
 	Capacity int64 `json:"capacity"` // the size of the data from which history is deleted
 
 	// Horizon has the IDs in the tables checkpoint, inbox and ship_log up to which history is deleted.

@@ -82,7 +82,7 @@ func UnwatchedDevices(ctx context.Context, store *sqlite.Store, agents []Agent) 
 // unwatched is the run that has the name of a device's run.
 type unwatched struct {
 	name, agent, status string
-	own                 bool // it belongs to the device's agent
+	own                 bool // the run belongs to the device's agent
 }
 
 func (r unwatched) String() string {

@@ -16,7 +16,7 @@ const FormerAgentsSQL = "(SELECT name FROM agent WHERE hosted = 0 AND name NOT I
 type FormerAgent struct {
 	Name        string
 	Runs        int64
-	Tenant, Run string // the first of them
+	Tenant, Run string // name the first of the agent's runs
 }
 
 // FormerAgents lists the agents that have unfinished runs, and for which former returns true. hosted says whether the

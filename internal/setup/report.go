@@ -35,7 +35,7 @@ type Node struct {
 	Approve    []string   `json:"approve"`    // patterns
 	Idempotent []string   `json:"idempotent"` // patterns
 	Schedules  []Schedule `json:"schedules"`
-	Zone       string     `json:"zone"` // of a schedule without CRON_TZ; "": unknown
+	Zone       string     `json:"zone"` // the time zone of a schedule without CRON_TZ; "": unknown
 	Skips      []Skip     `json:"skips"`
 	AppRules   []Rule     `json:"app_rules"`   // the relay may lack them if it is another process
 	AppChanges string     `json:"app_changes"` // declarations that need a restart
@@ -43,9 +43,9 @@ type Node struct {
 	Release     string       `json:"release"`                // empty before 0.6.0
 	AppVersions []AppVersion `json:"app_versions,omitempty"` // the built-in app's, and then in the order of --app
 
-	OriginalNames map[string]string `json:"original_names"` // by run of Schedules, which exists only after a tick
+	OriginalNames map[string]string `json:"original_names"` // keyed by the runs of Schedules, which only a tick creates
 
-	Problems []control.Problem `json:"problems,omitempty"` // for a separate relay to publish
+	Problems []control.Problem `json:"problems,omitempty"` // stored so that a separate relay can publish them
 }
 
 // Agent is a hosted agent.
@@ -53,11 +53,11 @@ type Agent struct {
 	Name   string `json:"name"`
 	Kind   string `json:"kind"`
 	Source string `json:"source"`
-	Outage string `json:"outage"` // from Cause; "": none
+	Outage string `json:"outage"` // a result of Cause; "": none
 
 	Results []string `json:"results,omitempty"` // the tools whose results an app's agent handles; for postrider replay
 
-	Workflow bool `json:"workflow,omitempty"` // for postrider send
+	Workflow bool `json:"workflow,omitempty"` // read by postrider send
 
 	Devices *Devices `json:"devices,omitempty"` // nil unless the agent is that of app.devices
 }
@@ -67,7 +67,7 @@ type Tool struct {
 	Name       string `json:"name"`
 	Kind       string `json:"kind"`
 	Source     string `json:"source"`
-	Outage     string `json:"outage"`     // from Cause; "": none
+	Outage     string `json:"outage"`     // a result of Cause; "": none
 	Idle       bool   `json:"idle"`       // a server that the node has not needed yet
 	Listed     bool   `json:"listed"`     // a server whose tools have entries of their own
 	Approve    bool   `json:"approve"`    // declared by an app
@@ -163,7 +163,7 @@ type Rule struct {
 	Run    string `json:"run"`
 	App    bool   `json:"app"` // an app declares it
 
-	Retained string `json:"retained,omitempty"` // its choices about retained messages, for people
+	Retained string `json:"retained,omitempty"` // describes the rule's choices about retained messages, for people
 }
 
 // Key identifies the rule's count. Any change of the rule gives another key.
@@ -174,7 +174,7 @@ type Stored[T any] struct {
 	Report  T
 	Found   bool // false if no process of this version has run yet
 	Running bool // a process holds the lock
-	Current bool // that process has written the report, so the states in it apply now
+	Current bool // the running process has written the report, so the states in it apply now
 }
 
 // ReadNode returns the node's last report.

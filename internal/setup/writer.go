@@ -22,7 +22,7 @@ type writer struct {
 	process  string
 	log      *slog.Logger
 	throttle retry.Throttle
-	holder   string // of the lock, at the first save
+	holder   string // the holder of the lock at the first save
 	stored   []byte // the last report that was committed
 }
 

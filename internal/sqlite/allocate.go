@@ -15,8 +15,11 @@ import (
 // start of the WAL. The sizes of the files do not change.
 
 const (
-	allocateAhead = 128 << 10 // beyond the committed pages; each checkpoint releases the unused part
-	smallGrowth   = 32 << 10  // the most by which a commit may grow the database into the last allocateAhead bytes
+	// allocateAhead is the space that is allocated beyond the committed pages. Each checkpoint releases the unused
+	// part.
+	allocateAhead = 128 << 10
+
+	smallGrowth = 32 << 10 // the most by which a commit may grow the database into the last allocateAhead bytes
 
 	// See sqlite.org/fileformat2.html#wal_file_format.
 	walHeaderSize   = 32

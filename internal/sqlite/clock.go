@@ -139,10 +139,14 @@ type clock struct {
 	revises      bool  // Schema.RevisesDowntime
 	steadyAtOpen int64 // steady time of the last transaction before this process
 
-	mu        sync.Mutex
-	last      timestamps
-	committed clockState // of the last transaction that this process has committed, or found when it opened the store
-	sinceUp   int64      // uptime at which the store was opened, or recorded time last went back
+	mu   sync.Mutex
+	last timestamps
+
+	// committed is the state at the last transaction that this process has committed, or found when it opened the
+	// store.
+	committed clockState
+
+	sinceUp int64 // uptime at which the store was opened, or recorded time last went back
 }
 
 // stored reads the state and the sequence number of the last transaction. known are the revisions that were read before.

@@ -135,7 +135,8 @@ func failGroup(group []*request, err error) {
 	}
 }
 
-const maxBusyDelay = 2 * time.Millisecond // between attempts to get the write lock
+// maxBusyDelay limits the time between attempts to get the write lock.
+const maxBusyDelay = 2 * time.Millisecond
 
 // begin starts a transaction, updates meta, and returns the commit sequence number. While another process holds the write
 // lock, begin retries until the busy timeout expires.

@@ -24,17 +24,17 @@ const (
 // that the database has seen only one boot. It has no wall-clock times, so meta.wall_us is the only record of that clock.
 type estimate struct {
 	Open         bool  `json:"open,omitempty"`         // a step of the wall clock may still revise it
-	Synchronized bool  `json:"synchronized,omitempty"` // the kernel has said so in this boot
+	Synchronized bool  `json:"synchronized,omitempty"` // the kernel has reported a synchronized clock in this boot
 	StartUS      int64 `json:"start_us"`               // steady time of the boot's first transaction
 	Revision     int64 `json:"revision,omitempty"`     // the highest revision.id
-	lastRows           // the work from earlier boots
+	lastRows           // marks the work from earlier boots
 
 	GapUS       int64 `json:"gap_us"`                  // change of the wall clock across the reboot, plus its steps since
 	WasBehindUS int64 `json:"was_behind_us,omitempty"` // BehindUS of the previous boot
 	BootsBehind int64 `json:"boots_behind,omitempty"`  // consecutive earlier boots that ended behind
-	BaseDoubted bool  `json:"base_doubted,omitempty"`  // they may have been right, and the boot before them ahead
+	BaseDoubted bool  `json:"base_doubted,omitempty"`  // the BootsBehind may have been right, and the boot before them ahead
 
-	DowntimeUS int64 `json:"downtime_us"`         // as counted so far
+	DowntimeUS int64 `json:"downtime_us"`         // the downtime that has been counted so far
 	BehindUS   int64 `json:"behind_us,omitempty"` // meta.wall_us plus this is the base of the next estimate
 }
 

@@ -15,7 +15,7 @@ import (
 type epochFile struct {
 	Epoch     int64  `json:"epoch"`
 	Instance  string `json:"instance"`         // random ID; not stored in the database, so that a copy differs from its original
-	Origin    string `json:"origin,omitempty"` // see Node.Origin
+	Origin    string `json:"origin,omitempty"` // the Instance of the original of a copy; see Node.Origin
 	CommitSeq int64  `json:"commit_seq"`       // meta.commit_seq of a commit that was durable before this file was written
 	File      uint64 `json:"file"`             // inode of the database; 0 if unavailable or written by an earlier version
 	Fork      bool   `json:"fork,omitempty"`   // the database is a copy whose runs have not been forked yet (ForkCopy)

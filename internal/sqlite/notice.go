@@ -46,7 +46,7 @@ type noticeLog struct {
 type noticeHistory struct {
 	total    int64
 	unlogged int64       // notices since the last line
-	last     notice      // the latest of those
+	last     notice      // the latest of the unlogged notices
 	timer    *time.Timer // ends the interval after a line; nil: the next notice is logged at once
 }
 

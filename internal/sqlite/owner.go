@@ -19,7 +19,7 @@ import (
 // owner describes who a database's files belong to. The zero value means unknown, or root.
 type owner struct {
 	uid, gid int
-	mode     fs.FileMode // of the database; zero if it does not exist
+	mode     fs.FileMode // the mode of the database; zero if it does not exist
 }
 
 // ownerOf returns the owner of the database db or, if that does not exist, of its directory.

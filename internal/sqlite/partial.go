@@ -24,7 +24,7 @@ const (
 // write the backup into the locked file itself, so both kinds of process leave each other's running backups alone.
 type partialBackup struct {
 	lock *os.File
-	path string // of the copy
+	path string // the path of the copy
 }
 
 // createPartialBackup creates the files for the backup called name in dir, with mode 0600. The caller must call remove.

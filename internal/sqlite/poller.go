@@ -40,7 +40,7 @@ type Poller struct {
 	store      *Store
 	interval   time.Duration
 	timer      *time.Timer
-	seq, jumps int64 // from changes, when the loop's last scan started
+	seq, jumps int64 // the values in changes when the loop's last scan started
 
 	quiet   int             // polls that have found nothing since the last notification of a write
 	written <-chan struct{} // from walWatch.nextWrite; nil if no notification is expected
@@ -164,11 +164,11 @@ type changes struct {
 	jumps atomic.Int64 // how often a poll has found that a clock jumped
 	wal   walWatch
 
-	next atomic.Pointer[chan struct{}] // see NextCommit; nil if nobody waits
+	next atomic.Pointer[chan struct{}] // closed when seq grows (see NextCommit); nil if nobody waits
 
 	polling      chan struct{} // a mutex for the following fields that a context can interrupt; its capacity is 1
 	polledAt     time.Time     // when the last successful poll started
-	origin       time.Time     // on the clock of Go's timers, which stops while the machine is suspended
+	origin       time.Time     // a time on the clock of Go's timers, which stops while the machine is suspended
 	steadyOffset int64         // steady time minus the time since origin
 	wallOffset   int64         // wall clock minus steady time
 }

@@ -35,7 +35,7 @@ type RestoreOptions struct {
 	// LookUpEpoch returns the node's epoch as known to an external source, such as the broker. It may be nil.
 	LookUpEpoch func(ctx context.Context, node string) (epoch int64, err error)
 
-	fault func(point string) error // see Options.fault
+	fault func(point string) error // injects faults in tests; see Options.fault
 }
 
 // Restored is the result of Restore.

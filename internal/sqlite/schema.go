@@ -10,7 +10,7 @@ import (
 
 // Schema describes one kind of database file.
 type Schema struct {
-	Name  string // for error messages
+	Name  string // names the schema in error messages
 	AppID int32  // PRAGMA application_id
 	Text  string // CREATE statements
 	// Version is the version of Text. It is stored as PRAGMA user_version.

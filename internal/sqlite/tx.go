@@ -23,8 +23,10 @@ type Tx struct {
 	// It is accurate to 10 ms, and WallUS - SteadyUS is exactly Store.WallOffsetUS.
 	SteadyUS, WallUS int64
 
-	clock        clockState // of this transaction, or else of the last one on this connection, committed or not
-	clockCurrent bool       // false: the next transaction must read meta
+	// clock is the state at this transaction, or else at the last one on this connection, committed or not.
+	clock clockState
+
+	clockCurrent bool // false: the next transaction must read meta
 
 	conn            *sql.Conn
 	stmts           map[string]*sql.Stmt // statements cached by Query and Get
@@ -32,7 +34,7 @@ type Tx struct {
 	args            []driver.NamedValue
 	beforeStatement func(query string) error
 	rows            []*sql.Rows // returned by Query during the current unit
-	afterCommit     []func()    // of the current unit
+	afterCommit     []func()    // the callbacks of the current unit
 	notices         *noticeLog
 	current         *transaction
 	abortErr        error // the error that aborted the whole transaction

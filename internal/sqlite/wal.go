@@ -18,7 +18,9 @@ import (
 // SQLite starts its own. Above the limit, the writer truncates the file. A checkpoint writes a whole disk block for each
 // scattered page, so fewer checkpoints write less, although each takes longer.
 const (
-	walLimit    = 6 << 20 // unless LimitWAL or a low disk changes it
+	// walLimit applies unless LimitWAL or a low disk changes it.
+	walLimit = 6 << 20
+
 	minWALLimit = 240 << 10
 
 	// MaxWALLimit is the largest result of LimitWAL.

@@ -29,9 +29,9 @@ const (
 type walBuffer struct {
 	id         int64
 	collecting bool
-	size       int64  // of the file, as far as this buffer has written it
-	data       []byte // in C memory, while the WAL is open
-	offset     int64  // of data in the file; after a commit, near the end of the log
+	size       int64  // the size of the file, as far as this buffer has written it
+	data       []byte // lives in C memory, while the WAL is open
+	offset     int64  // the position of data in the file; after a commit, near the end of the log
 
 	main mainFile
 	base *lib.Tsqlite3_io_methods // the default VFS's methods for the WAL

@@ -59,9 +59,9 @@ type request struct {
 	state atomic.Int32
 	done  chan error // buffered, so that the writer never waits for the caller
 
-	deferred    bool     // see Store.Defer
+	deferred    bool     // the unit waits for a transaction that another write starts; see Store.Defer
 	madeRoom    bool     // the unit has failed on a full disk, and is being retried
-	afterCommit []func() // from the unit's latest run
+	afterCommit []func() // the callbacks from the unit's latest run
 }
 
 // writer holds the state of the goroutine that owns the store's write connection.
@@ -77,7 +77,7 @@ type writer struct {
 	closeErr error // read only after done is closed
 
 	deferredMu sync.Mutex
-	deferred   []*request // see Store.Defer
+	deferred   []*request // the requests of Store.Defer that wait for the next transaction
 
 	spare   *spareFile // nil without Options.Spare
 	notices noticeLog
@@ -89,14 +89,15 @@ type writer struct {
 	nextWALCheck     time.Time
 	truncateFailures int // consecutive failed attempts to truncate the WAL
 
-	walLimit        atomic.Int64 // see Store.LimitWAL
+	walLimit        atomic.Int64 // the size that the WAL normally stays within; see Store.LimitWAL
 	walLimitChanged chan struct{}
 
-	commitTook        time.Duration // by the last COMMIT
-	waited            time.Duration // spent waiting for successors since the last gap
+	commitTook        time.Duration // the duration of the last COMMIT
+	waited            time.Duration // the time spent waiting for successors since the last gap
 	noSuccessorsUntil time.Time
 
-	unrevisable [len(revisionStatements)]bool // see revise
+	// unrevisable marks the statements that have met a damaged page, and that revise therefore leaves out.
+	unrevisable [len(revisionStatements)]bool
 
 	groupStarted atomic.Pointer[time.Time]     // nil while no group is in flight
 	lastFailure  atomic.Pointer[commitFailure] // caused by the store, not by a unit; nil after a successful commit

@@ -16,8 +16,12 @@ import (
 )
 
 const (
-	startPoll   = 20 * time.Millisecond // between progress checks until the process is ready
-	minInterval = time.Second           // between the first reports, while connections are being established
+	// startPoll is the time between progress checks until the process is ready.
+	startPoll = 20 * time.Millisecond
+
+	// minInterval is the time between the first reports, while connections are being established.
+	minInterval = time.Second
+
 	maxInterval = 15 * time.Second
 	maxStatus   = 500 // bytes; systemd discards a message of more than 4 KiB
 )

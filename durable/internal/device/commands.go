@@ -9,10 +9,15 @@ import (
 )
 
 const (
-	maxDelay           = 5 * time.Minute // between repeats, and between reminders, which health forgets after 10 minutes
+	// maxDelay limits the time between repeats, and between reminders, which the node's health forgets after 10
+	// minutes.
+	maxDelay = 5 * time.Minute
+
 	maxCorrectionDelay = time.Minute
 	maxInFlight        = 32
-	patience           = 6 // times Retry, until a device counts as unconfirmed
+
+	// A device counts as unconfirmed after patience times Retry, plus Travel.
+	patience = 6
 )
 
 // update ends a step with at most one command.

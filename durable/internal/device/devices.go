@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	year          = 365 * 24 * time.Hour
-	longestHold   = 292 * year
-	longestOption = 10 * year // so that a multiple of it is still a time.Duration
+	year        = 365 * 24 * time.Hour
+	longestHold = 292 * year
+
+	// longestOption is low enough that a multiple of it is still a time.Duration.
+	longestOption = 10 * year
 )
 
 // Group is the declaration of devices that behave alike.
@@ -35,8 +37,8 @@ type Group struct {
 	ReportOnChange, CutOff bool
 	Tolerance              float64
 
-	Notify   string   // an agent
-	Notified []string // the types of the notices that it handles
+	Notify   string   // the name of an agent
+	Notified []string // the types of the notices that the agent Notify handles
 	Log      *slog.Logger
 }
 

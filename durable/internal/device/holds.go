@@ -8,7 +8,8 @@ import (
 	"postrider/agent"
 )
 
-const maxHolds = 256 // so that one step can end and report them all
+// maxHolds is low enough that one step can end and report all holds.
+const maxHolds = 256
 
 func (s *step) addHold(h *hold) {
 	old, atRest := s.findHold(h.Holder), same(h.Value, s.rest())

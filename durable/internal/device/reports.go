@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-const lateTimer = time.Second // shows that the node was down
+// A timer that is later than lateTimer shows that the node was down.
+const lateTimer = time.Second
 
 // takeReport tells confirmations, travel, contradictions, cut-offs and changes by hand apart.
 func (s *step) takeReport(value Value) {

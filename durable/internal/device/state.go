@@ -18,17 +18,17 @@ const (
 // which needs none of them has the state of version 1.
 type State struct {
 	// What the device should do
-	Wanted   Value   `json:"wanted"` // nil while it gets no commands
+	Wanted   Value   `json:"wanted"` // nil while the device gets no commands
 	Holds    []*hold `json:"holds"`  // the newest is last
 	ByHand   *hold   `json:"by_hand"`
-	CutOff   bool    `json:"cut_off"`  // until all holds have ended
+	CutOff   bool    `json:"cut_off"`  // stays set until all holds have ended
 	Previous Value   `json:"previous"` // takes the place of rest, from the first hold until the return is confirmed
 
 	// What it has reported
 	Reported    Value   `json:"reported"`
-	ReportedOn  *string `json:"reported_on"`        // the branch, which a restore changes
-	Retained    bool    `json:"retained,omitempty"` // Reported is not from a live message of that branch
-	ConfirmedAt moment  `json:"confirmed_at"`       // of the wanted value
+	ReportedOn  *string `json:"reported_on"`        // the branch of the report; a restore changes the branch
+	Retained    bool    `json:"retained,omitempty"` // Reported is not from a live message of the branch ReportedOn
+	ConfirmedAt moment  `json:"confirmed_at"`       // when the wanted value was confirmed
 	Presumed    bool    `json:"presumed,omitempty"` // only silence has confirmed the last command, so that is still repeated
 	Unconfirmed bool    `json:"unconfirmed"`        // the app has been told
 
@@ -37,7 +37,7 @@ type State struct {
 	SentAt      moment  `json:"sent_at"`
 	SentUntil   moment  `json:"sent_until"`  // the deadline in the last command
 	ReplacedAt  moment  `json:"replaced_at"` // when the previous value was last sent, if it had no confirmation
-	InFlight    []Value `json:"in_flight"`   // the commanded changes that it may yet report, in order
+	InFlight    []Value `json:"in_flight"`   // the commanded changes that the device may yet report, in order
 	Repeats     int     `json:"repeats"`
 	Corrections int     `json:"corrections"` // the repeats that contradicting reports have caused
 	Call        *string `json:"call"`
@@ -49,7 +49,7 @@ type hold struct {
 	Value     Value   `json:"value"`
 	Until     moment  `json:"until"`
 	Seconds   float64 `json:"seconds"`
-	Accounted bool    `json:"accounted"` // it has taken effect, or has been reported as missed
+	Accounted bool    `json:"accounted"` // the hold has taken effect, or has been reported as missed
 	Lock      bool    `json:"lock,omitempty"`
 }
 
@@ -69,8 +69,8 @@ func (h *hold) rank() int {
 
 // travel is the time after a command in which other values than the wanted one are not judged yet.
 type travel struct {
-	Underway    bool `json:"underway"`    // the last report in this time has had another value
-	Uncommanded bool `json:"uncommanded"` // that was an uncommanded change
+	Underway    bool `json:"underway"`    // the last report during the travel has had another value
+	Uncommanded bool `json:"uncommanded"` // the last report was an uncommanded change
 }
 
 // moment is a time in the form that the SDKs store, because replay compares states. The zero value is null.

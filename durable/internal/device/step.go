@@ -41,7 +41,7 @@ type step struct {
 
 	now      time.Time
 	device   string
-	declared bool // an edit may have removed the device
+	declared bool // false if an edit has removed the device
 	due      bool // the step ends with a command
 }
 

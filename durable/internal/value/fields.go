@@ -19,10 +19,10 @@ type field struct {
 	index    []int
 	typ      reflect.Type
 	optional bool
-	quoted   bool // it has the option string
+	quoted   bool // the field's tag has the option string
 }
 
-var fieldCache, checkCache sync.Map // by reflect.Type
+var fieldCache, checkCache sync.Map // keyed by reflect.Type
 
 // fieldsOf returns the members of a struct, including those of its embedded structs, sorted by name.
 func fieldsOf(t reflect.Type) []field {

@@ -24,10 +24,13 @@ import (
 type Options struct {
 	DB                 string // path of the node's database
 	Tenant, Agent, Run string
-	OriginalName       string        // the text from which Run was derived, if any
-	Timeout            time.Duration // for each message; 0: none
-	ResumeCommand      string        // the command line that joins the same run
-	Log                *slog.Logger
+	OriginalName       string // the text from which Run was derived, if any
+
+	// Timeout limits the wait for the answer to each message. 0 means no limit.
+	Timeout time.Duration
+
+	ResumeCommand string // the command line that joins the same run
+	Log           *slog.Logger
 }
 
 // chat is a conversation with one run. It only uses the database, so the run does not depend on it.

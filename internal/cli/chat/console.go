@@ -26,7 +26,7 @@ const maxReadAhead = 16 << 20
 // stopped.
 type console struct {
 	in       io.Reader
-	fd       int // of in; -1 if it is not a file
+	fd       int // the descriptor of in; -1 if that is not a file
 	terminal bool
 	buffer   []byte // read, but not yet returned
 	eof      bool

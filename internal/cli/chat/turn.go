@@ -31,9 +31,11 @@ type turn struct {
 	rewound  bool
 	hadCalls bool
 
-	lastError, obstacle string // as last reported
-	nodeChecked         time.Time
-	silenceExplained    bool
+	// lastError and obstacle are the texts that were reported last.
+	lastError, obstacle string
+
+	nodeChecked      time.Time
+	silenceExplained bool
 }
 
 func (t *turn) joining() bool { return t.input.ID == "" }

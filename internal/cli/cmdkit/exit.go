@@ -21,7 +21,7 @@ import (
 const (
 	ExitFailure     = 1
 	ExitUsage       = 2
-	ExitNotFound    = 3 // also used for a database that cannot be used
+	ExitNotFound    = 3 // also for a database that cannot be used
 	ExitConflict    = 4
 	ExitUnreachable = 5
 	ExitTryLater    = 6

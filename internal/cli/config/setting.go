@@ -30,16 +30,18 @@ const (
 	nodes    = Serve | Dev | Doctor
 	relays   = nodes | Relay
 	services = relays | Fold
-	clients  = services&^Dev | Bench | Restore // they connect to --broker
+
+	// clients are the commands that connect to --broker.
+	clients = services&^Dev | Bench | Restore
 )
 
 // setting declares a flag.
 type setting struct {
 	name string
 	in   Command
-	env  bool // a variable may set it; see AllowVariables
+	env  bool // an environment variable may set the flag; see AllowVariables
 
-	help   string             // with the value's placeholder in backquotes
+	help   string             // has the value's placeholder in backquotes
 	helpIn map[Command]string // replaces help for single commands
 	brief  string             // if set, -h lists the flag with this text
 
@@ -52,7 +54,7 @@ type setting struct {
 	zeroIsOff bool   // 0 is allowed although it is below min
 	with      string // a flag that must be given if and only if this one is
 	needs     string // a flag without which this one has no effect
-	relay     bool   // it configures the relay, so --no-relay excludes it
+	relay     bool   // the flag configures the relay, so --no-relay excludes it
 }
 
 // Durations for min and max.

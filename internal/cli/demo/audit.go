@@ -23,7 +23,7 @@ type Figures struct {
 	Folded     int64  `json:"folded"`           // on the live lineage, and stored by the fold exactly once with the committed content
 	Withheld   int64  `json:"withheld"`         // off the live lineage, never shipped, and not in the fold
 	Undone     int64  `json:"undone"`           // off the live lineage and sent before the rewind; stored but not counted by the fold
-	Escaped    int64  `json:"escaped"`          // like Undone, but sent after the rewind
+	Escaped    int64  `json:"escaped"`          // off the live lineage, but sent after the rewind
 	Deliveries int64  `json:"deliveries"`       // messages that the fold received
 	Duplicates int64  `json:"duplicates"`       // deliveries that changed nothing
 	OutOfOrder int64  `json:"out_of_order"`     // records that first arrived after a later record of their branch

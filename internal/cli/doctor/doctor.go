@@ -24,8 +24,8 @@ type Options struct {
 	DB          string // path of a node or fold database
 	MissingHint string // replaces the default hint if DB does not exist
 
-	tools     agent.Tools // set once they are checked
-	toolNames []string    // of those, with SERVER.* for a server that has failed
+	tools     agent.Tools // set once the tools are checked
+	toolNames []string    // the names of the tools, with SERVER.* for a server that has failed
 }
 
 // Finding is the result of one check.

@@ -15,9 +15,13 @@ import (
 )
 
 const (
-	minGrowthHistory  = 10 * time.Minute // for an estimate
-	warnGrowthHistory = time.Hour        // for a warning, so that a short burst causes none
-	warnDaysLeft      = 30
+	// minGrowthHistory is the least history that gives an estimate.
+	minGrowthHistory = 10 * time.Minute
+
+	// warnGrowthHistory is the least history that gives a warning, so that a short burst causes none.
+	warnGrowthHistory = time.Hour
+
+	warnDaysLeft = 30
 
 	// stuckBacklogAge is the age of a pending record from which the backlog counts as a cause of growth.
 	stuckBacklogAge = time.Hour
@@ -26,13 +30,17 @@ const (
 // growthCheck holds the facts behind the finding "growth".
 type growthCheck struct {
 	sqlite.Growth
-	reserve  float64 // free bytes at which a node refuses inputs
-	bounds   []bound // those that are not known to be set
-	advice   string  // format of the hint, with a verb for the list of bounds
+	reserve float64 // free bytes at which a node refuses inputs
+
+	// bounds lists the limits on growth that are not known to be set.
+	bounds []bound
+
+	advice   string // format of the hint, with a verb for the list of bounds
 	set      query.Bounds
 	diskFree float64 // FreeBytes without the free pages
 
-	unknown Finding // replaces the result if its check is set
+	// unknown replaces the result if its field Check is set.
+	unknown Finding
 }
 
 // bound is a kind of data that accumulates, and the flags of which any one limits it.

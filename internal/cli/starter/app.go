@@ -34,7 +34,7 @@ var forPackage = strings.NewReplacer(
 type App struct {
 	SDK
 	Dir     string
-	Package bool   // it imports the installed package, and gets no copy of the SDK
+	Package bool   // the app imports the installed package, and gets no copy of the SDK
 	Python  string // the interpreter that has the package; "": python3
 }
 

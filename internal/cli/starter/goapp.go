@@ -29,7 +29,7 @@ replace postrider => %q
 
 // Checkout is a directory with Postrider's source.
 type Checkout struct {
-	Dir       string // absolute
+	Dir       string // an absolute path
 	goVersion string
 }
 

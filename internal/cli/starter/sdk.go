@@ -33,8 +33,11 @@ type sdkSupport struct {
 	markers   []string                                       // patterns for the files of a project in this language
 	app       file
 	test      file
-	project   file // for an app that imports the installed package
-	runTest   func(interpreter, dir, test string) []string
+
+	// project is the project file of an app that imports the installed package.
+	project file
+
+	runTest func(interpreter, dir, test string) []string
 }
 
 var pythonSDK = &sdkSupport{
@@ -113,7 +116,7 @@ func readTree(sources fs.FS, root string) (map[string][]byte, error) {
 type SDK struct {
 	Language Language
 	Version  string
-	files    map[string][]byte // by their slash-separated paths in a copy
+	files    map[string][]byte // keyed by their slash-separated paths in a copy
 }
 
 // SDK reads the language's SDK from sources, which has the layout of the repository.

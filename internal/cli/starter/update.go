@@ -23,7 +23,7 @@ var (
 
 // Update is the difference between a project's copy of the SDK and the embedded one.
 type Update struct {
-	Path     string // of the copy
+	Path     string // the path of the SDK's copy
 	Previous string // the copy's version, or "" if the project had none
 
 	// These files are relative to Path. Kept lists the user's own.

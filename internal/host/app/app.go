@@ -35,7 +35,8 @@ import (
 )
 
 const (
-	idleTimeout = 10 * time.Second // for a starting program that neither answers nor computes
+	// idleTimeout limits the wait for a starting program that neither answers nor computes.
+	idleTimeout = 10 * time.Second
 
 	// maxChangingStarts is the number of consecutive starts after which the command itself is taken to change its files,
 	// as "go build && ./app" does. Each start would otherwise cause the next.
@@ -51,7 +52,8 @@ var startBackoff = retry.Backoff{Min: 500 * time.Millisecond, Max: 5 * time.Seco
 
 // App is one hosted program.
 type App struct {
-	Name string // for messages; the command may contain secrets
+	// Name stands for the app in messages, because the command may contain secrets.
+	Name string
 
 	set    *Set
 	launch string // the command, with the variables that an app needs
@@ -68,32 +70,40 @@ type App struct {
 
 	mu      sync.Mutex
 	current generation
-	hosted  Layout // what the running node was started with
+	hosted  Layout // the layout that the running node was started with
 	wanted  int    // the newest version of the code that has taken a step
 	blocked bool   // the files are being checked or were refused, so no process may start from them
 	failure *failure
-	all     []*tool.AppProcess // current and retired ones
+	all     []*tool.AppProcess // the current and the retired processes
 }
 
 // generation is a tool process and what it has declared.
 type generation struct {
 	*Declaration
 	process *tool.AppProcess // already retired if there are no tools
-	version int              // of the files before the process started
-	sdk     *sdkCopy
+
+	// version is the version of the files before the process started.
+	version int
+
+	sdk *sdkCopy
 
 	reached *sync.Map // the names of the MCP servers for which a call has succeeded in the process
 
-	took    time.Duration // its start
-	rewrote bool          // the files changed during its start, perhaps through the command itself
-	former  Layout        // of the code that it has replaced
+	// took is the duration of the process's start.
+	took time.Duration
+
+	// rewrote means that the files changed during the start, perhaps through the command itself.
+	rewrote bool
+
+	// former is the layout of the code that this generation has replaced.
+	former Layout
 }
 
 // failure describes the last start, if it has failed.
 type failure struct {
 	err     error
 	version int
-	count   int // of the earlier failures with this version
+	count   int // the number of earlier failures with this version
 	retryAt time.Time
 }
 

@@ -30,11 +30,11 @@ type Declaration struct {
 	Layout
 	Tools []Tool   // sorted by name
 	Files []string // the source files that the process has loaded; may be incomplete
-	SDK   string   // the file with the version of its Python SDK; "": not declared
+	SDK   string   // the file with the version of the app's Python SDK; "": not declared
 
-	Version string // of the app's code; "": not declared
+	Version string // the version of the app's code; "": not declared
 
-	Warnings []string // about the declarations that cannot take effect
+	Warnings []string // one for each declaration that cannot take effect
 
 	Strict *bool // nil: the app has an older SDK, or none
 }
@@ -60,8 +60,8 @@ type Agent struct {
 	Kind string // workflow or handler
 	Pure bool   // may change while the node runs
 
-	Unattended *bool // may change too; nil: the app has made no choice
-	Concurrent bool  // its steps go to the resident process; may change too
+	Unattended *bool // may change while the node runs; nil: the app has made no choice
+	Concurrent bool  // the agent's steps go to the resident process; may change while the node runs
 	Journal    int   // the version of the journal that a workflow writes; 0: not declared
 
 	Results []string // the tools whose results have a handler, or "*"; nil: its handlers cannot be checked
@@ -98,7 +98,7 @@ type Tool struct {
 	agent.ToolInfo
 	Approve, Idempotent bool
 	UserApproval        bool // a confirmed call by an agent of the same app needs no operator
-	Concurrency         int  // see turns.go; 0: no limit
+	Concurrency         int  // the limit on calls in flight (see turns.go); 0: no limit
 }
 
 // tool returns the declaration of a tool, or nil. SERVER.* stands for each SERVER.TOOL that has no declaration of its own.

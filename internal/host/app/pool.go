@@ -61,10 +61,13 @@ type pool struct {
 	kind.Shared
 	app *App
 
-	switches atomic.Int64 // to code that has passed a trial; written under mu
+	// switches counts the switches to code that has passed a trial. It is written under mu.
+	switches atomic.Int64
 
-	mu      sync.Mutex
-	replies map[runKey]reply // each run's latest that the trial has not seen; nil: there is no trial
+	mu sync.Mutex
+
+	// replies has each run's latest reply that the trial has not seen. It is nil if there is no trial.
+	replies map[runKey]reply
 }
 
 type runKey struct{ tenant, run string }

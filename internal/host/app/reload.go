@@ -8,7 +8,9 @@ import (
 
 const (
 	trialTimeout = 10 * time.Minute
-	reportWait   = 2 * time.Second // after a reload, for the report of the stranded runs
+
+	// reportWait is how long a reload waits for the report of the stranded runs.
+	reportWait = 2 * time.Second
 )
 
 // Reload implements reload.App. It replaces the agents' processes and the tool process, or else neither.

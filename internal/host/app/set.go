@@ -26,8 +26,12 @@ const pollInterval = 250 * time.Millisecond
 
 // Options configure a Set. The zero value works.
 type Options struct {
-	Exec  kind.ExecOptions // of each app's pool; with Reload, edits also replace the tool process, and it logs exceptions
-	Tools tool.Options     // of the tool processes
+	// Exec configures each app's pool. With Exec.Reload, edits also replace the tool process, and that process logs
+	// exceptions.
+	Exec kind.ExecOptions
+
+	// Tools configures the tool processes.
+	Tools tool.Options
 
 	// The names that the node has from other flags.
 	OtherAgents, OtherTools []string
@@ -37,7 +41,8 @@ type Options struct {
 
 	Builtin Builtin
 
-	IdleTimeout time.Duration // for a starting program that neither answers nor computes; 0: 10 s
+	// IdleTimeout limits the wait for a starting program that neither answers nor computes. 0 means 10 s.
+	IdleTimeout time.Duration
 }
 
 // Builtin is the app that is compiled into the program, if there is one. A Set includes its declarations in the plan,
@@ -163,8 +168,8 @@ func (s *Set) checkNames(a *App, d *Declaration) error {
 
 // Plan is what a node must host for the apps, as they were declared at one moment.
 type Plan struct {
-	Agents        map[string]agent.Agent // without the built-in ones
-	Declared      []Agent                // of all apps
+	Agents        map[string]agent.Agent // excludes the built-in agents
+	Declared      []Agent                // the agents of all apps
 	Subscriptions []ingress.Rule
 	Retained      map[ingress.Rule]ingress.Retained
 	Skips         []Skip

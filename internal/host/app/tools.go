@@ -223,11 +223,14 @@ type boundTool struct {
 	set     *Set
 	process *tool.AppProcess
 	tool    *Tool
-	layout  *Layout // that the process has declared
+	layout  *Layout // what the process has declared
 	endTurn func()
 
-	server  string    // see generation.serverOf
-	reached *sync.Map // of the generation
+	// server is the MCP server to which the app forwards the tool's calls, or "".
+	server string
+
+	// reached is shared with the generation.
+	reached *sync.Map
 }
 
 // serverStartTime is how long the SDKs wait for an MCP server before they fail a call that they have not sent.

@@ -26,7 +26,7 @@ type trial struct {
 	runs      *replay.Runs
 	next      generation
 	candidate *kind.Candidate
-	version   int // of the files after the candidate started
+	version   int // the version of the files after the candidate started
 
 	checked   int
 	found     []replay.StrandedRun

@@ -9,7 +9,8 @@ import (
 	"postrider/internal/retry"
 )
 
-const hungPoll = 20 * time.Millisecond // while the process of a hung function is being stopped
+// hungPoll is the interval between checks while the process of a hung function is being stopped.
+const hungPoll = 20 * time.Millisecond
 
 // lane identifies the calls that share a declared concurrency, across the processes of an app. All tools with a
 // concurrency of 1 share one lane, because they run on one thread, and usually use the same port or connection.

@@ -15,7 +15,9 @@ import (
 type Header struct {
 	Name      string
 	Variables []string // the environment variables of the value that may hold a secret
-	Warning   error    // about a value that may not mean what it was taken for
+
+	// Warning is set if the value may not mean what it was taken for.
+	Warning error
 
 	template string
 	dir      string

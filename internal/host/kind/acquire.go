@@ -11,14 +11,23 @@ import (
 
 // need describes the request for which a process is acquired. A check has no agent and no run.
 type need struct {
-	agent    string
-	run      runKey
-	slow     bool // see hasIdle
-	function bool // it has no input, and so may execute a function of ctx.run
+	agent string
+	run   runKey
+
+	// A slow step gets the last idle process only at the pool's limit; see hasIdle.
+	slow bool
+
+	// function means that the step has no input, and so may execute a function of ctx.run.
+	function bool
+
 	resident bool // the process becomes the resident one
 
-	patience time.Duration // after which it leaves the queue and starts its own process; 0: the timeout of a start
-	place    *waiter       // set by acquire; nil: it is not in the queue
+	// patience is the time after which the step leaves the queue and starts its own process. 0 means the timeout of a
+	// start.
+	patience time.Duration
+
+	// place is set by acquire. It is nil while the step is not in the queue.
+	place *waiter
 }
 
 // acquire returns a process for one request. mayForce is that of takeAdmitted.

@@ -15,8 +15,10 @@ import (
 // if each had been sent alone. TestFaultInABatchCountsAgainstOneStep.
 
 const (
-	maxBatch      = 16
-	maxBatchBytes = 64 << 10 // of requests; a batch saves little on larger ones
+	maxBatch = 16
+
+	// maxBatchBytes limits the size of a batch's requests, because a batch saves little on larger ones.
+	maxBatchBytes = 64 << 10
 )
 
 // queuedStep is a step for the resident process.
@@ -24,7 +26,7 @@ type queuedStep struct {
 	ctx   context.Context
 	step  agent.Step
 	frame []byte
-	begun atomic.Bool // the steps ahead of it have ended
+	begun atomic.Bool // the steps ahead of this one have ended
 	done  chan result // buffered
 }
 

@@ -10,7 +10,9 @@ import (
 )
 
 const (
-	checkTimeout = 15 * time.Second // without a reply or heartbeat; StepTimeout, if that is shorter
+	// checkTimeout limits the time without a reply or heartbeat during a check. StepTimeout applies instead if it is
+	// shorter.
+	checkTimeout = 15 * time.Second
 
 	// checkGrace is how long a check may go on after its context has ended. Interrupting it kills the process, which may
 	// be the last one with the running code.

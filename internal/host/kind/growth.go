@@ -16,7 +16,9 @@ const (
 
 	minWait          = 20 * time.Millisecond // shorter steps never count as waiting; also the minimum time between samples
 	samplesToConfirm = 2                     // one sample may catch a fast process in a short wait
-	resampleInterval = time.Second           // for a process that is known to wait
+
+	// resampleInterval is the time between samples of a process that is known to wait.
+	resampleInterval = time.Second
 )
 
 // poolSize returns the initial and the maximum number of processes, given the explicit limit or 0.
@@ -33,11 +35,13 @@ type usage struct {
 	since   time.Time // when busy last changed; takeIdle exchanges it among idle processes
 	asleep  int       // consecutive samples that found a slow step using no CPU
 	sampled time.Time
-	started bool   // it has loaded its code
-	slow    bool   // of its step; see hasIdle
-	agent   string // likewise
+	started bool // the process has loaded its code
 
-	lastAgent string // of its last step that was not a check
+	// slow and agent describe the process's step. They are copied from its need.
+	slow  bool
+	agent string
+
+	lastAgent string // the agent of the last step that was not a check
 }
 
 func (u *usage) waits() bool { return u.asleep >= samplesToConfirm }

@@ -70,8 +70,10 @@ func (h *HTTP) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 // response is a response with its whole body.
 type response struct {
 	*http.Response
-	body    []byte
-	secrets *strings.Replacer // those of the request, which the service may repeat
+	body []byte
+
+	// secrets hides the secrets of the request, which the service may repeat.
+	secrets *strings.Replacer
 }
 
 // post sends one step and reads the whole response. It does not follow redirects.

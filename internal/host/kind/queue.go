@@ -20,8 +20,12 @@ import (
 //
 // A raw agent has no queue, because its slots already limit it to one process per core.
 const (
-	slowStep  = 100 * time.Millisecond
-	longQueue = 500 * time.Millisecond // in total, without a pause of slowStep
+	slowStep = 100 * time.Millisecond
+
+	// longQueue is the total time with waiting requests after which the pool may grow. A pause of slowStep resets that
+	// time.
+	longQueue = 500 * time.Millisecond
+
 	queuePoll = slowStep / 4
 
 	// maxOvertaken is how long a request lets later ones go first.
@@ -31,12 +35,15 @@ const (
 // queue has the requests that wait for a process. Exec.mu guards it.
 type queue struct {
 	waiting []*waiter     // oldest first
-	waited  time.Duration // for how long it has had requests since the last start or pause
+	waited  time.Duration // for how long the queue has had requests since the last start or pause
 	updated time.Time     // when waited was last updated
 
-	wasSlow     map[string]bool // by agent, of its last step
-	loadTime    time.Duration   // of the last process that has answered a probe; 0: unknown
-	startFailed bool            // in the background; the next start belongs to a step, which reports its error
+	wasSlow  map[string]bool // whether each agent's last step was slow
+	loadTime time.Duration   // the load time of the last process that has answered a probe; 0: unknown
+
+	// startFailed means that a start in the background has failed. The next start then belongs to a step, which reports
+	// its error.
+	startFailed bool
 }
 
 // waiter is a request's place in the queue.
@@ -169,7 +176,9 @@ func (e *Exec) shouldGrow(forFunction bool) bool {
 // busyCounts describes the processes that a request waits for.
 type busyCounts struct {
 	loading, ready int
-	slow, asleep   int // of the ready ones; see slowStep and usage.waits
+
+	// slow and asleep count subsets of the ready processes; see slowStep and usage.waits.
+	slow, asleep int
 }
 
 // countBusy leaves out the processes that have a function of ctx.run, unless the request is for one too.

@@ -38,7 +38,7 @@ type watcher struct {
 type fileState struct {
 	stamp  fileStamp
 	recent bool   // the file was so new that another edit could leave the same stamp
-	sum    uint32 // of its content, if recent
+	sum    uint32 // the checksum of the content, if recent is set
 }
 
 type fileStamp struct {

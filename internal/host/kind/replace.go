@@ -52,7 +52,7 @@ const maxChangingStarts = 3
 // changingStarts counts the consecutive starts during which the agent's files changed. Overlapping starts count once.
 type changingStarts struct {
 	n       int
-	version int // after the last start that was counted
+	version int // the version of the code after the last start that was counted
 }
 
 // add notes the versions before and after a start, and reports whether that start has reached maxChangingStarts.

@@ -15,11 +15,11 @@ import (
 
 // spare has the state of that rule. Its zero value turns it off.
 type spare struct {
-	needed    func() bool    // the app has several agents
-	limit     int            // of the steps without input of one agent
-	slots     sync.Map       // by agent, a channel with one token per such step
+	needed    func() bool    // reports whether the app has several agents
+	limit     int            // the most steps without input that one agent may have in flight
+	slots     sync.Map       // has a channel for each agent, with one token per step without input
 	functions map[string]int // the steps without input that are in flight, by agent; guarded by Exec.mu
-	used      bool           // there has been such a step; likewise
+	used      bool           // there has been a step without input; guarded by Exec.mu
 }
 
 func (e *Exec) keepSpare(needed func() bool) {

@@ -26,7 +26,9 @@ type client struct {
 	metrics   *metrics
 	log       *slog.Logger
 	throttle  retry.Throttle
-	expanding chan struct{} // has one slot; see readResponse
+
+	// expanding has one slot, so that only one compressed response at a time takes much memory; see readResponse.
+	expanding chan struct{}
 
 	learned      atomic.Uint32 // the dialect that the server has asked for
 	hasReplied   atomic.Bool   // a request has worked

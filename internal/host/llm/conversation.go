@@ -10,7 +10,7 @@ const (
 // Message is one entry of a conversation, for display. A tool message is a call together with its result.
 type Message struct {
 	Role       string
-	Text       string // of a tool message, the result
+	Text       string // the result, in a tool message
 	Tool, Args string
 	Failed     bool // the call has failed
 	Pending    bool // a user message that the model has not seen yet, or a call without a result

@@ -9,7 +9,7 @@ const (
 	completionLimit dialect = 1 << iota // max_completion_tokens instead of max_tokens
 	noStreamUsage                       // no stream_options
 	noStream
-	needsReasoning // see reasoningField
+	needsReasoning // every assistant message has reasoningField
 	noStrict       // no strict in response_format
 	noFormat       // no response_format
 	callsNeedTools // a request without tools describes the earlier calls as text

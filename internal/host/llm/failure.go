@@ -20,8 +20,8 @@ const (
 	rejected                   // the server refuses this request: simplify it
 	overflow                   // the request exceeds the model's context: shorten it
 	faulty                     // the server failed, either for all requests or only for this one: retry
-	brokenStream               // like faulty: the stream ended early without an error
-	timedOut                   // like faulty, but slow
+	brokenStream               // the stream ended early without an error: retry
+	timedOut                   // the server did not reply in time: retry
 	oversized                  // the reply is too large to read
 	exhausted                  // the turn's budget allows no further request
 )
@@ -69,7 +69,10 @@ var (
 	busyText = anyOf(`capacity[ _]exceeded`, `overloaded_error`, `resource[ _]?exhausted`, `rate[ _-]?limit[ _](reached|exceeded)`,
 		`(model|server|service|engine|provider)s? (is |are )?(currently |temporarily |too )?(overloaded|busy|(at|over) capacity)`,
 		`(model|server|service|provider)s? (is |are )?temporarily unavailable`, `degraded function cannot be invoked`)
-	rateText = anyOf(`rate[ _-]?limit`, `overloaded`, `quota`) // for an error without a status
+
+	// rateText classifies an error without a status.
+	rateText = anyOf(`rate[ _-]?limit`, `overloaded`, `quota`)
+
 	waitText = anyOf(`try again in \d`, `retry after \d`, `wait before trying again`)
 
 	// tooLargeForRate matches the error for a request that exceeds a rate limit on its own, so that waiting cannot help.

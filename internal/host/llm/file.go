@@ -38,13 +38,13 @@ type File struct {
 	headers endpoint.Headers
 
 	tools      []toolEntry
-	topics     []string // filters for the built-in tool
+	topics     []string // the topic filters for the built-in tool
 	topicsLine int
 	output     *output // nil: answers are text
 
 	maxTurns     int
 	maxRunTokens int64 // 0: no limit
-	maxTokens    int64 // of one reply; 0: the server's default
+	maxTokens    int64 // the limit for one reply; 0: the server's default
 	maxHistory   int   // bytes
 	maxResult    int   // bytes
 	timeout      time.Duration
@@ -59,7 +59,7 @@ type toolEntry struct {
 	schema               []byte // nil: none
 	line                 int
 
-	expiresIn time.Duration // of its calls; 0: never
+	expiresIn time.Duration // the expiry of the tool's calls; 0: never
 	parallel  bool
 }
 

@@ -16,7 +16,9 @@ import (
 
 // output describes the structured answers of an agent.
 type output struct {
-	schema    json.RawMessage // in the file's order, because servers make the model write the properties in that order
+	// schema keeps the file's order, because servers make the model write the properties in that order.
+	schema json.RawMessage
+
 	validator *jsonschema.Resolved
 	strict    bool // the schema qualifies for strict mode
 }

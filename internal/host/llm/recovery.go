@@ -31,8 +31,12 @@ const (
 var probeAfterFaults = []int{2, 3, suspectFaults, maxFaults}
 
 const (
-	suspectFaults = 5 // the tools are probed; after a timeout, which is slow and may be billed in full, the input fails
-	maxFaults     = 8 // the input fails
+	// After suspectFaults faults, the tools are probed. If the last fault was a timeout, which is slow and may be
+	// billed in full, the input fails instead.
+	suspectFaults = 5
+
+	// After maxFaults faults, the input fails.
+	maxFaults = 8
 
 	// A conversation that crashes or blocks the server makes the probes fail too, so it would be retried forever. The input
 	// therefore also fails after this many faults, or maxFaults timeouts, whatever the probes have shown in between.
@@ -43,27 +47,57 @@ const (
 // failed step commits nothing.
 type attempt struct {
 	*Agent
-	history history // the form of the conversation to send
-	whole   history // the conversation, if history is a simplification of it
-	note    string  // for the model; not a part of the history
-	tools   toolset
-	usage   Usage // of all requests, including probes
 
-	hasCalled  bool // see request
-	doubted    bool // a reply was doubtful, so the next is final
-	unstreamed bool // because of that, requests do not stream
+	// history is the form of the conversation to send.
+	history history
 
-	requests int       // counted against maxRequests
-	settled  int       // those before the last probe that worked; the others may turn out to have met an outage
-	faults   int       // of the conversation, while probes worked
-	last     *failure  // of the conversation
-	refusal  *failure  // why the conversation is being simplified
-	forms    []history // that remain to be tried
+	// whole is the complete conversation if history is a simplification of it, and otherwise nil.
+	whole history
 
-	allFaults, timeouts int // of the conversation, also between outages
+	// note is sent to the model, but is not a part of the history.
+	note string
 
-	testServer, testTools, giveUp bool                           // what comes before the next request, in this order
-	probed                        map[[sha256.Size]byte]*failure // see probeTools
+	tools toolset
+
+	// usage is the total of all requests, including probes.
+	usage Usage
+
+	// hasCalled means that a tool was called for this input.
+	hasCalled bool
+
+	// doubted means that a doubtful reply was discarded, so the next reply is final.
+	doubted bool
+
+	// unstreamed means that requests do not stream, because of a doubtful reply.
+	unstreamed bool
+
+	// requests is counted against maxRequests.
+	requests int
+
+	// settled is the number of requests before the last probe that worked. The later ones may turn out to have met an
+	// outage, and then do not count.
+	settled int
+
+	// faults counts the conversation's faults while probes worked. An outage lowers it again.
+	faults int
+
+	// last is the latest fault or refusal of the conversation. Probes do not set it.
+	last *failure
+
+	// refusal is why the conversation is being simplified.
+	refusal *failure
+
+	// forms lists the simplifications that remain to be tried.
+	forms []history
+
+	// allFaults and timeouts count the conversation's faults and timeouts. An outage does not lower them.
+	allFaults, timeouts int
+
+	// testServer, testTools and giveUp say what comes before the next request, in this order.
+	testServer, testTools, giveUp bool
+
+	// probed has the results of probeTools, so that an interrupted search can start again at no cost.
+	probed map[[sha256.Size]byte]*failure
 }
 
 // save keeps the attempt for the retry of its step. It drops those whose steps were not retried, as after a rewind.

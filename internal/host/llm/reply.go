@@ -21,7 +21,7 @@ type reply struct {
 	usage   Usage
 
 	streamed  bool
-	irregular bool   // see stream
+	irregular bool   // the assembly of the stream is a guess; see stream.irregular
 	ambiguity string // why the stream does not show which calls the model has made
 }
 

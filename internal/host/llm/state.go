@@ -30,7 +30,7 @@ type state struct {
 // progress identifies the input that is being answered.
 type progress struct {
 	Input string `json:"input"`
-	Turns int    `json:"turns"` // taken from the current turn allowance
+	Turns int    `json:"turns"` // the turns that were taken from the current allowance
 
 	Traceparent string `json:"traceparent,omitempty"`
 
@@ -45,13 +45,13 @@ type progress struct {
 // mismatch describes the answers that did not match output. They are not in the history.
 type mismatch struct {
 	invalidReplies
-	Answer string `json:"answer"` // the last
+	Answer string `json:"answer"` // the last answer
 }
 
 // invalidReplies describes the last turns, if the server has rejected what the model wrote in them. They are not in the history.
 type invalidReplies struct {
 	Count  int    `json:"count"`
-	Reason string `json:"reason"` // of the last
+	Reason string `json:"reason"` // why the last reply was invalid
 }
 
 // note returns what the model is told. The count changes the prompt, so that a model without sampling may reply differently.
@@ -102,7 +102,7 @@ type extra map[string]json.RawMessage
 // call is a tool call and its tool message.
 type call struct {
 	ID    string `json:"id"`
-	Name  string `json:"name"` // as the model knows the tool
+	Name  string `json:"name"` // the tool's name as the model knows it
 	Args  string `json:"args"` // always a JSON object
 	Extra extra  `json:"extra,omitempty"`
 

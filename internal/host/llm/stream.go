@@ -79,13 +79,13 @@ func isEventField(line []byte) bool {
 // stream assembles the chunks of a streamed reply.
 type stream struct {
 	event string // the type of the current event
-	data  []byte // its lines so far
+	data  []byte // the lines of the current event so far
 
 	message map[string]any
 	calls   []any
 	byIndex map[string]map[string]any // the newest call with each index
-	ids     map[string]bool           // of the calls
-	origin  origin                    // of the newest call
+	ids     map[string]bool           // the IDs of the calls
+	origin  origin                    // where the newest call came from
 	usage   any
 	size    int // bytes of message and calls
 

@@ -8,8 +8,11 @@ import (
 )
 
 const (
-	countInterval = 10 * time.Second // between two counts of the open files, while no request fails
-	minLifetime   = time.Minute      // of a process that follows an exhausted one; equals the interval of retry.Throttle
+	// countInterval is the time between two counts of the open files, while no request fails.
+	countInterval = 10 * time.Second
+
+	// minLifetime applies to a process that follows an exhausted one. It equals the interval of retry.Throttle.
+	minLifetime = time.Minute
 )
 
 // exhaustion records whether a process has run out of file descriptors or memory, as one with a leak eventually does.

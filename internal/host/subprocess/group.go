@@ -13,8 +13,10 @@ import (
 
 const (
 	groupPoll     = 20 * time.Millisecond
-	identifyPolls = 5               // a process has no environment for a moment while it starts a program or exits
-	killTimeout   = 5 * time.Second // for a group to disappear after SIGKILL
+	identifyPolls = 5 // a process has no environment for a moment while it starts a program or exits
+
+	// killTimeout is how long a group may take to disappear after SIGKILL.
+	killTimeout = 5 * time.Second
 )
 
 // Group describes a child's process group, so that a later process of the node can find what remains of it. The ID
@@ -22,7 +24,7 @@ const (
 type Group struct {
 	ID      int
 	Session int
-	Boot    string // see bootID
+	Boot    string // the result of bootID; a process ID means nothing in another boot
 	Seen    int64  // a time, in the unit of member.started, at which the ID still named this group
 	Marker  string // a NAME=VALUE entry that only the child and its descendants have in their environment
 }

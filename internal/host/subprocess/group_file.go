@@ -18,9 +18,9 @@ const GroupSuffix = ".group"
 // GroupFile records the process group that works on a call.
 type GroupFile struct {
 	Group
-	Deadline time.Time // of the attempt
+	Deadline time.Time // when the attempt times out
 	Server   bool      // the group's leader serves other calls too
-	Function bool      // that server is an app, and the record exists exactly as long as the call's function is running
+	Function bool      // the leader is an app, and the record exists exactly as long as the call's function is running
 }
 
 // GroupPath returns the path of the GroupFile for the call with the key.

@@ -13,8 +13,8 @@ const MaxLogRate = 200
 type LogLimit struct {
 	mu          sync.Mutex
 	windowStart time.Time // start of the current one-second window
-	lines       int       // lines in that window
-	dropped     int       // since the last report
+	lines       int       // lines in the current window
+	dropped     int       // lines dropped since the last report
 	lastDropped string
 	report      func(lines int, last string)
 	timer       *time.Timer

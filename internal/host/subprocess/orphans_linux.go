@@ -12,8 +12,8 @@ import (
 // children tells the processes of Start, whose exit statuses their supervisors need, from orphans.
 var children = struct {
 	starting sync.RWMutex  // read-locked from a fork until the child is in byPID, because it may exit at once
-	byPID    sync.Map      // of *os.Process
-	waited   chan struct{} // signalled when one has been waited for
+	byPID    sync.Map      // the values are of type *os.Process
+	waited   chan struct{} // signalled when a child has been waited for
 }{waited: make(chan struct{}, 1)}
 
 func startChild(cmd *exec.Cmd) error {

@@ -15,8 +15,10 @@ import (
 )
 
 const (
-	drainGrace = 250 * time.Millisecond // for descendants to finish their output after the child has exited
-	maxPipe    = 1 << 20                // the most that a pipe buffers
+	// drainGrace is how long descendants may take to finish their output after the child has exited.
+	drainGrace = 250 * time.Millisecond
+
+	maxPipe = 1 << 20 // the most that a pipe buffers
 )
 
 // Options configures the supervision of a process.
@@ -24,7 +26,7 @@ type Options struct {
 	// ReadStdout and ReadStderr each run in a goroutine, and must return after a read error.
 	ReadStdout, ReadStderr func(io.Reader)
 
-	KillGrace time.Duration // between SIGTERM and SIGKILL
+	KillGrace time.Duration // the time between SIGTERM and SIGKILL
 
 	// KillOnExit kills the rest of the group when the child exits. Otherwise the descendants keep running, and their
 	// output is read for drainGrace.

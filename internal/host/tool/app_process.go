@@ -21,7 +21,8 @@ const (
 	metaApp  = "postrider/app"
 	metaCall = "postrider/call"
 
-	maxStartupLines = 20 // of stderr, for the error of a failed start
+	// maxStartupLines limits the lines of stderr that the error of a failed start quotes.
+	maxStartupLines = 20
 )
 
 // ErrNoApp means that a program runs, but does not speak the app protocol.
@@ -44,7 +45,7 @@ type AppProcess struct {
 
 	mu          sync.Mutex
 	users       int
-	running     map[string]*function // by idempotency key
+	running     map[string]*function // keyed by idempotency key
 	idle        chan struct{}        // signalled when users or running shrinks
 	startup     []string             // the last output before the declarations were read
 	connected   bool
@@ -54,8 +55,8 @@ type AppProcess struct {
 // function is a call that was sent and has no response yet.
 type function struct {
 	tool     string
-	attempt  context.Context       // ends with its timeout
-	onResult func(json.RawMessage) // see Running
+	attempt  context.Context       // ends with the attempt's timeout
+	onResult func(json.RawMessage) // receives the result if the function succeeds; may be nil; see Running
 }
 
 // StartApp starts command with sh -c and reads its declarations. onStart receives the ID of the process. o must come

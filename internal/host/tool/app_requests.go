@@ -18,7 +18,8 @@ import (
 // directIDs is where the IDs of those requests start, above the few that the library has used.
 const directIDs = 1 << 20
 
-const promptAnswer = 100 * time.Millisecond // see answersPromptly
+// promptAnswer is how long answersPromptly waits for the reply to its ping.
+const promptAnswer = 100 * time.Millisecond
 
 // request sends the request of x and waits for the reply, which it stores in x.
 func (p *process) request(ctx context.Context, x *exchange, params []byte) error {

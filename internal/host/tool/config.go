@@ -26,7 +26,7 @@ type serverConfig struct {
 	url     *url.URL // nil for a stdio server
 	headers http.Header
 
-	protocolVersion string // "": see handshakeVersion
+	protocolVersion string // "": try handshakeVersion first
 
 	include, exclude []string // patterns of tool names; a nil include allows all
 	secrets          []string // values that messages must not contain
@@ -39,7 +39,7 @@ type configParser struct {
 	report func(err error, warning bool)
 
 	server string // the name of the server that is being read
-	failed bool   // that server has an error
+	failed bool   // the server that is being read has an error
 }
 
 // readConfig returns the enabled servers of a file.

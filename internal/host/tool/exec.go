@@ -16,7 +16,8 @@ import (
 	"postrider/internal/host/subprocess"
 )
 
-const killGrace = time.Second // between SIGTERM and SIGKILL
+// killGrace is the time between SIGTERM and SIGKILL.
+const killGrace = time.Second
 
 // exitFinal is the exit status for a final error. Shells, curl and sysexits.h do not use it, so a script is unlikely to
 // pass it on by accident.

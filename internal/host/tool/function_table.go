@@ -27,7 +27,7 @@ func (t *functionTable) find(key string) int {
 }
 
 func (t *functionTable) put(key string, content subprocess.GroupFile) error {
-	t.free(t.find(key)) // that of an earlier attempt
+	t.free(t.find(key)) // an earlier attempt may have left its slot
 	i := t.find("")
 	if i < 0 {
 		i, t.slots = len(t.slots), append(t.slots, functionSlot{})

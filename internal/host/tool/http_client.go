@@ -25,7 +25,7 @@ type httpClient struct {
 	url       *url.URL
 	transport *http.Transport
 	secrets   *strings.Replacer
-	extra     endpoint.Headers // of an HTTP tool
+	extra     endpoint.Headers // set only for an HTTP tool
 }
 
 func newHTTPClient(u *url.URL, secrets ...string) *httpClient {

@@ -15,7 +15,7 @@ import (
 
 // value is a JSON value with its place in a file.
 type value struct {
-	key  string // in the enclosing object
+	key  string // the value's key in the enclosing object
 	line int    // where the value starts
 	raw  json.RawMessage
 }

@@ -42,13 +42,15 @@ var (
 	lostResult = regexp.MustCompile(`(?i)` + strings.Join([]string{
 		`MCP error -32001|MCP server process failed|timed out while waiting for response`,
 		`SSE stream (ended|failed|disconnected)|(upstream|HTTP) request timed out`,
-		`(HTTP request failed: |Request error \()(Read|Write|RemoteProtocol)(Error|Timeout)`, // of httpx
+		`(HTTP request failed: |Request error \()(Read|Write|RemoteProtocol)(Error|Timeout)`, // httpx
 		`(^|MCP error -?\d+: |McpError: |Error calling tool \S+: )(connection closed|request (\S+ )?timed out)\.?$`,
 	}, "|"))
 )
 
 const (
-	codeRequestTimeout       = -32001 // of the TypeScript SDK; mcp-remote uses it for every failure of its connection
+	// codeRequestTimeout comes from the TypeScript SDK. mcp-remote uses it for every failure of its connection.
+	codeRequestTimeout = -32001
+
 	codePythonRequestTimeout = 408
 )
 

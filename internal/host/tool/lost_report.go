@@ -69,7 +69,7 @@ var (
 		`\bAbortError|(operation|request|stream) (was |has been )?aborted|aborted a request|promise was canceled`,
 		messageStart+`((?-i:terminated|aborted|canceled)|timed out)`+messageEnd,
 		label+`timeout`+messageEnd,
-		`(^|((?-i:Error)|failed|tool \S+): )unexpected end of file$`, // of zlib, not of a shell
+		`(^|((?-i:Error)|failed|tool \S+): )unexpected end of file$`, // zlib's message, not a shell's
 	)
 
 	// brokenJSON matches the errors of JSON parsers for a gateway's page or a truncated body. If a response has no
@@ -146,8 +146,10 @@ func readReports(outputs ...string) (lost, refused bool) {
 
 // A report is one error with its causes.
 type report struct {
-	messages            []string
-	connecting, reading bool // by the frames of its traceback
+	messages []string
+
+	// connecting and reading are inferred from the frames of the report's traceback.
+	connecting, reading bool
 }
 
 var (

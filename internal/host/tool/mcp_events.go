@@ -19,16 +19,16 @@ import (
 // eventReader filters a stream of server-sent events for the SDK. It forwards only complete JSON-RPC messages within the size
 // limit, and no event IDs. It resumes a broken stream itself, because the SDK ends the whole session if that fails.
 type eventReader struct {
-	ctx      context.Context // of the request
+	ctx      context.Context // the request's context
 	link     *httpLink
 	exchange *exchange
 	pending  bytes.Buffer
 	err      error // ends the stream
 
-	body io.Closer // of the current connection
+	body io.Closer // the body of the current connection
 	r    *bufio.Reader
 
-	lastID   string        // of the last complete event that had one
+	lastID   string        // the ID of the last complete event that had one
 	delay    time.Duration // the server's retry field
 	failures int           // connections since the last event with a new ID
 }

@@ -19,8 +19,10 @@ import (
 const (
 	maxPages = 1000
 
-	defaultListAge = time.Minute // for a server that sends no ttlMs
-	maxListAge     = 24 * time.Hour
+	// defaultListAge applies to a server that sends no ttlMs.
+	defaultListAge = time.Minute
+
+	maxListAge = 24 * time.Hour
 )
 
 // toolList is a server's list of tools. It is never changed once it is complete.
@@ -39,7 +41,7 @@ type freshness int
 
 const (
 	anyAge    freshness = iota // enough for a call, which needs only the name
-	unexpired                  // for the schemas
+	unexpired                  // needed for the schemas
 	readAgain
 )
 

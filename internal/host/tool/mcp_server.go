@@ -20,11 +20,19 @@ import (
 )
 
 const (
-	startTimeout = 2 * time.Minute  // for the handshake and the first list of tools; npx may have to download the server
-	pingTimeout  = 5 * time.Second  // for each liveness check
-	stableAfter  = 30 * time.Second // a session of this age resets the backoff
-	maxPollDelay = 2 * time.Second  // see pollDelay
-	minFrame     = 16 << 20         // bytes of one message that are always accepted
+	// startTimeout limits the handshake and the first list of tools. It is long, because npx may have to download the
+	// server.
+	startTimeout = 2 * time.Minute
+
+	// pingTimeout limits each liveness check.
+	pingTimeout = 5 * time.Second
+
+	stableAfter = 30 * time.Second // a session of this age resets the backoff
+
+	// maxPollDelay limits the time between two requests that ask for the outcome of one call.
+	maxPollDelay = 2 * time.Second
+
+	minFrame = 16 << 20 // bytes of one message that are always accepted
 )
 
 var errClosed = errors.New("the tool is shut down")
@@ -56,8 +64,10 @@ type server struct {
 	current  *session // the latest session, which may have ended
 	failures int      // consecutive sessions that ended without being useful
 	retryAt  time.Time
-	listed   []string // see DescribeServer
-	failure  error    // the same
+
+	// listed and failure are the last list of tools, and why the server cannot be used. DescribeServer returns them.
+	listed  []string
+	failure error
 }
 
 func newServer(c serverConfig, o Options) *server {

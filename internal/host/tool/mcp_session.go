@@ -50,12 +50,21 @@ type session struct {
 	released    chan struct{}
 	cause       error // valid once ended is closed
 
-	client     *mcp.ClientSession  // valid once established is closed
-	child      *subprocess.Process // the same; nil for an HTTP server
-	calls      atomic.Int64        // in flight
-	unanswered atomic.Int64        // calls that the server may still be working on, even if their callers have given up
-	answered   atomic.Bool         // the server has answered a call
-	noPing     atomic.Bool         // liveness is checked with tools/list
+	// client and child are valid once established is closed. child is nil for an HTTP server.
+	client *mcp.ClientSession
+	child  *subprocess.Process
+
+	// calls counts the calls in flight.
+	calls atomic.Int64
+
+	// unanswered counts the calls that the server may still be working on, even if their callers have given up.
+	unanswered atomic.Int64
+
+	// answered means that the server has answered a call.
+	answered atomic.Bool
+
+	// noPing means that liveness is checked with tools/list.
+	noPing atomic.Bool
 
 	listing chan struct{} // a lock for list
 	list    toolList

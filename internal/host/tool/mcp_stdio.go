@@ -20,7 +20,8 @@ import (
 	"postrider/internal/host/subprocess"
 )
 
-const closeGrace = 2 * time.Second // between closing stdin and SIGTERM
+// closeGrace is the time between closing stdin and SIGTERM.
+const closeGrace = 2 * time.Second
 
 // process is the link to a stdio server. It replaces the SDK's stdio transport, which ends the connection, and with it every
 // call in flight, after one line of plain text or one oversized message.
@@ -29,17 +30,17 @@ type process struct {
 	child    *subprocess.Process
 	incoming chan jsonrpc.Message
 	writing  chan struct{} // a lock for stdin
-	outgoing chan []byte   // passes that lock to writeStdin
+	outgoing chan []byte   // passes the lock writing to writeStdin
 	eof      chan struct{} // stdout has ended
 	closing  chan struct{}
 	close    func()
 	writer   sync.WaitGroup
 	logLimit subprocess.LogLimit
-	lastLine string // of stderr; valid once the child is done
-	pinged   bool   // see decodeImportOutput
+	lastLine string // the last line of stderr; valid once the child is done
+	pinged   bool   // decodeImportOutput has sent its ping
 
-	requests atomic.Int64 // calls of request
-	direct   sync.Map     // their exchanges, as in tap.waiting
+	requests atomic.Int64 // counts the calls of the method request
+	direct   sync.Map     // the exchanges of the method request, keyed as in tap.waiting
 }
 
 // exitError reports that a stdio server has stopped.

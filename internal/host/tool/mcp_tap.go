@@ -28,14 +28,14 @@ var (
 type exchange struct {
 	method    string
 	waiting   *sync.Map     // has the exchange under its id; set when the request is written
-	done      chan struct{} // see process.request
+	done      chan struct{} // closed at the reply; nil unless process.request has sent it
 	id        jsonrpc.ID
 	sent      atomic.Bool           // the server may have received the request
 	oversized atomic.Bool           // the reply was discarded
 	broken    atomic.Pointer[error] // why its stream cannot be resumed
 	reply     atomic.Pointer[jsonrpc.Response]
 
-	traceparent string // of a call, for the header of an HTTP request
+	traceparent string // set for a call; goes into the header of an HTTP request
 
 	// onReply, if set, receives the reply before the caller does, and even after the caller has given up.
 	onReply func(*jsonrpc.Response)

@@ -26,8 +26,8 @@ const defaultMaxResult = 1 << 20
 
 // Options describe a node's tools.
 type Options struct {
-	Specs      []string             // NAME=KIND:SPEC
-	Headers    endpoint.HeaderRules // for HTTP tools
+	Specs      []string             // each is NAME=KIND:SPEC
+	Headers    endpoint.HeaderRules // applies only to HTTP tools
 	MCPConfigs []string             // files with mcpServers
 	MaxResult  int                  // bytes of one result; 0: 1 MiB
 	HiddenEnv  []string             // environment variables that no program inherits
@@ -40,7 +40,8 @@ type Options struct {
 	// Without it, results go to the system's temporary directory, and a retry may overlap an earlier attempt.
 	Dir string
 
-	spooler  *spooler // shared by all tools, as are the others
+	// The following fields are shared by all tools.
+	spooler  *spooler
 	throttle *retry.Throttle
 	groups   *groupFiles
 }

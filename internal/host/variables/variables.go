@@ -18,7 +18,7 @@ import (
 // Expander replaces references. The zero value reads the environment, and files relative to the working directory.
 type Expander struct {
 	Lookup func(name string) (string, bool) // nil: os.LookupEnv
-	Dir    string                           // of relative paths
+	Dir    string                           // the base of relative paths
 
 	// Leave reports whether the receiver of the text expands a variable itself. It is asked about unset variables only.
 	Leave func(name string) bool
@@ -30,9 +30,9 @@ type Expander struct {
 // Result is an expanded text.
 type Result struct {
 	Text    string
-	Names   []string // of the variables that it refers to
-	Values  []string // that were taken from variables and files
-	Warning error    // about the first part that may not mean what it was taken for
+	Names   []string // the variables that the text refers to
+	Values  []string // the values that were taken from variables and files
+	Warning error    // describes the first part that may not mean what it was taken for
 }
 
 const name = `[A-Za-z_][A-Za-z0-9_]*`

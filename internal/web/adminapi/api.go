@@ -29,7 +29,7 @@ type Options struct {
 	Logger *slog.Logger  // nil disables logging
 
 	Unattended func() []string // returns the agents that are unattended now; may be nil
-	Tools      agent.Tools     // see ops.DecideCall
+	Tools      agent.Tools     // may be nil; see ops.DecideCall
 }
 
 // API implements httpapi.API. It is safe for concurrent use.

@@ -64,7 +64,7 @@ func isJSON(h http.Header) bool {
 // null, so that a mistake in dry_run or expect_step could go unnoticed.
 type object struct {
 	q      *request
-	prefix string // of its fields' names in errors
+	prefix string // precedes the names of the object's fields in errors
 	fields map[string]json.RawMessage
 	known  []string // the fields that the route has read
 }

@@ -15,7 +15,7 @@ import (
 type position struct {
 	Tenant string `json:"t,omitempty"`
 	Node   string `json:"n,omitempty"`
-	Name   string `json:"r,omitempty"` // of a run or a fold
+	Name   string `json:"r,omitempty"` // the name of a run or a fold
 	Branch string `json:"b,omitempty"`
 	Number int64  `json:"i,omitempty"` // a row, a step, an LSN or an offset
 	US     int64  `json:"u,omitempty"`

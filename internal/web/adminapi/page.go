@@ -11,7 +11,7 @@ const (
 // page collects the items of one response.
 type page struct {
 	limit int
-	after position // of the last item added, or at first from the request's cursor
+	after position // the position of the last item added, or at first that of the request's cursor
 	more  bool     // further items may follow
 
 	scope string

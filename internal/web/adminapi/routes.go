@@ -25,14 +25,16 @@ type route struct {
 	act          func(*request) action
 	batches      bool          // the action may take several transactions
 	maxData      int64         // bytes that the body may have in addition to maxBody
-	timeout      time.Duration // of the operation; default databaseTimeout
+	timeout      time.Duration // limits the operation; default databaseTimeout
 }
 
 func (rt *route) ofFold() bool { return strings.HasPrefix(rt.path, "/v1/fold/") }
 
 const (
-	maxInjected = 8 << 20          // the executor's limit on an input's data
-	scanTimeout = 10 * time.Minute // for operations that read a whole fold or drop a whole queue
+	maxInjected = 8 << 20 // the executor's limit on an input's data
+
+	// scanTimeout applies to operations that read a whole fold or drop a whole queue.
+	scanTimeout = 10 * time.Minute
 )
 
 // newRoutes returns all routes. openapi.yaml must describe the same ones (TestDocumentHasEveryRoute).

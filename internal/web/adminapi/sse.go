@@ -42,9 +42,9 @@ func (e *event) appendTo(b []byte) []byte {
 
 // eventWriter writes a response of the type text/event-stream.
 type eventWriter struct {
-	ctx       context.Context // the request's
+	ctx       context.Context // the request's context
 	w         http.ResponseWriter
-	positions bool // see moveTo
+	positions bool // the client has asked for positions as events; see moveTo
 	pending   []byte
 	lastID    string
 	lastWrite time.Time

@@ -20,8 +20,10 @@ import (
 // A step that ends a run also signals the requests that already wait for it, so that they need not wait for a scan.
 
 const (
-	scanPause  = 10 * time.Millisecond
-	childPause = 2 * time.Millisecond // for each child of an awaited run
+	scanPause = 10 * time.Millisecond
+
+	// childPause is added to the pause between two reads for each child of an awaited run.
+	childPause = 2 * time.Millisecond
 
 	minSweepPause    = 25 * time.Millisecond
 	maxSweepPause    = time.Second

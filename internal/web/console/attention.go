@@ -129,7 +129,7 @@ func (c *Console) failureItems(ctx context.Context) (g.Group, int64, error) {
 }
 
 func (c *Console) deadItems(ctx context.Context) (items g.Group, covered int64, err error) {
-	const examined = 100 // of each queue
+	const examined = 100 // rows of each queue
 	inputs, _, err := c.deadInputs(ctx, 0, examined)
 	if err != nil {
 		return nil, 0, err

@@ -187,7 +187,7 @@ type fieldChart struct {
 	source   chartSource
 	field    series.Field
 	lines    []series.Line
-	labels   []string // of the lines
+	labels   []string // one for each line
 	omitted  int      // lines that have values, but do not fit
 	coverage series.Coverage
 }

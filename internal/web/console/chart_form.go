@@ -16,7 +16,7 @@ import (
 
 // chartSource is a kind of data that has fields.
 type chartSource struct {
-	name    string // in the parameter field, and for query.SampleLineage
+	name    string // names the source in the parameter field, and for query.SampleLineage
 	heading string
 	unit    string // what a sample consists of
 	lines   string // what tells its lines apart
@@ -36,7 +36,7 @@ func (s chartSource) label(path string) string { return capitalize(s.name) + ": 
 type chartChoice struct {
 	here    string
 	sources []chartSource
-	offered map[string]series.Fields // by source
+	offered map[string]series.Fields // keyed by source
 	repeats bool                     // an offered field may have several values
 
 	source chartSource

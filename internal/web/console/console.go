@@ -25,13 +25,13 @@ type Node struct {
 	Store  *sqlite.Store
 	Broker string // for display, without credentials; "" if the process has no relay
 
-	DeviceBroker string        // like Broker
+	DeviceBroker string        // for display, without credentials; "" if the process has no device broker
 	Batch        time.Duration // how long the relay of this process lets an event wait for its batch
 
 	Submit func(context.Context, executor.Input) (executor.Submitted, error)
 	Wake   func() // called after an operator action
 
-	Tools agent.Tools // see ops.DecideCall
+	Tools agent.Tools // may be nil; see ops.DecideCall
 
 	// Steps and Shipped count since the process started, without reading the database. Shipped is nil without a relay.
 	Steps, Shipped func() int64
@@ -54,7 +54,7 @@ type Console struct {
 	waiting waitCount
 	history history
 
-	problems problemCache // of the devices
+	problems problemCache // the problems of the devices
 
 	fleet, fleetSearch fleetCache // all nodes, and those of the last search
 }

@@ -23,8 +23,9 @@ type counts struct {
 	leftovers query.Leftovers
 	unknown   []setup.Pattern // the names in flags that match no tool
 
-	hasDevices   bool  // for the navigation
-	fleetWaiting int64 // of the fold, for the navigation
+	// hasDevices and fleetWaiting serve only the navigation. fleetWaiting comes from the fold.
+	hasDevices   bool
+	fleetWaiting int64
 }
 
 func (n *counts) deadLetters() int64 { return n.DeadInputs + n.Dead }

@@ -18,8 +18,8 @@ import (
 // device is a device that an app has declared. readDevice fills in its run and state.
 type device struct {
 	agent   *setup.Agent
-	name    string // of its run, as the app wrote it
-	runName string // as it is stored
+	name    string // the name of the device's run, as the app wrote it
+	runName string // the name of the run, as it is stored
 
 	run        query.RunInfo // the zero value if there is no such run
 	state      deviceState
@@ -33,7 +33,7 @@ type deviceState struct {
 	ByHand           *deviceHold  `json:"by_hand"`
 	CutOff           bool         `json:"cut_off"`
 	Awaiting         bool         // a command has no answer yet
-	Unconfirmed      bool         // that has lasted long enough for an alarm
+	Unconfirmed      bool         // the lack of an answer has lasted long enough for an alarm
 }
 
 type deviceHold struct {

@@ -24,8 +24,11 @@ import (
 
 const (
 	databaseTimeout = 15 * time.Second
-	formTimeout     = 30 * time.Second // to read a form
-	maxForm         = 1 << 20          // bytes of a form, after its percent-encoding
+
+	// formTimeout limits the time to read a form.
+	formTimeout = 30 * time.Second
+
+	maxForm = 1 << 20 // bytes of a form, after its percent-encoding
 )
 
 // view is the content of a page. It holds data that has been read already, apart from the labels of runs.

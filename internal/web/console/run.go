@@ -103,8 +103,8 @@ func runHeader(d *query.RunDetail, hasInputForm bool, controls g.Node) g.Node {
 
 // stateCards are the parts of a run's page that depend on its kind of agent. Any of them may be nil.
 type stateCards struct {
-	lead, operations g.Node // above the timeline
-	side, send       g.Node // beside it
+	lead, operations g.Node // shown above the timeline
+	side, send       g.Node // shown beside the timeline
 }
 
 // stateCards shows a run's state as a conversation, as a workflow, or else as JSON. steps are those of the timeline.

@@ -30,7 +30,7 @@ func (c *Console) originalName(ctx context.Context, tenant, run string) (name st
 type labelWriter struct {
 	bytes.Buffer
 	originalName func(tenant, run string) (string, error)
-	readOnly     bool // see actionOnly
+	readOnly     bool // the token is read-only, so the parts marked with actionOnly are left out
 }
 
 // withRunLabels renders the body of a page while the database is available. It reads each original name once, so a page can

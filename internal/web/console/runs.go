@@ -15,8 +15,10 @@ import (
 )
 
 const (
-	pageRows   = 50
-	maxTenants = 200 // in a filter
+	pageRows = 50
+
+	// maxTenants limits the tenants that a filter offers.
+	maxTenants = 200
 )
 
 func runURL(tenant, run string) string { return pathOf("runs", tenant, run) }

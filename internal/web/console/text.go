@@ -31,7 +31,7 @@ func isVisible(r rune) bool {
 // reveal replaces invalid UTF-8, and the characters other than white space for which keep is false, with highlighted escapes.
 func reveal(s string, keep func(rune) bool) g.Node {
 	var nodes g.Group
-	var escapes []byte // of consecutive characters, which share an element
+	var escapes []byte // consecutive escaped characters share an element
 	start := 0
 	flush := func() {
 		if len(escapes) > 0 {

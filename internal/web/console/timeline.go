@@ -19,10 +19,14 @@ import (
 )
 
 const (
-	timelineSteps   = 15
-	timelineBytes   = 2 << 20 // a page ends early once its steps have this much state and data
-	timelineEffects = 10      // per step
-	stepEffects     = 500     // on the page of a step
+	timelineSteps = 15
+	timelineBytes = 2 << 20 // a page ends early once its steps have this much state and data
+
+	// timelineEffects limits the effects of each step in the timeline.
+	timelineEffects = 10
+
+	// stepEffects limits the effects on the page of a step.
+	stepEffects = 500
 )
 
 // step is a step with the calls that it requested and the state that it started from.

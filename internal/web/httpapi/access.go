@@ -17,7 +17,7 @@ type AccessOptions struct {
 	AdminTokens *AdminTokens
 	InputToken  *Token       // grants no admin access; it is only recognized, to explain the refusal
 	Open        bool         // allow access without a token; ignored if either token is set
-	ListenHost  string       // from Server.Host
+	ListenHost  string       // the result of Server.Host
 	PublicURL   *url.URL     // where people reach the server, without a final slash; may be nil
 	Logger      *slog.Logger // nil disables logging
 }

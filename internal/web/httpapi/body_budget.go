@@ -43,7 +43,7 @@ func newBodyBudget(limit int64) *bodyBudget {
 type reservation struct {
 	budget *bodyBudget
 	size   int64
-	leave  []func() // for each queue that it has entered
+	leave  []func() // has a function for each queue that the request has entered
 }
 
 // grow reserves n more bytes without waiting.

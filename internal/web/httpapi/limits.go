@@ -4,14 +4,14 @@ import "time"
 
 // limits protect the server from slow or numerous clients. All but the first three apply only to the inputs API.
 type limits struct {
-	headerTimeout   time.Duration // to read a whole request that has no body
-	writeTimeout    time.Duration // to produce a response, and for the client to read it
+	headerTimeout   time.Duration // limits the reading of a whole request that has no body
+	writeTimeout    time.Duration // limits the time to produce a response, and for the client to read it
 	maxConnections  int           // open connections, including idle ones
 	maxRequests     int64         // requests in flight
 	maxBuffered     int64         // body bytes in memory, across all requests
-	bodyIdleTimeout time.Duration // between two reads of a body
-	bodyTimeout     time.Duration // to read a whole body
-	storeTimeout    time.Duration // to wait for a transaction, or to look up an input
+	bodyIdleTimeout time.Duration // limits the time between two reads of a body
+	bodyTimeout     time.Duration // limits the reading of a whole body
+	storeTimeout    time.Duration // limits the wait for a transaction, or the lookup of an input
 }
 
 // defaultLimits allow the largest body at 28 KB/s, and use at most 64 MiB for bodies.
@@ -44,23 +44,23 @@ const maxResultWaits = 512
 
 // Limits of admin access.
 const (
-	maxAdminRequests  = 64 // in flight, not counting streams
+	maxAdminRequests  = 64 // admin requests in flight, not counting streams
 	maxStreams        = 64 // event streams and requests that wait for a step
 	maxWait           = 5 * time.Minute
-	queryQueueTimeout = 5 * time.Second // to get a slot from UseDatabase
+	queryQueueTimeout = 5 * time.Second // limits the wait for a slot from UseDatabase
 
 	// maxProxiedWait applies to HTTP/1.0, which nginx speaks unless it is configured otherwise. After 60 seconds of silence
 	// it would respond with 504, and the client would not learn that its input is stored.
 	maxProxiedWait = 50 * time.Second
 
-	tokenFilePoll   = time.Second            // between reads of the admin token file while no request arrives
-	tokenFileSettle = 100 * time.Millisecond // between reads of a file that has changed
+	tokenFilePoll   = time.Second            // the time between reads of the admin token file while no request arrives
+	tokenFileSettle = 100 * time.Millisecond // the time between reads of a token file that has changed
 	maxSettleReads  = 8
 
 	maxSessions     = 256
 	sessionLifetime = 12 * time.Hour
 
 	failureBurst      = 10              // wrong tokens that a client may send at once
-	failureInterval   = 6 * time.Second // between further attempts
+	failureInterval   = 6 * time.Second // the time between attempts after the burst
 	maxFailureClients = 4096            // addresses that a failureLimiter remembers
 )

@@ -22,7 +22,7 @@ type Problem struct {
 	Title  string `json:"title"` // the standard text for Status
 	Status int    `json:"status"`
 	Detail string `json:"detail,omitempty"`
-	Code   string `json:"code,omitempty"`  // see package errcode
+	Code   string `json:"code,omitempty"`  // one of the codes in package errcode
 	Field  string `json:"field,omitempty"` // the invalid part of the request, as named in docs/reference/http.md
 	Index  *int   `json:"index,omitempty"` // position of the event at which a batch failed, from 0
 

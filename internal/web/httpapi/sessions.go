@@ -16,11 +16,18 @@ type sessions struct {
 }
 
 type session struct {
-	sum     [sha256.Size]byte // hash of the ID, so that neither memory nor the timing of a comparison reveals the ID
-	holder  *admission        // the origin of the admission that has logged in
+	// sum is the hash of the ID, so that neither memory nor the timing of a comparison reveals the ID.
+	sum [sha256.Size]byte
+
+	// holder is the origin of the admission that has logged in.
+	holder *admission
+
 	expires time.Time
-	alive   context.Context // ends at logout or eviction
-	end     context.CancelFunc
+
+	// alive ends at logout or eviction.
+	alive context.Context
+
+	end context.CancelFunc
 }
 
 // create starts a session. At the limit it ends the oldest one.

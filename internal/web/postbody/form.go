@@ -23,7 +23,7 @@ var errMultipart = errors.New("the multipart body is truncated or malformed, or 
 // form collects the fields of a form. The zero value is empty.
 type form struct {
 	names        []string            // in the order of their first appearance
-	values       map[string][][]byte // as JSON
+	values       map[string][][]byte // each value is JSON
 	fields, size int
 
 	payload []byte // the text of the field named payload

@@ -36,11 +36,13 @@ _USERS = "give durable user_approvals=True"
 
 # Attributes of agents and of a RunConfig.
 _OPTIONS = "_postrider_options"
-_ORIGINAL = "_postrider_original"  # of a copy that belongs to one run
+_ORIGINAL = "_postrider_original"  # in a copy that belongs to one run, this attribute has the original
 _DURABLE = "_postrider_durable"
 
 _is_restoring = contextvars.ContextVar("postrider.restoring_state", default=False)
-_default_provider = functools.cache(agents.MultiProvider)  # or each replay would build an HTTP client
+
+# The provider is cached, because otherwise each replay would build an HTTP client.
+_default_provider = functools.cache(agents.MultiProvider)
 
 
 def durable(
@@ -335,7 +337,7 @@ class _Team:
 
     def __init__(self, options: Options, copies: dict[tuple[int, int], Any] | None = None) -> None:
         self._options, self._ctx = options, cast(Any, current())
-        self._copies = {} if copies is None else copies  # by the IDs of an agent and of its options
+        self._copies = {} if copies is None else copies  # keyed by the IDs of an agent and of its options
         if options.user_approvals:
             forget_inner_runs(self._ctx._execution)
 

@@ -54,7 +54,8 @@ _HARMLESS = {
     "ReinjectSystemPrompt",
 }
 
-_named_model = functools.cache(infer_model)  # or each replay would build an HTTP client
+# The models are cached, because otherwise each replay would build an HTTP client.
+_named_model = functools.cache(infer_model)
 
 
 def durable(

@@ -124,7 +124,7 @@ export function withParsedInputs(rules, toolOf) {
 /**
  * @param {import("../host/app.js").App} app
  * @param {string} name
- * @param {Map<string, unknown>} agents Those of the app.
+ * @param {Map<string, unknown>} agents The app's agents.
  */
 function declare(app, name, agents) {
   /** @type {(state: { open: Fields }, ctx: Context) => void} */

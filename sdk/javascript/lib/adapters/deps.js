@@ -5,10 +5,10 @@ import { isPlain } from "../values/verbatim.js";
 
 /** @typedef {{ part: number, set: json.Fields, removed: string[] }} Change */
 
-/** @type {WeakMap<object, Map<Promise<unknown>, Set<object>>>} By workflow, the calls and the parts they may change. */
+/** @type {WeakMap<object, Map<Promise<unknown>, Set<object>>>} Each workflow's calls, and the parts they may change. */
 const queues = new WeakMap();
 
-/** @param {json.Fields} options Those of a tool's execute. */
+/** @param {json.Fields} options The options of a tool's execute. */
 export const contextOf = (options) => options.context ?? options.experimental_context;
 
 /**

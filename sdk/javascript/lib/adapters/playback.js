@@ -7,7 +7,9 @@ import { asFailure } from "./requests.js";
 /** @import { Scheduler } from "../workflow/scheduler.js" */
 
 const TIMER_ADVICE = "a stream's transform cannot use timers either, so give smoothStream { delayInMs: null }";
-const OUTPUT_STREAM = /(partialOutput|element)Stream$/; // their items are the model's data, and not parts
+
+// The items of these streams are the model's data, and not parts.
+const OUTPUT_STREAM = /(partialOutput|element)Stream$/;
 
 const ignore = () => {};
 

@@ -45,7 +45,7 @@ export async function recordStream(stream, signal, notify) {
 
 /**
  * @param {Fields[]} parts
- * @param {Map<string, Fields>} deltas Those of the parts that have not ended. A later part may have the same ID.
+ * @param {Map<string, Fields>} deltas The deltas of the parts that have not ended. A later part may have the same ID.
  * @param {Fields} part
  */
 function append(parts, deltas, part) {

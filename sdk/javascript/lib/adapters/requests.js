@@ -7,9 +7,14 @@ import { currentScope } from "../base/scope.js";
 
 /** @import { Fields } from "../base/json.js" */
 
-const JOURNAL_SHARE = 0.9; // beyond this, nothing is retried, because a full journal would pause the run for good
+// Beyond this share of the journal's limit, nothing is retried, because a full journal would pause the run for good.
+const JOURNAL_SHARE = 0.9;
+
 const REQUEST_MS = 14 * 60_000; // a function of ctx.run has 15 minutes
-const ORIGIN = "postrider/origin"; // in a Failure's data, the library's error that it replaces
+
+// In a Failure's data, this key has the library's error that the Failure replaces.
+const ORIGIN = "postrider/origin";
+
 const KEY = /(?=[\w-]*\d)[\w-]{20,}|\bsk-[\w-]+/g;
 const MAX_DELAY = 300; // in seconds
 
@@ -24,7 +29,10 @@ const LASTING = [
   /^(data_residency_mismatch|\w+_policy(_violation)?|(\w+_)?image(_\w+)?)$/, // OpenAI's
 ];
 const LASTING_RETRIES = 3;
-const REFUSALS = ["invalid_request_error", "invalid_prompt", "context_length_exceeded"]; // after the status 200
+
+// These errors refuse a request, although they arrive after the status 200.
+const REFUSALS = ["invalid_request_error", "invalid_prompt", "context_length_exceeded"];
+
 const CUTS = ["max_messages", "reasoning_deadline_exceeded"]; // the library takes them for the end of a call
 
 /** A reply has begun, but has not ended properly. The cause may be an error, or any JSON from the provider. */

@@ -14,7 +14,7 @@ export const NOT_CALLED = "the agent was stopped before this call started";
 
 const REMEDY = "abort an AbortController in the workflow, after ctx.receive or ctx.sleep";
 
-/** @type {WeakMap<object, Set<Stop>>} By workflow. A signal that outlives a run must not keep it in memory. */
+/** @type {WeakMap<object, Set<Stop>>} Keyed by workflow. A signal that outlives a run must not keep it in memory. */
 const stops = new WeakMap();
 
 /** The signals of real timers. Each replay would start such a timer again, so it might never fire. */

@@ -20,7 +20,9 @@ import { packResult, unpackResult, warnOfKeptTypes } from "./results.js";
 /** @import { Fields } from "../base/json.js" */
 /** @import { InternalOptions, Workflow } from "../workflow/context.js" */
 
-const CONTEXT = "postrider/context"; // beside the model's arguments; in a result or a Failure's data, the changes to it
+// This key stands beside the model's arguments. In a result or a Failure's data, it has the changes to the context.
+const CONTEXT = "postrider/context";
+
 export const CONTEXT_LOST = "context_lost"; // the code of a Failure that stops the agent
 const CALLBACK = /^(experimental_)?on[A-Z]/;
 

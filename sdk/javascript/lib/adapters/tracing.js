@@ -65,7 +65,7 @@ export class Tracer {
   /**
    * @param {Workflow} ctx
    * @param {Fields} telemetry
-   * @param {any} tracer That of the app's integration.
+   * @param {any} tracer The tracer of the app's integration.
    */
   constructor(ctx, telemetry, tracer = api.trace.getTracer("postrider")) {
     this.#ctx = ctx;

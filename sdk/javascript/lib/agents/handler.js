@@ -232,7 +232,7 @@ export class HandlerAgent {
   #handlers = [];
   /** @type {FilterIndex<Handler>} */
   #byFilter = new FilterIndex();
-  /** @type {Map<string | undefined, Handler>} By run. */
+  /** @type {Map<string | undefined, Handler>} Keyed by run. */
   #connects = new Map();
   /** @type {Handler[]} */
   #others = [];

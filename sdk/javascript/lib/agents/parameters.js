@@ -5,7 +5,7 @@ import { isShort, nesting, sourceOf, stem, tokenize } from "../base/source.js";
 /**
  * @typedef {object} Signature
  * @property {string[]} names
- * @property {string} [uses] Of a minified function: the order in which it uses its parameters.
+ * @property {string} [uses] The order in which a minified function uses its parameters.
  */
 
 const NAME = /^[\p{ID_Start}$_][\p{ID_Continue}$]*$/u;

@@ -37,7 +37,7 @@ export const modelInputs = new WeakMap();
 export class ValueRules {
   strict = true;
 
-  /** @param {Peers} agents Those of the app. */
+  /** @param {Peers} agents The app's agents. */
   constructor(agents) {
     this.agents = agents;
   }

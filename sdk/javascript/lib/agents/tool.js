@@ -91,7 +91,7 @@ function invokedDirectly(name) {
 }
 
 export class Tool {
-  /** @type {Tools | undefined} Those of its app. A Sim has it in another list too. */
+  /** @type {Tools | undefined} The tools of its app. A Sim has this tool in another list too. */
   owner;
 
   /**

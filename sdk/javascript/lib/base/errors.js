@@ -7,7 +7,7 @@ import { location } from "./stack.js";
 // The codes, besides those of the operating system, that DNS, fetch, axios and the SQLite drivers give transient errors.
 const TRANSIENT_CODE =
   /^(ENOTFOUND|EAI_AGAIN|ERR_NETWORK|ERR_MEMORY_|UND_ERR_(SOCKET|\w+_TIMEOUT)|SQLITE_(BUSY|LOCKED|IOERR|FULL))/;
-const TRANSIENT_SQLITE = [5, 6, 10, 13]; // the same four in node:sqlite
+const TRANSIENT_SQLITE = [5, 6, 10, 13]; // SQLITE_BUSY, LOCKED, IOERR and FULL, as node:sqlite reports them
 
 const EXHAUSTED = ["EMFILE", "ENFILE", "ENOMEM", "ERR_MEMORY_ALLOCATION_FAILED"];
 const ALLOCATION_FAILED = "Array buffer allocation failed"; // V8's RangeError has no code

@@ -25,8 +25,12 @@ import { Http } from "./http.js";
  * @property {any} code
  */
 
-const MAX_WAIT = 25_000; // of one request, which is below the usual timeouts of proxies
-const PATIENCE = 10_000; // for the response to a first attempt; it doubles, so that a large body can pass a slow link
+// The wait of one request stays below the usual timeouts of proxies.
+const MAX_WAIT = 25_000;
+
+// The timeout for the response to a first attempt. It doubles, so that a large body can pass a slow link.
+const PATIENCE = 10_000;
+
 const RETRIED = [0, 408, 500, 502, 503, 504];
 
 /** The method by which a Sim gives a client a replacement for HTTP. */

@@ -11,7 +11,9 @@ import { durationOf } from "./step.js";
 const MAX_DELAY = 300; // seconds between repeats, and between reminders, which the node's health forgets after 10 minutes
 const MAX_CORRECTION_DELAY = 60;
 const MAX_IN_FLIGHT = 32;
-const PATIENCE = 6; // times retry, until a device counts as unconfirmed
+
+// A device counts as unconfirmed after this many times its option retry, plus any travel time.
+const PATIENCE = 6;
 
 export class Commands {
   #step;

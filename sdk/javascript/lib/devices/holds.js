@@ -9,8 +9,11 @@ import { addSeconds, durationOf, isAfter, secondsBetween } from "./step.js";
 /** @import { Hold } from "./state.js" */
 /** @import { Step } from "./step.js" */
 
-const MAX_HOLDS = 256; // so that one step can end and report them all
-const PERSON = "by hand"; // as a holder; no run has such a name
+// The limit is low enough that one step can end and report all holds.
+const MAX_HOLDS = 256;
+
+// The holder for a change by hand. No run has such a name.
+const PERSON = "by hand";
 
 export class Holds {
   #step;

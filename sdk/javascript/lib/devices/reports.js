@@ -9,7 +9,8 @@ import { durationOf } from "./step.js";
 /** @import { Holds } from "./holds.js" */
 /** @import { Step } from "./step.js" */
 
-const LATE = 1; // seconds by which a timer shows that the node was down
+// A timer that is late by more than this many seconds shows that the node was down.
+const LATE = 1;
 
 export class Reports {
   #step;

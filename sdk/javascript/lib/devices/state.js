@@ -6,7 +6,8 @@ import { same } from "./driver.js";
 /** @import { Fields } from "../base/json.js" */
 /** @import { Driver, Value } from "./driver.js" */
 
-export const OPERATOR = "an operator"; // as a holder; no run has such a name
+// The holder for an operator. No run has such a name.
+export const OPERATOR = "an operator";
 
 /**
  * @typedef {object} Group
@@ -37,7 +38,7 @@ export const OPERATOR = "an operator"; // as a holder; no run has such a name
  * The time after a command in which other values than the wanted one are not judged yet.
  * @typedef {object} Travel
  * @property {boolean} underway The last report in this time has had another value.
- * @property {boolean} uncommanded That was an uncommanded change.
+ * @property {boolean} uncommanded The last report was an uncommanded change.
  */
 
 /** Times are ISO text. A value may be 0 or false, so only null means that there is none. */
@@ -63,7 +64,7 @@ export class DeviceState {
   reported_on = null;
   /** reported is not from a live message of that branch. */
   retained = false;
-  /** @type {string | null} Of the wanted value. */
+  /** @type {string | null} When the wanted value was confirmed. */
   confirmed_at = null;
   /** Only silence has confirmed the last command, so that is still repeated. */
   presumed = false;

@@ -18,7 +18,7 @@ export class Conversions {
   #pending = [];
   /** @type {Map<string | undefined, Conversion[]>} */
   #byOutput = new Map();
-  /** Of the outputs. They rule out most parts of a large value without printing them. */
+  /** These describe the outputs, and rule out most parts of a large value without printing them. */
   #outlines = new Set();
   /** @type {Map<unknown, Map<unknown, Conversion>>} */
   #byHolder = new Map();
@@ -111,8 +111,8 @@ export class Conversions {
   /**
    * Returns the notes of a value that is about to be stored.
    * @param {unknown} value
-   * @param {string} [name] Of the parameter that gets it.
-   * @param {Note[]} notes Those for its types.
+   * @param {string} [name] The name of the parameter that gets the value.
+   * @param {Note[]} notes The notes for the value's types.
    */
   notes(value, name, notes = typeNotes(value)) {
     if (!this.any()) return notes;

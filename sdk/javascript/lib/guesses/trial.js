@@ -45,7 +45,7 @@ export async function willFail(workflow, afterReplay) {
 /**
  * Throws the errors, and reports whether they end the workflow.
  * @param {Lifecycle} lifecycle
- * @param {unknown[]} outcomes Of the operations that follow. It is extended if there are more.
+ * @param {unknown[]} outcomes The outcomes of the operations that follow. The list is extended if there are more.
  */
 async function fails(lifecycle, outcomes) {
   const { execution, journal, request, scheduler } = lifecycle;

@@ -35,7 +35,7 @@ export const FEATURES = ["cancel_calls", "cancellable", "detail", "parallel", "p
 /** @type {WeakMap<object, Program>} */
 export const programs = new WeakMap();
 
-/** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
+/** @type {Program[]} The programs of all Apps, also from another copy of the SDK. */
 export const inProcess = (Object(globalThis)[Symbol.for("postrider.programs")] ??= []);
 
 /** @type {Set<() => unknown>} The server waits for these functions before its process ends. */

@@ -12,7 +12,7 @@ import { PLACEHOLDER } from "./refusals.js";
  */
 
 export class Broker {
-  /** @type {Subscription[]} Of the last connection. */
+  /** @type {Subscription[]} The subscriptions of the last connection. */
   #rules = [];
   /** @type {Map<string, json.Fields>} */
   #retained = new Map();

@@ -30,7 +30,7 @@ const DEDUP_WINDOW = "7d";
 const MAX_UNATTENDED_ATTEMPTS = 10;
 
 export class SimNode {
-  /** @type {Map<string, Run>} By RUN@NODE. */
+  /** @type {Map<string, Run>} Keyed by RUN@NODE. */
   runs = new Map();
   /** @type {string[]} Why runs have paused. */
   failures = [];
@@ -59,7 +59,7 @@ export class SimNode {
   #cache = Cache.forConcurrent({ ownsProcess: false });
   /** @type {Set<string>} */
   #warned = new Set();
-  /** @type {Map<string, { expires: number, content: string }>} By run and ID. */
+  /** @type {Map<string, { expires: number, content: string }>} Keyed by run and ID. */
   #eventIds = new Map();
 
   /**
@@ -647,7 +647,7 @@ async function exchange(program, request, cache, jobs) {
  * Reports whether a reply ends a run that has not consumed the results of all its calls.
  * @param {Run} run
  * @param {json.Fields} reply
- * @param {json.Fields | null} input Of the step.
+ * @param {json.Fields | null} input The step's input.
  */
 function awaitsResults({ calls, inbox }, { next }, input) {
   if (next !== "done") return false;

@@ -12,7 +12,7 @@ const TICK = 100; // milliseconds of virtual time by which a wait advances first
 
 export class SimRoutes {
   #sim;
-  /** @type {Map<string, Request[]>} By run. */
+  /** @type {Map<string, Request[]>} Keyed by run. */
   #accepted = new Map();
   /** @type {Promise<unknown>} A Sim takes one action at a time. */
   #last = Promise.resolve();

@@ -53,7 +53,7 @@ export class Run {
   cancellation;
   /** @type {Input[]} */
   inbox = [];
-  /** @type {Map<string, Input[]>} By their IDs. */
+  /** @type {Map<string, Input[]>} Keyed by their IDs. */
   commands = new Map();
   /** @type {SimCall[]} Unfinished. */
   calls = [];

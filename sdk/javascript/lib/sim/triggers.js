@@ -9,7 +9,7 @@ import { keyOf } from "./run.js";
 
 export class Triggers {
   #node;
-  /** @type {Map<string, string>} By agent and schedule or topic, the key of the latest run. */
+  /** @type {Map<string, string>} The key of the latest run for each agent and schedule or topic. */
   #latest = new Map();
   /** @type {Map<string, { agent: string, data: Fields, due: number }>} The ticks that a stopped node holds back. */
   #ticks = new Map();

@@ -9,7 +9,9 @@ import { Reading } from "./values.js";
 /** The member of a tool's structured content that describes its Failure. */
 export const KEY = "postrider/failure";
 
-const MAX_SIZE = 32 * 1024; // of each member; an answer that the node refused would fail its step
+// This limits each member, because an answer that the node refused would fail its step.
+const MAX_SIZE = 32 * 1024;
+
 const RESERVED = ["code", "data", "retry", "message", "stack", "cause"];
 
 /**

@@ -16,7 +16,7 @@ import { placeOf, probe } from "./validators.js";
  * @property {Keys} at
  * @property {string} [type] What the place has had, such as "Date".
  * @property {{ value?: unknown, siblings?: json.Fields }} [from] The input from which a validator has made the place.
- * @property {Note[]} [types] Of from.
+ * @property {Note[]} [types] The notes for the types in from.
  * @property {boolean} [guess] The place only equals that output.
  * @property {boolean} [substitute] In a state: from is any valid input, because none is known to give the value.
  * @property {boolean} [own] A strict app has sent the value to itself, so a validator must not change it.

@@ -11,7 +11,7 @@ import * as json from "../base/json.js";
  * @property {any} from
  * @property {any} to
  * @property {any} [holder] The object or list of the output that has the place.
- * @property {json.Fields} [siblings] Of a new field: the fields that its object has lost, from which it may be made.
+ * @property {json.Fields} [siblings] The fields that a new field's object has lost, from which that field may be made.
  */
 
 /**

@@ -11,7 +11,7 @@ export class Branches {
   waits = [];
   /** @type {{ label: string, operation: Operation }[]} What branches were waiting for when the workflow ended. */
   #cutOff = [];
-  /** @type {Map<string, [Operation, checksum: string]>} By tool. */
+  /** @type {Map<string, [Operation, checksum: string]>} Keyed by tool. */
   #latestCalls = new Map();
   /** How many items of the work the end has reached. */
   #drained = 0;

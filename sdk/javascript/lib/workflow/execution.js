@@ -26,7 +26,10 @@ import { Operation, Withdrawn } from "./scheduler.js";
 /** @import { Fields } from "../base/json.js" */
 
 const MAX_REFUSALS = 10_000;
-const MAX_NOT_CALLED = 1000; // events, because a step's effects are limited
+
+// This limits the events workflow.not_called, because a step's effects are limited.
+const MAX_NOT_CALLED = 1000;
+
 const MAX_BACKOFF = 300; // in seconds
 const MAX_PENDING_FAILURE = 500; // characters
 const LONG_SLEEP_MS = 60_000;
@@ -35,20 +38,20 @@ const LONG_SLEEP_MS = 60_000;
  * @typedef {object} Wait
  * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn"} kind
  * @property {string} name
- * @property {import("../values/validators.js").Validator} [validator] Of the result.
+ * @property {import("../values/validators.js").Validator} [validator] Validates the result.
  * @property {boolean} [compensation]
- * @property {(value: any) => unknown} [match] Of a receive or a message.
- * @property {boolean} [withTopic] Of a message.
- * @property {import("../agents/tool.js").AnyFunction} [fn] Of a run.
- * @property {unknown[]} [args] Of a run.
- * @property {boolean} [retried] Of a run: it has the option retry.
- * @property {Fields} [call] Of a call: its tool and arguments.
- * @property {() => Operation} [whole] Of a call: the operation that includes its retries.
+ * @property {(value: any) => unknown} [match] Only for a receive or a message.
+ * @property {boolean} [withTopic] Only for a message.
+ * @property {import("../agents/tool.js").AnyFunction} [fn] The function of a run.
+ * @property {unknown[]} [args] The arguments of a run.
+ * @property {boolean} [retried] The operation is a run with the option retry.
+ * @property {Fields} [call] The tool and the arguments of a call.
+ * @property {() => Operation} [whole] Returns the operation that includes a call's retries.
  * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
- * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
+ * @property {Fields} [child] Only for an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
  * @property {boolean} [brief] It usually ends within seconds.
- * @property {import("./semaphore.js").Semaphore} [limit] Of a run: each attempt of its job needs a place.
+ * @property {import("./semaphore.js").Semaphore} [limit] Each attempt of a run's job needs a place in it.
  * @property {{ error?: Error, poll(): Error | undefined }} [stop] Once it has an error, the operation does not start.
  */
 
@@ -261,7 +264,7 @@ export class Execution {
   /**
    * @param {() => Operation} attempt
    * @param {{ retry?: number, backoff?: number }} retries
-   * @param {Partial<Wait>} [fields] Of each delay.
+   * @param {Partial<Wait>} [fields] The fields of each delay.
    * @param {(failure: Failure) => number} [leastDelay] In seconds. It may throw to end the retries.
    */
   async repeat(attempt, { retry = 0, backoff = 0 }, fields, leastDelay = () => 0) {

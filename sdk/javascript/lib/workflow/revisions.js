@@ -16,7 +16,7 @@ const WINDOW_MS = 50;
 const MAX_REVISED_STATE = MAX_STATE / 2;
 
 export class Revisions {
-  /** @type {Map<string, { reply: Fields, text: JournalText, deadline: number, cancelExpiry: () => void }>} By run. */
+  /** @type {Map<string, { reply: Fields, text: JournalText, deadline: number, cancelExpiry: () => void }>} Keyed by run. */
   #offers = new Map();
   #keyOf;
 

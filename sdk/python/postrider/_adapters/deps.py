@@ -24,7 +24,7 @@ from .._base import aliases as _aliases, stack as _stack
 _REF, _CLASS, _VALUE = "postrider/ref", "postrider/class", "postrider/value"
 _MAPPINGS = (dict, Counter, OrderedDict)
 
-_classes: dict[str, Any] = {}  # by the names that this process has given them
+_classes: dict[str, Any] = {}  # keyed by the names that this process has given the classes
 _adapter: Any = functools.lru_cache(maxsize=256)(TypeAdapter)
 
 

@@ -16,8 +16,11 @@ from .._base.json import Object
 from .._workflow.execution import RETRY_ADVICE
 from .deps import class_name, find_class
 
-ORIGIN = "postrider/origin"  # in a Failure's data, the library's error that it replaces
-RAISED = "postrider/raised"  # likewise, the exception of a read-only tool
+# In a Failure's data, this key has the library's error that the Failure replaces.
+ORIGIN = "postrider/origin"
+
+# In a Failure's data, this key has the exception of a read-only tool.
+RAISED = "postrider/raised"
 
 _NO_REPLY = re.compile("(API|Model)(Connection|Timeout|EmptyResponse|InvalidResponse)Error|ModelRequestTimeout")
 _KEPT_FIELDS = ("status_code", "model_name", "provider_error_code", "provider_error_type", "retry_after", "request_id")
@@ -65,7 +68,7 @@ def check_reason(reason: str, has_calls: bool, failed: bool = False) -> None:
 
 def request_failure(name: str, error: Exception) -> Failure | None:
     """Describes an error of a server or of the network. The server's words may quote the API key, so none is stored."""
-    if members := getattr(error, "exceptions", None):  # of a model with fallbacks
+    if members := getattr(error, "exceptions", None):  # a model with fallbacks raises a group
         failures = [failure for member in members if (failure := request_failure(name, member))]
         return max(failures, key=lambda failure: failure.retry, default=None)
 

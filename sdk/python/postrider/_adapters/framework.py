@@ -37,7 +37,9 @@ from .tools import (
     without_reserved,
 )
 
-_JOURNAL_SHARE = 0.9  # beyond this, nothing is retried, because a full journal would pause the run for good
+# Beyond this share of the journal's limit, nothing is retried, because a full journal would pause the run for good.
+_JOURNAL_SHARE = 0.9
+
 _REQUEST_SECONDS = 14 * 60  # the node ends a step after 15 minutes
 
 _enclosing: contextvars.ContextVar[AgentRun | None] = contextvars.ContextVar("postrider.agent_run", default=None)
@@ -59,7 +61,7 @@ class AgentRun:
         outer = _enclosing.get()
         self.ctx = ctx
         self.options: Options = options or (outer.options if outer else Options())
-        self.listings: dict[str, Object] = {}  # by the name of an MCP server
+        self.listings: dict[str, Object] = {}  # keyed by the name of an MCP server
         self.genuine_calls: set[str] = set()  # the IDs that this run has got from its model, or has found in the ledger
         self.tracer: _tracing.Tracer | None = None  # the adapter sets it if the option tracing asks for that
         self._root: AgentRun = outer._root if outer else self

@@ -16,16 +16,18 @@ from agents.util import _approvals
 from .approvals import ApprovalRequest, not_open, open_requests, take_decisions, withdraw
 from .framework import AgentRun
 
-WORKFLOW = "_postrider_workflow"  # an attribute of a copy whose states can be resumed: the execution that has made it
+# This attribute marks a copy whose states can be resumed. It has the execution that has made the copy.
+WORKFLOW = "_postrider_workflow"
 
-_ORIGIN = "postrider:"  # in the request_id of a reply with approval requests, because a stored state keeps that field
+# This prefix goes into the request_id of a reply with approval requests, because a stored state keeps that field.
+_ORIGIN = "postrider:"
 
 
 class Approvals:
     def __init__(self, run: AgentRun, state: RunState[Any] | None) -> None:
         self._run, self._state = run, state
         self._given = [] if state is None else [*_all_decided(state)]
-        self._has_reply = False  # until then, all calls come from the state
+        self._has_reply = False  # until the first reply, all calls come from the state
         self._exempt: set[str] = set()  # the IDs of the calls that need no approval, says their tool's function
         self._approved: set[str] = set()  # the keys of the calls that may start
         self._inner: set[str] = set()  # the keys of the decisions that this run has taken for its agents as tools

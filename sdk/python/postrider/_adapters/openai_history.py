@@ -28,7 +28,7 @@ class Call:
     def __init__(self, tool: Any, text: str) -> None:
         self.output: Any = _UNKNOWN
         self._name, self._is_checked = f"{tool.name}({text})", bool(tool.tool_output_guardrails)
-        self._inner: list[Call] = []  # of an agent as a tool
+        self._inner: list[Call] = []  # the calls that an agent as a tool has made
 
         if (outer := _current.get()) is not None:
             outer._inner.append(self)
@@ -48,7 +48,7 @@ class Call:
 class History:
     def __init__(self) -> None:
         self._reply: list[Any] = []
-        self._calls: dict[str, Call] = {}  # of that reply, by ID
+        self._calls: dict[str, Call] = {}  # the calls of the latest reply, by ID
 
     def note_reply(self, items: list[Any]) -> None:
         self._reply, self._calls = items, {}

@@ -96,7 +96,7 @@ class Server(_mcp.Server):
 
         with contextlib.suppress(ValueError):
             return CallToolResult.model_validate(result)
-        return _text_result(result if isinstance(result, str) else json.dumps(result))  # of an operator or a fake
+        return _text_result(result if isinstance(result, str) else json.dumps(result))  # from an operator or a fake
 
 
 def _dump(value: Any) -> Any:

@@ -25,7 +25,7 @@ from .openai_files import with_references
 from .openai_run import current_run
 from .tools import RESULT, FrameworkTool, Options, Source
 
-_NOTE = "postrider/note"  # beside a tool's result
+_NOTE = "postrider/note"  # a key beside a tool's result
 
 to_json = functools.partial(to_jsonable_python, fallback=str, inf_nan_mode="strings", bytes_mode="base64")
 

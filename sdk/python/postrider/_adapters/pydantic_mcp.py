@@ -68,7 +68,7 @@ class Server(_mcp.Server):
         ctx.tool_name = tool.tool_def.name
         try:
             return _results.dump(await client.call_tool(ctx.tool_name, arguments, ctx, tool), self._files)
-        except exceptions.ToolFailed as error:  # of process_tool_call
+        except exceptions.ToolFailed as error:  # raised by process_tool_call
             raise Failure(error.message) from None
         except exceptions.ModelRetry as error:  # the library raises it even for a timeout
             raise error.__cause__ or _mcp.reported(error.message) from None

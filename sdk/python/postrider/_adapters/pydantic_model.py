@@ -33,7 +33,8 @@ from .tools import refusal
 _RESPONSE = TypeAdapter(ModelResponse)
 _MODEL_EVENTS = (PartStartEvent, PartDeltaEvent, PartEndEvent, FinalResultEvent)
 
-_client_retries: dict[int, list[int]] = {}  # by a client's ID, its max_retries before each request in flight
+# For each client's ID, this has its max_retries before each request in flight.
+_client_retries: dict[int, list[int]] = {}
 
 
 class RecordedModel(WrapperModel):

@@ -29,16 +29,24 @@ from .failures import tool_failure
 if TYPE_CHECKING:
     from .mcp import Server
 
-CONTEXT = "postrider/context"  # beside the model's arguments; in a result or a Failure's data, the changes to it
-RESULT = "postrider/result"  # beside those changes
-USAGE = "postrider/usage"  # likewise, of the agents inside the tool
+# This key stands beside the model's arguments. In a result or a Failure's data, it has the changes to the context.
+CONTEXT = "postrider/context"
+
+# This key has a tool's result, beside the changes to the context.
+RESULT = "postrider/result"
+
+# This key has the usage of the agents inside a tool, beside the changes to the context.
+USAGE = "postrider/usage"
+
 RETRY = "postrider/retry"
-APPROVAL = "postrider/approval"  # in arguments, the user's decision; as a result, the tool's request for one
+
+# In arguments, this key has the user's decision. As a result, it is the tool's request for a decision.
+APPROVAL = "postrider/approval"
 
 CONTEXT_LOST = "context_lost"  # the code of a Failure that stops the agent
 MODEL_RETRIES = 300  # about a day
 
-_toolsets: weakref.WeakSet[Tools] = weakref.WeakSet()  # of the apps with durable agents
+_toolsets: weakref.WeakSet[Tools] = weakref.WeakSet()  # the tools of the apps with durable agents
 
 
 def refusal(what: str, remedy: str) -> BaseException:

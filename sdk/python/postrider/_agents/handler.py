@@ -268,7 +268,7 @@ class HandlerAgent:
             raise TypeError(f"the agent {name} has no handler; mark a method with @on")
 
         self._by_filter: _topics.FilterIndex[_Handler] = _topics.FilterIndex()
-        self._connects: dict[str, _Handler] = {}  # by run
+        self._connects: dict[str, _Handler] = {}  # keyed by run
         self._others: list[_Handler] = []
         for handler in self.handlers:
             for earlier in self._index(handler):

@@ -25,7 +25,7 @@ class Subscription(NamedTuple):
     agent: str
     run: str
     options: Options
-    mode: str = ""  # of a workflow, in place of the run: start, overlap or listen
+    mode: str = ""  # a workflow has this in place of the run: start, overlap or listen
 
     def describe(self) -> Object:
         options = {name: value for name, value in self.options._asdict().items() if value is not None}

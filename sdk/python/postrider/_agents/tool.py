@@ -86,8 +86,11 @@ class Tool:
         self.user_approval = False  # a confirmed call of its own app needs no operator
         self.concurrency = concurrency
         self.exclusive = concurrency == 1  # such tools take turns on the main thread
-        self.agents: Container[str] = ()  # of its app. Only they exchange type notes, with which a model could cheat.
-        self.rules = Rules()  # of its app
+
+        # Only the agents of the tool's app exchange type notes, with which a model could cheat.
+        self.agents: Container[str] = ()
+
+        self.rules = Rules()  # the rules of the tool's app
 
         for parameter in _hints.signature(function).parameters.values():
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
@@ -188,7 +191,7 @@ class Tool:
             values = self.decode(arguments, own)
         except _errors.Invalid as error:
             return Outcome("error", f"invalid arguments: {error}")
-        except BaseException as error:  # of a validator, so the function has not run
+        except BaseException as error:  # raised by a validator, so the function has not run
             return Outcome("error", f"invalid arguments: {_errors.last_line(error)}")
 
         def pack(result: Any) -> Any:
@@ -219,7 +222,7 @@ class Tools:
 
     def __init__(self, strict: bool, rules: Rules) -> None:
         self.rules = rules
-        self.strict = strict  # as the app has declared
+        self.strict = strict
         self.by_name: dict[str, Tool] = {}
         self.agents: Mapping[str, Any] = {}
         self._by_function: dict[Callable[..., Any], Tool] = {}
@@ -418,7 +421,7 @@ def finish(value: Any, on_delay: Callable[[FrameType], None] | None = None) -> A
 
 def _run_forever(loop: asyncio.AbstractEventLoop) -> None:
     while True:
-        with contextlib.suppress(SystemExit):  # of a task that a function has created, and which passes it on too
+        with contextlib.suppress(SystemExit):  # raised by a task that a function has created, which passes it on too
             loop.run_forever()
 
 

@@ -6,7 +6,10 @@ import re
 from typing import Any
 
 _MAX_DEPTH = 900
-_CUT_DEPTH = _MAX_DEPTH + 2  # which leaves the input of a request too deep
+
+# A cut at this depth still leaves the input of a request too deep.
+_CUT_DEPTH = _MAX_DEPTH + 2
+
 _TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|([\[{])|([\]}])')
 
 TOO_DEEP = f"the input is nested more than {_MAX_DEPTH} levels deep"

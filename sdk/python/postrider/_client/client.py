@@ -28,8 +28,12 @@ Target = Union[str, Callable[..., Any]]
 # Both clients perform the same plans. A plan yields a delay, a request and its timeout, and gets the response.
 Plan = Generator[tuple[float, Request, float], Response, T]
 
-_MAX_WAIT = 25.0  # of one request, which is below the usual timeouts of proxies
-_PATIENCE = 10.0  # for the response to a first attempt; it doubles, so that a large body can pass a slow link
+# The wait of one request stays below the usual timeouts of proxies.
+_MAX_WAIT = 25.0
+
+# The timeout for the response to a first attempt. It doubles, so that a large body can pass a slow link.
+_PATIENCE = 10.0
+
 _RETRIED = (408, 500, 502, 503, 504)
 
 

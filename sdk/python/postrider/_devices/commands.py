@@ -15,7 +15,9 @@ from .step import Step, word_of
 MAX_DELAY = 300  # seconds between repeats, and between reminders, which the node's health forgets after 10 minutes
 _MAX_CORRECTION_DELAY = 60
 _MAX_IN_FLIGHT = 32
-_PATIENCE = 6  # times retry, until a device counts as unconfirmed
+
+# A device counts as unconfirmed after this many times its option retry, plus any travel time.
+_PATIENCE = 6
 
 
 class Commands:

@@ -11,8 +11,11 @@ from .driver import same
 from .state import Hold
 from .step import Step
 
-MAX_HOLDS = 256  # so that one step can end and report them all
-_PERSON = "by hand"  # as a holder; no run has such a name
+# The limit is low enough that one step can end and report all holds.
+MAX_HOLDS = 256
+
+# The holder for a change by hand. No run has such a name.
+_PERSON = "by hand"
 
 
 class Holds:

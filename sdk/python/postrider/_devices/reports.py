@@ -10,7 +10,8 @@ from .driver import same
 from .holds import Holds
 from .step import Step
 
-_LATE = 1  # seconds by which a timer shows that the node was down
+# A timer that is late by more than this many seconds shows that the node was down.
+_LATE = 1
 
 
 class Reports:

@@ -7,7 +7,8 @@ from typing import Any, NamedTuple, Optional
 
 from .driver import Driver, Value, same
 
-OPERATOR = "an operator"  # as a holder; no run has such a name
+# The holder for an operator. No run has such a name.
+OPERATOR = "an operator"
 
 
 class Group(NamedTuple):
@@ -41,7 +42,7 @@ class Hold:
     value: Any
     until: datetime
     seconds: float
-    accounted: bool = False  # it has taken effect, or has been reported as missed
+    accounted: bool = False  # the hold has taken effect, or has been reported as missed
     lock: bool = False
 
     @property
@@ -57,24 +58,24 @@ class Hold:
 class Travel:
     """The time after a command in which other values than the wanted one are not judged yet."""
 
-    underway: bool = False  # the last report in this time has had another value
-    uncommanded: bool = False  # that was an uncommanded change
+    underway: bool = False  # the last report during the travel has had another value
+    uncommanded: bool = False  # the last report was an uncommanded change
 
 
 @dataclass
 class DeviceState:
     # What the device should do
-    wanted: Any = None  # None while it gets no commands
+    wanted: Any = None  # None while the device gets no commands
     holds: list[Hold] = field(default_factory=list)  # the newest is last
     by_hand: Optional[Hold] = None
-    cut_off: bool = False  # until all holds have ended
+    cut_off: bool = False  # stays set until all holds have ended
     previous: Any = None  # takes the place of rest, from the first hold until the return is confirmed
 
     # What it has reported
     reported: Any = None
-    reported_on: Optional[str] = None  # the branch, which a restore changes
-    retained: bool = False  # reported is not from a live message of that branch
-    confirmed_at: Optional[datetime] = None  # of the wanted value
+    reported_on: Optional[str] = None  # the branch of the report; a restore changes the branch
+    retained: bool = False  # reported is not from a live message of the branch reported_on
+    confirmed_at: Optional[datetime] = None  # when the wanted value was confirmed
     presumed: bool = False  # only silence has confirmed the last command, so that is still repeated
     unconfirmed: bool = False  # the app has been told
 
@@ -83,7 +84,7 @@ class DeviceState:
     sent_at: Optional[datetime] = None
     sent_until: Optional[datetime] = None  # the deadline in the last command
     replaced_at: Optional[datetime] = None  # when the previous value was last sent, if it had no confirmation
-    in_flight: list[Any] = field(default_factory=list)  # the commanded changes that it may yet report, in order
+    in_flight: list[Any] = field(default_factory=list)  # the commanded changes that the device may yet report, in order
     repeats: int = 0
     corrections: int = 0  # the repeats that contradicting reports have caused
     call: Optional[str] = None

@@ -19,12 +19,13 @@ from .validators import ADVICE, rebuild
 _READER = Reader(guess=rebuild)
 _RESULT = _READER._replace(annotated="check")
 
-_CRASHES = (TypeError, AttributeError, KeyError)  # of a validator that cannot take its own output
+# A validator that cannot take its own output raises one of these.
+_CRASHES = (TypeError, AttributeError, KeyError)
 
 
 class GuessingRules(Rules):
     reader = outside = _READER
-    _validators: Sequence[Any] = ()  # those of Annotated through which the agents get their values
+    _validators: Sequence[Any] = ()  # the validators of Annotated through which the agents get their values
 
     def learn(self, sources: list[Any]) -> None:
         self._validators = [item for item in _hints.reachable(sources) if _pydantic.is_validator(item)]

@@ -25,7 +25,8 @@ W = TypeVar("W", bound=Callable[..., Coroutine[Any, Any, Any]])
 C = TypeVar("C", bound=type)
 P = TypeVar("P", bound="str | os.PathLike[str]")
 
-_programs: list[Program] = []  # so that main notices the declarations of another App
+# All programs are listed, so that main notices the declarations of another App.
+_programs: list[Program] = []
 
 
 class App:

@@ -21,7 +21,9 @@ LEASE_SECONDS = 0.05
 
 # After a batch, or a slice of a slow one, the reader pauses. Quick functions then end while the node still waits for them.
 _SLICE_SECONDS = 0.01
-_PAUSE_ITERATIONS = 5  # of the loop, from the start of a function that does not wait until its wake is written
+
+# The loop needs this many iterations from the start of a function that does not wait until its wake is written.
+_PAUSE_ITERATIONS = 5
 
 
 class LoopReader:

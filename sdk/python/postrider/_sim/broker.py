@@ -22,7 +22,7 @@ class Delivery(NamedTuple):
 
 class Broker:
     def __init__(self) -> None:
-        self._rules: list[Subscription] = []  # of the last connection
+        self._rules: list[Subscription] = []  # the subscriptions of the last connection
         self._retained: dict[str, Object] = {}
         self._queue: list[Object] = []
 

@@ -47,8 +47,8 @@ class _Timer(NamedTuple):
     time: datetime
     number: int
     action: Callable[[], None]
-    input: Input | None  # that the action delivers
-    waited: float  # Node._waited when it was set
+    input: Input | None  # the input that the action delivers
+    waited: float  # the value of Node._waited when the timer was set
 
 
 class Node:
@@ -74,8 +74,8 @@ class Node:
         self._cache = Cache()  # emptied before Sim returns, or finally blocks would run at some point of another test
         self._function_wait = function_wait
         self._functions: Functions | None = None
-        self._waited = 0.0  # for functions, in real seconds
-        self._waited_before = 0.0  # the part of that from before the clock's last move
+        self._waited = 0.0  # the real seconds spent waiting for functions
+        self._waited_before = 0.0  # the part of _waited from before the clock's last move
         self._starting = False  # some overdue timers still wait
         self._active: dict[tuple[str, str], Run] = {}  # the runs that may have something to do
         self._timers: list[_Timer] = []

@@ -71,12 +71,12 @@ class Run:
     error: str = ""
     broken: bool = False  # the deployed code cannot take the next step
     continues: int = 0  # the consecutive steps that have asked for another
-    deferred: bool = False  # that step waits for a function
+    deferred: bool = False  # the next step waits for a function
     cancellable: bool = False
     cancellation: Object | None = None
     inbox: deque[Input] = field(default_factory=deque)
-    commands: dict[str, list[Input]] = field(default_factory=dict)  # by their IDs
-    calls: list[Call] = field(default_factory=list)  # unfinished
+    commands: dict[str, list[Input]] = field(default_factory=dict)  # keyed by their IDs
+    calls: list[Call] = field(default_factory=list)  # only the unfinished ones
     unanswered: list[Object] = field(default_factory=list)  # the askers whose questions are dead letters
 
     @property
@@ -120,8 +120,8 @@ class Input:
     fields: Object
     expires: datetime | None = None
     pending: bool = True
-    sender: Run | None = None  # of a command, or of the call that has this result
-    topic: str = ""  # of a message
+    sender: Run | None = None  # the run that has sent the command, or made the call that has this result
+    topic: str = ""  # set for a message
     follows_forwarded: bool = False  # its agent, or the one whose command caused it, has a subscription
     arrived: datetime = field(init=False)  # a timer or a tick arrives when it is due, even at a stopped node
 
@@ -137,5 +137,5 @@ class Call:
     fields: Object
     key: str
     status: str  # awaiting_approval, pending, backoff, uncertain or done
-    attempts: int = 0  # since it was created or released
+    attempts: int = 0  # the attempts since the call was created or released
     unknown: str = ""  # the error of the last attempt whose outcome is unknown

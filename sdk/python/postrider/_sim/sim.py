@@ -55,7 +55,7 @@ class Sim(Record):
         for name in fakes.keys() - tools:
             if name in self._node.program.agents:
                 raise TypeError(f"{name} is an agent of the app; a fake can replace only a tool or another app's agent")
-            if self._node.program.tools.named(name):  # of an MCP server
+            if self._node.program.tools.named(name):  # the tool belongs to an MCP server
                 continue
             if similar := difflib.get_close_matches(name, tools - fakes.keys(), 1, 0.8):
                 raise TypeError(f"the app has no tool {name}; did you mean {similar[0]}?")

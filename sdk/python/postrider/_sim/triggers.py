@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 class Triggers:
     def __init__(self, node: Node) -> None:
         self._node = node
-        self._latest: dict[tuple[str, str], Run] = {}  # by agent, and schedule or topic
-        self._ticks: dict[Schedule, tuple[Object, datetime]] = {}  # those that a stopped node holds back
+        self._latest: dict[tuple[str, str], Run] = {}  # the latest run for each agent and schedule or topic
+        self._ticks: dict[Schedule, tuple[Object, datetime]] = {}  # the ticks that a stopped node holds back
 
     def tick(self, schedule: Schedule, data: Object) -> None:
         if earlier := self._ticks.pop(schedule, None):

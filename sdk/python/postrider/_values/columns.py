@@ -77,7 +77,7 @@ def write(hint: Any, value: Any, untyped: bool = False, strict: bool = False) ->
 
 
 class _Shape(NamedTuple):
-    method: str  # of the reader and the writer
+    method: str  # the name of a method of the reader and the writer
     kind: Any = None
     parts: Any = None
 
@@ -226,8 +226,8 @@ class _Reader:
 
 class _Writer:
     def __init__(self, untyped: bool, strict: bool) -> None:
-        self.marks: Note = {}  # for the whole value
-        self.needs_note = False  # without it, a value would read back differently
+        self.marks: Note = {}  # the marks for the whole value
+        self.needs_note = False  # without a note, a value would read back differently
         self._untyped, self._strict, self._in_model, self._depth = untyped, strict, False, 0
 
     def column(self, hint: Any, values: Column) -> Written:

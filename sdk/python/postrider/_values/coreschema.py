@@ -59,7 +59,7 @@ def _narrowed(kind: Any, sent: Sent) -> Any:
 class _Narrowing:
     def __init__(self) -> None:
         self._definitions: Object = {}
-        self._configs: dict[Any, Any] = {}  # of the classes whose schemas have changed
+        self._configs: dict[Any, Any] = {}  # the configs of the classes whose schemas have changed
 
     def build(self, schema: Object, kind: Any) -> Any:
         """From 2.11 on, Pydantic ignores the schema of a complete class, and reuses its validator."""

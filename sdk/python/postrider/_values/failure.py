@@ -11,9 +11,10 @@ from .._base.errors import Failure, Timeout, Uncertain
 from .._base.json import Object
 from . import transfer as _transfer
 
-KEY = "postrider/failure"  # in the structured content of a tool's error
+KEY = "postrider/failure"  # a key in the structured content of a tool's error
 
-_MAX_SIZE = 32 * 1024  # of each member; an answer that the node refused would fail its step
+# This limits each member, because an answer that the node refused would fail its step.
+_MAX_SIZE = 32 * 1024
 
 
 def answer(error: BaseException) -> Object:

@@ -20,9 +20,12 @@ if TYPE_CHECKING:
 
 
 class Field(NamedTuple):
-    key: str  # in JSON
-    hint: Any  # with the limits
-    covered: bool  # by a validator function, whose output need not have that type or keep those limits
+    key: str  # the field's name in JSON
+    hint: Any  # includes the limits
+
+    # A covered field has a validator function, whose output need not have the type of hint or keep its limits.
+    covered: bool
+
     info: Any  # Pydantic's Field, or None
 
 

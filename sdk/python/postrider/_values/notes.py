@@ -125,7 +125,7 @@ class Anchors:
     """Keeps notes with their values while migrate moves those."""
 
     def __init__(self, data: Any, note: Note, describe: Callable[[Any], Note] | None) -> None:
-        self._note, self._describe = note, describe  # the latter notes the instances that migrate makes
+        self._note, self._describe = note, describe  # describe notes the instances that migrate makes
         self._owners: dict[int, list[Object]] = {}  # by the ID of a note with attributes, the records that had it
         self._by_id: dict[int, tuple[Any, Note]] = {}  # the value is kept, so that its ID is not reused
         if note:

@@ -32,7 +32,7 @@ _LONG_NOTE = 2000
 class Rules:
     """The rules of a strict app. Any other app gets a subclass from the folder of the guesses."""
 
-    reader = Reader()  # for data whose note says where it comes from
+    reader = Reader()  # reads data whose note says where it comes from
     outside = Reader(origin="outside")
 
     def learn(self, sources: list[Any]) -> None:

@@ -35,7 +35,7 @@ class Sent(NamedTuple):
 
     json_type: type
     names: tuple[str, ...] = ()
-    parts: tuple[tuple[Any, Sent], ...] = ()  # by key or index
+    parts: tuple[tuple[Any, Sent], ...] = ()  # each part has its key or index
 
 
 # The noted parts of the data that is being read, with their JSON. A path can be long, so the key is its hash.

@@ -63,14 +63,14 @@ class Reader(NamedTuple):
       nothing           Pydantic applies it
     """
 
-    state: bool = False  # its records have been validated before, and keep their unknown fields
+    state: bool = False  # the data's records have been validated before, and keep their unknown fields
     input: bool = False  # a null that a field refuses counts as absent
     text: bool = False  # a string may spell a number, a boolean or an absent value
-    legacy: bool = False  # it is replayed from a journal before version 4
+    legacy: bool = False  # the data is replayed from a journal before version 4
     annotated: str = "convert"
     untyped: bool = False  # the note supplies the types that the hint lacks
     exact: bool = False  # each part must have its noted type
-    in_model: bool = False  # Pydantic has written it
+    in_model: bool = False  # Pydantic has written the data
     origin: str = ""  # own or outside, if a strict app knows that
     instances: bool = False  # each record was an instance, also without a note
     dry: bool = False  # no validator runs, so a dict for an instance stays a dict

@@ -23,7 +23,7 @@ class _Prefix(NamedTuple):
 
 class Checksums:
     def __init__(self) -> None:
-        self.prefixes: dict[tuple[Any, ...], _Prefix] = {}  # by the path of the list
+        self.prefixes: dict[tuple[Any, ...], _Prefix] = {}  # keyed by the path of the list
 
     def forget(self) -> None:
         """Must be called when the canonical form of a value may have changed."""

@@ -101,7 +101,7 @@ class Workflow(Effects):
         self._execution, self._checks = execution, bool(request.get("replay"))
         self._listen = listen
         self._changes: dict[str, bool] = {}
-        self._latest_calls: dict[str, Operation[Any]] = {}  # by tool
+        self._latest_calls: dict[str, Operation[Any]] = {}  # keyed by tool
 
     if not TYPE_CHECKING:
         emit, publish, send = _guarded(Effects.emit), _guarded(Effects.publish), _guarded(Effects.send)

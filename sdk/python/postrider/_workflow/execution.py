@@ -45,7 +45,10 @@ CHILDREN = "children"  # the ID of the one timer for all cancelled children, bec
 RETRY_ADVICE = "postrider/retry"
 
 _MAX_REFUSALS = 10_000
-_MAX_NOT_CALLED = 1000  # events, because a step's effects are limited
+
+# This limits the events workflow.not_called, because a step's effects are limited.
+_MAX_NOT_CALLED = 1000
+
 _MAX_BACKOFF = 300
 _MAX_PENDING_FAILURE = 500  # characters
 _MAX_TIMED_OUT = 100
@@ -71,18 +74,18 @@ class Open:
     hint: Any = Any  # the type of the result
     timer: bool = False
     compensation: bool = False
-    types: tuple[str, ...] = ()  # of the inputs that it takes
-    arguments: Any = None  # of a call; of a run, a function that returns new copies
-    match: Callable[[Any], bool] | None = None  # of a receive or a message
-    with_topic: bool = False  # of a message
-    function: Callable[..., Any] | None = None  # of a run
-    retried: bool = False  # of a run: it has the option retry
-    child: Object | None = None  # of an ask: the agent and the run to cancel with this one
+    types: tuple[str, ...] = ()  # the types of the inputs that the operation takes
+    arguments: Any = None  # the arguments of a call; for a run, a function that returns new copies
+    match: Callable[[Any], bool] | None = None  # only for a receive or a message
+    with_topic: bool = False  # only for a message
+    function: Callable[..., Any] | None = None  # only for a run
+    retried: bool = False  # the operation is a run with the option retry
+    child: Object | None = None  # only for an ask: the agent and the run to cancel with this one
     detach: bool = False
     cancelling: bool = False
-    withdrawal: BaseException | None = None  # what it raises if withdraw has come in time
-    brief: bool = False  # its entry is likely to come within a minute
-    creator: Branch | None = None  # of a call or an ask
+    withdrawal: BaseException | None = None  # what the operation raises if withdraw has come in time
+    brief: bool = False  # the operation's entry is likely to come within a minute
+    creator: Branch | None = None  # only for a call or an ask
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".rstrip()
@@ -161,8 +164,8 @@ class Execution:
         self.start_entry: Object = {}
         self.in_run = False
         self.callbacks = 0  # an adapter's functions in flight, whose changes to variables last only until they end
-        self.cleanups: list[Callable[[], None]] = []  # with which an adapter frees what its library keeps
-        self._kinds: dict[str, int] = {}  # the number of open operations of each
+        self.cleanups: list[Callable[[], None]] = []  # the functions with which an adapter frees what its library keeps
+        self._kinds: dict[str, int] = {}  # the number of open operations of each kind
         self._entered = False
         self._refusals = self._not_called = 0
         self._raised: weakref.WeakValueDictionary[tuple[str, str], Failure] | None = None  # by operation ID and name

@@ -34,8 +34,8 @@ _FAILED_FAST = "a branch has ended the workflow"
 class Gather(NamedTuple):
     operation: Operation[Any]
     branches: list[Operation[Any]]
-    sources: list[Any]  # of the branches, which forget them when they end
-    entry: Object  # that has started it
+    sources: list[Any]  # the sources of the branches, which forget them when they end
+    entry: Object  # the entry that has started the gather
     fail_fast: bool
 
     @property
@@ -45,13 +45,15 @@ class Gather(NamedTuple):
 
 class Gathers:
     strict = True
-    interrupted_by: BaseException | None = None  # has cut a branch short, so the workflow cannot succeed
+
+    # This failure has cut a branch short, so the workflow cannot succeed.
+    interrupted_by: BaseException | None = None
 
     def __init__(self, execution: Execution) -> None:
         self._execution = execution
         self.fatal: BaseException | None = None  # the failure with which fail_fast has stopped the workflow
         self.no_approvals = False  # the workflow is a child in a gather that has failed
-        self._notified: set[str] = set()  # the asks whose children know of such a failure
+        self._notified: set[str] = set()  # the asks whose children know that their gather has failed
         self._all: list[Gather] = []
         self._may_fail_fast = False
         self._sound_at = 0  # the scheduler's count of failures when no gather was failing

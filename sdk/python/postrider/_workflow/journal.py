@@ -129,7 +129,9 @@ class Journal:
         self.stops = _stops(self.entries)
         self.text = bytearray()  # the JSON of the first entries
         self.matches_replay = True  # a replay would give the code the values that it holds
-        self._encoded = self._measured = self._memory = 0  # in entries, bytes of text, and bytes of memory
+
+        # These count the entries in text, the bytes of text that were measured, and the memory that those bytes take.
+        self._encoded = self._measured = self._memory = 0
         self._encoded_next = b""
 
     def resume(self, rest: Object | None) -> bool:

@@ -217,12 +217,12 @@ class Scheduler:
         self.cancelled: Cancelled | None = None  # what an await has raised, even if the workflow has caught it
         self._error: BaseException | None = None
         self.ready: deque[Callable[[], None]] = deque()
-        self.count = 0  # of the operations and futures so far
+        self.count = 0  # the number of operations and futures so far
         self.failures = 0  # the number of operations that have ended with an error
-        self.branches: dict[Branch, None] = {}  # the unfinished ones, oldest first
-        self.moved: set[Branch] = set()  # those that have run since the set was cleared
+        self.branches: dict[Branch, None] = {}  # the unfinished branches, oldest first
+        self.moved: set[Branch] = set()  # the branches that have run since the set was cleared
         self.running: Branch | None = None
-        self.last: Branch | None = None  # the latest to begin a wait
+        self.last: Branch | None = None  # the latest branch to begin a wait
         self.loop: Loop | None = None
 
     @property

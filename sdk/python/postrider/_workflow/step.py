@@ -76,19 +76,29 @@ class Step:
 
         self.started = False
         self.asker = self.journal.asker
-        self.error: BaseException | None = None  # what the function has raised
+        self.error: BaseException | None = None  # what the workflow's function has raised
         self.outcome: Object | None = None  # how the run has ended
         self.restart: Restart | None = None
         self.replayed = False  # the code has matched the journal
         self.repeated = False  # the step has been taken before, and has printed its output then
         self.locks_file = False  # the code has called flock or lockf
-        self.abandoned = False  # an abort has taken its place
-        self.jobs: Jobs | None = None  # set if its functions run between the steps
-        self.lent: set[Callable[[], bool]] = set()  # for each in flight, whether its variables have changed
-        self.on_unused: Callable[[], None] | None = None  # is called after the last of them
-        self._applied = self.journal.first  # the number of entries
+        self.abandoned = False  # an abort has taken this step's place
+
+        # This is set if the workflow's functions run between its steps.
+        self.jobs: Jobs | None = None
+
+        # Each function in flight has a callback here that reports whether its captured variables have changed.
+        self.lent: set[Callable[[], bool]] = set()
+
+        # This is called when the last function in flight has ended.
+        self.on_unused: Callable[[], None] | None = None
+
+        self._applied = self.journal.first  # the number of entries that have been applied
         self._resumed_from: tuple[bytes, Object | None, int] | None = None
-        self._stderr = sys.stderr  # which a replay does not mute
+
+        # A replay mutes sys.stderr, but warnings must still reach it.
+        self._stderr = sys.stderr
+
         self._side_effects: set[str] = set()
 
     def __enter__(self) -> Step:

@@ -44,7 +44,10 @@ const MAX_SHORT = 128;
 // The measured memory of a workflow, of each part of it, and of each byte of its state.
 const WORKFLOW_BYTES = 16_000;
 const OPERATION_BYTES = 2400;
-const TRACED_OPERATION_BYTES = 3600; // once the run has had an input
+
+// This size applies once the run has had an input.
+const TRACED_OPERATION_BYTES = 3600;
+
 const OPEN_BYTES = 1000;
 const TEXT_FACTOR = 3;
 
@@ -113,7 +116,7 @@ export class Cache {
   #slots = new Map();
   /** @type {Set<string>} The keys of those that count toward MAX_SHORT, in the same order. */
   #short = new Set();
-  /** @type {Map<string, Slot>} Those with functions in flight. No limit applies, because the functions hold their memory. */
+  /** @type {Map<string, Slot>} The runs with functions in flight. No limit applies: the functions hold their memory. */
   #pinned = new Map();
   /** @type {WeakMap<object, Slot>} The slot whose entries begin each request's journal. */
   #matches = new WeakMap();

@@ -27,7 +27,7 @@ export class Fingerprints {
   #replaced = new Set();
   /** @type {Map<Mark, { mark: Mark, where: string }>} By the old version, what has changed since the last step. */
   #changes = new Map();
-  /** @type {Map<object, number>} By entry, how many classes the code has tested. */
+  /** @type {Map<object, number>} For each entry, how many classes the code has tested. */
   #tests = new Map();
 
   /**
@@ -154,7 +154,7 @@ function moved(where) {
   );
 }
 
-/** @type {Map<string, string>} By source, because each replay makes its closures anew. */
+/** @type {Map<string, string>} Keyed by source, because each replay makes its closures anew. */
 const cache = new Map();
 
 /** @param {string} source */

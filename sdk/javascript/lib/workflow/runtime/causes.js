@@ -38,7 +38,7 @@ export class Trace {
   /** @type {Error | undefined} Has the stack of its then. */
   site;
   isOperation = false;
-  /** @type {import("./extent.js").Extent | undefined} Of a gather, or of a ctx.run with retries. */
+  /** @type {import("./extent.js").Extent | undefined} Set for a gather, or for a ctx.run with retries. */
   extent;
 
   /**

@@ -31,9 +31,9 @@ const USE_SELECT = "to wait for one of several inputs, or with a timeout, use ct
  * @typedef {object} Candidate
  * @property {Operation} operation
  * @property {Member[]} branches The members that it is a part of.
- * @property {string[]} types Of a receive.
+ * @property {string[]} types The types that a receive takes.
  * @property {(entry: Fields) => boolean} [accepts]
- * @property {boolean} [outlasted] Of a call: a timer has fired before its result.
+ * @property {boolean} [outlasted] A timer has fired before the call's result.
  * @property {Candidate[]} [rivals] The parts of the other members of its races.
  */
 

@@ -35,7 +35,7 @@ export function matchByStem(keys: string[], names: string[]): string[] | undefin
 export type Signature = {
     names: string[];
     /**
-     * Of a minified function: the order in which it uses its parameters.
+     * The order in which a minified function uses its parameters.
      */
     uses?: string | undefined;
 };

@@ -17,7 +17,7 @@
 export const modelInputs: WeakMap<object, unknown>;
 /** Each step and call has its own instance, because the subclass for other apps remembers what it has read. */
 export class ValueRules {
-    /** @param {Peers} agents Those of the app. */
+    /** @param {Peers} agents The app's agents. */
     constructor(agents: Peers);
     strict: boolean;
     agents: Peers;

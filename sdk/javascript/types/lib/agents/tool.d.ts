@@ -52,7 +52,7 @@ export class Tool {
     constructor(name: string, options: ToolOptions & {
         params?: readonly Param[];
     }, fn: AnyFunction);
-    /** @type {Tools | undefined} Those of its app. A Sim has it in another list too. */
+    /** @type {Tools | undefined} The tools of its app. A Sim has this tool in another list too. */
     owner: Tools | undefined;
     name: string;
     /** @type {ToolOptions & { params?: readonly Param[], userApproval?: boolean }} Only adapters set userApproval. */

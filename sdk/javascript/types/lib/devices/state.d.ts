@@ -47,7 +47,7 @@ export const OPERATOR: "an operator";
  * The time after a command in which other values than the wanted one are not judged yet.
  * @typedef {object} Travel
  * @property {boolean} underway The last report in this time has had another value.
- * @property {boolean} uncommanded That was an uncommanded change.
+ * @property {boolean} uncommanded The last report was an uncommanded change.
  */
 /** Times are ISO text. A value may be 0 or false, so only null means that there is none. */
 export class DeviceState {
@@ -67,7 +67,7 @@ export class DeviceState {
     reported_on: string | null;
     /** reported is not from a live message of that branch. */
     retained: boolean;
-    /** @type {string | null} Of the wanted value. */
+    /** @type {string | null} When the wanted value was confirmed. */
     confirmed_at: string | null;
     /** Only silence has confirmed the last command, so that is still repeated. */
     presumed: boolean;
@@ -129,7 +129,7 @@ export type Travel = {
      */
     underway: boolean;
     /**
-     * That was an uncommanded change.
+     * The last report was an uncommanded change.
      */
     uncommanded: boolean;
 };

@@ -36,8 +36,8 @@ export class Conversions {
     /**
      * Returns the notes of a value that is about to be stored.
      * @param {unknown} value
-     * @param {string} [name] Of the parameter that gets it.
-     * @param {Note[]} notes Those for its types.
+     * @param {string} [name] The name of the parameter that gets the value.
+     * @param {Note[]} notes The notes for the value's types.
      */
     notes(value: unknown, name?: string, notes?: Note[]): Note[];
     #private;

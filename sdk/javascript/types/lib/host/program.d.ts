@@ -3,7 +3,7 @@
 export const FEATURES: string[];
 /** @type {WeakMap<object, Program>} */
 export const programs: WeakMap<object, Program>;
-/** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
+/** @type {Program[]} The programs of all Apps, also from another copy of the SDK. */
 export const inProcess: Program[];
 /** @type {Set<() => unknown>} The server waits for these functions before its process ends. */
 export const beforeExit: Set<() => unknown>;

@@ -11,7 +11,7 @@ export class SimNode {
         maxResult: number;
         waitMs: number;
     });
-    /** @type {Map<string, Run>} By RUN@NODE. */
+    /** @type {Map<string, Run>} Keyed by RUN@NODE. */
     runs: Map<string, Run>;
     /** @type {string[]} Why runs have paused. */
     failures: string[];

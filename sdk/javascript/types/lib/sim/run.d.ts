@@ -48,7 +48,7 @@ export class Run {
     cancellation: Fields | undefined;
     /** @type {Input[]} */
     inbox: Input[];
-    /** @type {Map<string, Input[]>} By their IDs. */
+    /** @type {Map<string, Input[]>} Keyed by their IDs. */
     commands: Map<string, Input[]>;
     /** @type {SimCall[]} Unfinished. */
     calls: SimCall[];

@@ -67,7 +67,7 @@ export type Note = {
         siblings?: json.Fields;
     } | undefined;
     /**
-     * Of from.
+     * The notes for the types in from.
      */
     types?: Note[] | undefined;
     /**

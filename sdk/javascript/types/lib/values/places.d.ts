@@ -6,7 +6,7 @@
  * @property {any} from
  * @property {any} to
  * @property {any} [holder] The object or list of the output that has the place.
- * @property {json.Fields} [siblings] Of a new field: the fields that its object has lost, from which it may be made.
+ * @property {json.Fields} [siblings] The fields that a new field's object has lost, from which that field may be made.
  */
 /**
  * Returns the type of a primitive, or the name of an object's class.
@@ -89,7 +89,7 @@ export type Change = {
      */
     holder?: any;
     /**
-     * Of a new field: the fields that its object has lost, from which it may be made.
+     * The fields that a new field's object has lost, from which that field may be made.
      */
     siblings?: json.Fields | undefined;
 };

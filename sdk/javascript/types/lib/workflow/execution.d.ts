@@ -2,20 +2,20 @@
  * @typedef {object} Wait
  * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn"} kind
  * @property {string} name
- * @property {import("../values/validators.js").Validator} [validator] Of the result.
+ * @property {import("../values/validators.js").Validator} [validator] Validates the result.
  * @property {boolean} [compensation]
- * @property {(value: any) => unknown} [match] Of a receive or a message.
- * @property {boolean} [withTopic] Of a message.
- * @property {import("../agents/tool.js").AnyFunction} [fn] Of a run.
- * @property {unknown[]} [args] Of a run.
- * @property {boolean} [retried] Of a run: it has the option retry.
- * @property {Fields} [call] Of a call: its tool and arguments.
- * @property {() => Operation} [whole] Of a call: the operation that includes its retries.
+ * @property {(value: any) => unknown} [match] Only for a receive or a message.
+ * @property {boolean} [withTopic] Only for a message.
+ * @property {import("../agents/tool.js").AnyFunction} [fn] The function of a run.
+ * @property {unknown[]} [args] The arguments of a run.
+ * @property {boolean} [retried] The operation is a run with the option retry.
+ * @property {Fields} [call] The tool and the arguments of a call.
+ * @property {() => Operation} [whole] Returns the operation that includes a call's retries.
  * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
- * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
+ * @property {Fields} [child] Only for an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
  * @property {boolean} [brief] It usually ends within seconds.
- * @property {import("./semaphore.js").Semaphore} [limit] Of a run: each attempt of its job needs a place.
+ * @property {import("./semaphore.js").Semaphore} [limit] Each attempt of a run's job needs a place in it.
  * @property {{ error?: Error, poll(): Error | undefined }} [stop] Once it has an error, the operation does not start.
  */
 /**
@@ -127,7 +127,7 @@ export class Execution {
     /**
      * @param {() => Operation} attempt
      * @param {{ retry?: number, backoff?: number }} retries
-     * @param {Partial<Wait>} [fields] Of each delay.
+     * @param {Partial<Wait>} [fields] The fields of each delay.
      * @param {(failure: Failure) => number} [leastDelay] In seconds. It may throw to end the retries.
      */
     repeat(attempt: () => Operation, { retry, backoff }: {
@@ -210,36 +210,36 @@ export type Wait = {
     kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn";
     name: string;
     /**
-     * Of the result.
+     * Validates the result.
      */
     validator?: import("../values/validators.js").Validator<any> | undefined;
     compensation?: boolean | undefined;
     /**
-     * Of a receive or a message.
+     * Only for a receive or a message.
      */
     match?: ((value: any) => unknown) | undefined;
     /**
-     * Of a message.
+     * Only for a message.
      */
     withTopic?: boolean | undefined;
     /**
-     * Of a run.
+     * The function of a run.
      */
     fn?: import("../agents/tool.js").AnyFunction | undefined;
     /**
-     * Of a run.
+     * The arguments of a run.
      */
     args?: unknown[] | undefined;
     /**
-     * Of a run: it has the option retry.
+     * The operation is a run with the option retry.
      */
     retried?: boolean | undefined;
     /**
-     * Of a call: its tool and arguments.
+     * The tool and the arguments of a call.
      */
     call?: Fields | undefined;
     /**
-     * Of a call: the operation that includes its retries.
+     * Returns the operation that includes a call's retries.
      */
     whole?: (() => Operation) | undefined;
     /**
@@ -247,7 +247,7 @@ export type Wait = {
      */
     stranded?: Stuck | undefined;
     /**
-     * Of an ask: the agent and the run to cancel with this one.
+     * Only for an ask: the agent and the run to cancel with this one.
      */
     child?: Fields | undefined;
     detach?: boolean | undefined;
@@ -256,7 +256,7 @@ export type Wait = {
      */
     brief?: boolean | undefined;
     /**
-     * Of a run: each attempt of its job needs a place.
+     * Each attempt of a run's job needs a place in it.
      */
     limit?: import("./semaphore.js").Semaphore | undefined;
     /**

@@ -35,14 +35,23 @@ SETTING = "POSTRIDER_SDK_CACHE_MIB"
 
 _DEV = "00"  # the setting under postrider dev, which SDKs without concurrent workflows read as 0
 _DEFAULT_MIB = 16
-_FILL = 0.75  # of the limit, because discarded workflows leave gaps in the heap
+
+# The cache fills only this share of its limit, because discarded workflows leave gaps in the heap.
+_FILL = 0.75
+
 _MAX_IDLE_SECONDS = 300
 _MIN_ENTRIES = 8  # replaying fewer costs less than keeping the workflow
 _SHORT = 16  # a journal with fewer entries is not kept during a long wait
 _MAX_SHORT = 128  # most runs are short, and only a resident process always learns of their end
-_MAX_NOTES = 4096  # of checked call sites, and of runs that are too large
+
+# This limits the notes of checked call sites, and those of runs that are too large.
+_MAX_NOTES = 4096
+
 _OBJECTS_PER_STEP = 8  # the average effort for measuring a workflow's variables
-_FIXED_EFFORT = 48  # of one measurement, in objects: it also meets the SDK's and the modules', which it does not count
+
+# The fixed effort of a measurement, in objects. It also meets the objects of the SDK and the modules, but does not
+# count them.
+_FIXED_EFFORT = 48
 
 # The log suggests concurrent when that would have saved this many replays of at least this many entries.
 _COSTLY_REPLAYS = 100
@@ -74,9 +83,9 @@ class _Kept:
         self.context.run(self.step.__enter__)
         self.step.execution.sites = self.sites = _isolation.Sites()
         self.replayed = len(self.step.journal.entries)
-        self.head = b""  # of the state in its last reply
+        self.head = b""  # the head of the state in the last reply
         self.used = 0.0
-        self.starts = 0  # of the agent, when the latest step began
+        self.starts = 0  # the agent's count of starts when the latest step began
         self.size = self._variables = self._measure_at = self._known_sites = 0
 
     def is_due(self, entries: int) -> bool:
@@ -120,12 +129,12 @@ class Cache:
         self._limit, self._size, self._only_concurrent = limit, 0, only_concurrent
         self.jobs: Jobs | None = None  # set in a resident process
         self._exclusive: _Key | None = None
-        self._costly: Counter[str] = Counter()  # by workflow
+        self._costly: Counter[str] = Counter()  # the costly replays of each workflow
         self._kept: OrderedDict[_Key, _Kept] = OrderedDict()  # least recently used first
         self._short: OrderedDict[_Key, None] = OrderedDict()
         self._seen: set[int] = set()  # the call sites after which a workflow has been closed
-        self._checked: set[int] = set()  # those that a full replay has passed since
-        self._too_large: dict[int, int] = {}  # by the hash of a key, the number of entries at that time
+        self._checked: set[int] = set()  # the call sites in _seen that a full replay has passed since
+        self._too_large: dict[int, int] = {}  # for the hash of each run that was too large, its number of entries then
 
     def parse(self, line: bytes) -> Object:
         """Parses a message, except for the entries that a kept workflow already has.

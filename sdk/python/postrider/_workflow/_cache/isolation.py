@@ -31,8 +31,8 @@ _HARMLESS_MANAGERS = {
     *("anyio.CancelScope", "anyio.TaskGroup", "anyio.fail_after", "anyio.fail_at", "pydantic_ai.iter"),
 }
 
-_MAX_VALUES = 200  # of a snapshot, beyond its roots
-_MAX_ITEMS = 32  # of one container
+_MAX_VALUES = 200  # the most values in a snapshot, beyond its roots
+_MAX_ITEMS = 32  # the most items from one container
 _REFRESH_SECONDS = 10  # listing the values of a large app takes longer than a step
 
 

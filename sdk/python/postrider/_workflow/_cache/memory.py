@@ -12,7 +12,7 @@ from typing import Any
 from ..scheduler import Operation
 
 WORKFLOW = 8192  # the SDK's own objects for one run
-OPERATION = 1400  # and for each open operation
+OPERATION = 1400  # the SDK's own objects for each open operation
 
 _ROUNDING = 8  # what the allocator adds to an object, on average
 _ATOMS = frozenset({str, int, float, bytes, bool, type(None)})
@@ -45,7 +45,7 @@ def reachable(roots: list[Any], others: list[Any], outer: dict[int, Any], limit:
         seen.add(key)
         try:
             size += sys.getsizeof(value) + _ROUNDING
-        except Exception:  # of the app's __sizeof__
+        except Exception:  # raised by the app's __sizeof__
             return limit + 1, len(seen)
 
         if kind in _ATOMS:
@@ -60,7 +60,7 @@ def reachable(roots: list[Any], others: list[Any], outer: dict[int, Any], limit:
                 pending += value
                 pending += value.values()
         else:
-            if kind is types.FrameType:  # of a traceback, whose callers lead to the server
+            if kind is types.FrameType:  # the callers of a traceback's frame lead to the server
                 seen.add(id(value.f_back))
             pending += gc.get_referents(value)
     return size, len(seen) - len(others)

@@ -27,12 +27,13 @@ from ..._values.types import Reader
 from ..checksums import Checksums
 from ..journal import Journal
 
-KEY = "field_defaults"  # of an entry: by CLASS.FIELD, the defaults that are new or have changed
+# In an entry, this key has the defaults that are new or have changed, by CLASS.FIELD.
+KEY = "field_defaults"
 
 
 class _Field(NamedTuple):
     name: str
-    key: str  # in JSON
+    key: str  # the field's name in JSON
     default: Any
     factory: Callable[[], Any] | None
     inputs: tuple[Any, ...] = ()  # the keys that validation reads
@@ -52,8 +53,8 @@ class Defaults:
         self._journal, self.rules = journal, rules
         self._validated = rules.reader._replace(annotated="check")
         self._strict = not rules.reader.guess
-        self._was_strict = False  # when the entry was written
-        self._strict_tags: set[str] = set()  # of such entries
+        self._was_strict = False  # the app was strict when the current entry was written
+        self._strict_tags: set[str] = set()  # the tags of the entries that a strict app has written
         self.lost: list[str] = []  # the parameters whose earlier default an undo needs
         self.checksums = Checksums()
         self._outdated = False  # the checksum has used a former default

@@ -14,7 +14,9 @@ from ..._base import json as _json, stack as _stack
 from ..._base.errors import Stuck
 from ..journal import Journal
 
-KEY = "functions"  # of an entry: by the index of an operation, the fingerprints of its function's latest versions
+# In an entry, this key has the fingerprints of the latest versions of each operation's function, by the operation's
+# index.
+KEY = "functions"
 
 _VERSIONS = 3
 
@@ -60,8 +62,8 @@ class Fingerprints:
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
         self._recorded = set[str]()
-        self._current: set[str] = set()  # of the functions that the code has passed
-        self._replaced: set[str] = set()  # of their earlier versions
+        self._current: set[str] = set()  # the fingerprints of the functions that the code has passed
+        self._replaced: set[str] = set()  # the fingerprints of the earlier versions of those functions
         self._moved: dict[str, str] = {}  # replaced code that is still in the source, and the line that it has left
 
     def expect(self, entries: list[_json.Object]) -> None:

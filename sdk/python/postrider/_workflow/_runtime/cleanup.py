@@ -18,7 +18,7 @@ Lines = list[tuple[str, int]]  # files and line numbers
 class Block(NamedTuple):
     file: str
     lines: range
-    is_finally: bool  # or __aexit__, and not except
+    is_finally: bool  # the block is a finally or an __aexit__, and not an except
 
 
 def lines(frames: Iterable[FrameType]) -> Lines:

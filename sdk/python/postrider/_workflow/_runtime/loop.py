@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 else:
     _Base = asyncio.AbstractEventLoop
 
-_MAX_CALLBACKS = 250_000  # for one entry
-_DISCARD_ATTEMPTS = 100  # each leaves one block that awaits something at its end
+_MAX_CALLBACKS = 250_000  # the most callbacks for one entry
+_DISCARD_ATTEMPTS = 100  # each attempt leaves one block that awaits something at its end
 _FOREVER = 200 * 365 * 86400
 
 _REPEATED = "the same call may have acted before a timeout; retry only a wait_for directly around the call"
@@ -54,23 +54,26 @@ class Loop(_Base):  # type: ignore[misc]
     def __init__(self, execution: Execution) -> None:
         self.execution, self.scheduler = execution, execution.scheduler
         self.used = self.expiring = False
-        self._tasks: dict[Task, None] = {}  # the unfinished ones of create_task
+        self._tasks: dict[Task, None] = {}  # the unfinished tasks of create_task
         self._failed: list[Task] = []
-        self._timers: dict[int, tuple[float, str, Operation[None], Task | None]] = {}  # by the ID of the handle
-        self._calls: dict[tuple[str, str], int] = {}  # the step of each that has not failed, by tool and checksum
-        self._overdue: set[tuple[str, str]] = set()  # those that a timeout has followed
+        self._timers: dict[int, tuple[float, str, Operation[None], Task | None]] = {}  # keyed by the ID of the handle
+
+        # This has the step of each call that has not failed, by tool and checksum.
+        self._calls: dict[tuple[str, str], int] = {}
+
+        self._overdue: set[tuple[str, str]] = set()  # the calls that a timeout has followed
         self._interrupts: set[Task] = set()
-        self._scopes: list[Callable[[], None]] = []  # see repeat_scopes
+        self._scopes: list[Callable[[], None]] = []  # the callbacks that repeat_scopes runs
         self._generators: weakref.WeakKeyDictionary[Any, None] = weakref.WeakKeyDictionary()  # oldest first
         self._idle: Operation[None] | None = None
         self.branch: Branch | None = None
-        self._current: Any = None  # its task
+        self._current: Any = None  # the task of the running branch
         self._thread: int | None = None
         self._timed_out: object = None  # the entry of the latest timeout
         self._ended = False  # the workflow's function has ended
         self._time = 0.0
         self._callbacks = 0
-        self.decisions = itertools.count()  # whether to defer a cancellation
+        self.decisions = itertools.count()  # numbers the decisions whether to defer a cancellation
 
     # The interface for asyncio.
 

@@ -27,7 +27,7 @@ else:
 class _Tasks(set[Any]):
     """A result of wait, in the order of its arguments. It also contains the operations that its tasks stand for."""
 
-    futures: dict[Any, Any]  # by argument
+    futures: dict[Any, Any]  # keyed by argument
 
     def __iter__(self) -> Iterator[Any]:
         order = {future: i for i, future in enumerate(self.futures.values())}

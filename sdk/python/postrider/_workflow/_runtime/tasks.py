@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 THREADS = "a workflow cannot wait for a thread; move that code into ctx.run or a tool"
 FOREIGN = "a workflow cannot wait for an object of another event loop; create locks, queues and tasks in the workflow"
 
-_AROUND_OPERATION = ("_wrap_awaitable", "repeat")  # the coroutines that only stand for one
+_AROUND_OPERATION = ("_wrap_awaitable", "repeat")  # the coroutines that only stand for an operation
 
 
 class _Request(NamedTuple):
@@ -46,18 +46,18 @@ class Task(Future):
 
     _name = "workflow"
     _message: Any = None
-    _requests = 0  # as cancelling returns it
-    _pending: tuple[_Request, ...] = ()  # those that the coroutine has not seen, apart from those of anyio
-    _deferred: tuple[_Request, ...] = ()  # those that are pending again after the current wait
-    timeout_origin: _cleanup.Lines | None = None  # while one of its timers fires
+    _requests = 0  # the count of cancellations that the method cancelling returns
+    _pending: tuple[_Request, ...] = ()  # the requests that the coroutine has not seen, apart from those of anyio
+    _deferred: tuple[_Request, ...] = ()  # the requests that are pending again after the current wait
+    timeout_origin: _cleanup.Lines | None = None  # set while one of the task's timers fires
     _in_cancelled_scope = False  # anyio repeats its request at each wait, unless that is shielded
     _cancelled_parts: tuple[Any, ...] = ()
     _created: tuple[object, range] = None, range(0)  # an entry, and the operations created between its last two waits
-    _is_late = False  # it has created those despite a cancellation
+    _is_late = False  # the task has created the operations in _created despite a cancellation
     _stop: Cancelled | None = None
-    protected = False  # it runs the SDK's own code, such as the undo list
-    watched = False  # it has lost a race, or something was waiting for it when it ended, such as a gather
-    of_application = False  # and not of a library
+    protected = False  # the task runs the SDK's own code, such as the undo list
+    watched = False  # the task has lost a race, or something such as a gather was waiting for it when it ended
+    of_application = False  # the application has created the task, and not a library
 
     def __init__(self, loop: Loop, branch: Branch) -> None:
         super().__init__(loop=loop)
@@ -202,7 +202,7 @@ class Task(Future):
         """Suspends the task for anything but an operation."""
         loop = self.loop
         if awaited is None:
-            if any(frame.f_code.co_name == "run_sync_in_worker_thread" for frame in self.branch.frames()):  # of anyio
+            if any(frame.f_code.co_name == "run_sync_in_worker_thread" for frame in self.branch.frames()):  # in anyio
                 loop.refuse(THREADS)
             loop.enqueue(self.wake)
         elif asyncio.isfuture(awaited) and awaited.get_loop() is loop:

@@ -14,9 +14,9 @@
  * @typedef {object} Candidate
  * @property {Operation} operation
  * @property {Member[]} branches The members that it is a part of.
- * @property {string[]} types Of a receive.
+ * @property {string[]} types The types that a receive takes.
  * @property {(entry: Fields) => boolean} [accepts]
- * @property {boolean} [outlasted] Of a call: a timer has fired before its result.
+ * @property {boolean} [outlasted] A timer has fired before the call's result.
  * @property {Candidate[]} [rivals] The parts of the other members of its races.
  */
 export class Races {
@@ -117,12 +117,12 @@ export type Candidate = {
      */
     branches: Member[];
     /**
-     * Of a receive.
+     * The types that a receive takes.
      */
     types: string[];
     accepts?: ((entry: Fields) => boolean) | undefined;
     /**
-     * Of a call: a timer has fired before its result.
+     * A timer has fired before the call's result.
      */
     outlasted?: boolean | undefined;
     /**
