@@ -77,10 +77,10 @@ func All(w *Workflow, branches ...func() error) (failure error) {
 	ended := func() bool { return !slices.ContainsFunc(started, func(b *branch) bool { return !b.done }) }
 	if x.await(func() bool { return failure != nil || ended() }); failure != nil {
 		w.enter().cancelBranches(started...)
-		x.held = append(x.held, failed)
+		x.failedInAll = append(x.failedInAll, failed)
 	}
 	x.await(ended)
-	x.held = slices.DeleteFunc(x.held, func(b *branch) bool { return b == failed })
+	x.failedInAll = slices.DeleteFunc(x.failedInAll, func(b *branch) bool { return b == failed })
 	return failure
 }
 
@@ -93,7 +93,7 @@ func (x *execution) pendingFailure() string {
 		return ""
 	}
 
-	for _, b := range slices.Concat(x.held, x.futures) {
+	for _, b := range slices.Concat(x.failedInAll, x.futures) {
 		if b.waited || kindOf(b.err) == ErrCancelled { //nolint:errorlint // a sentinel
 			continue
 		}
