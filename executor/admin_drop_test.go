@@ -22,41 +22,41 @@ func TestDroppedInputIsNeverDelivered(t *testing.T) {
 	m := failByID{"dead": agent.Terminal, "stuck": agent.Retryable}
 	n := newFailingNode(t, m, noBackoff)
 	for _, id := range []string{"0", "dead", "stuck", "next"} {
-		n.send("a", "r", id, "{}")
+		n.Send("a", "r", id, "{}")
 	}
 	n.settle()
-	n.mustBe("r", "paused", "1")
-	if got := n.inputs("r"); got != "0 consumed, dead dead, stuck paused, next pending" {
+	n.MustBe("r", "paused", "1")
+	if got := n.Inputs("r"); got != "0 consumed, dead dead, stuck paused, next pending" {
 		t.Fatalf("inputs: %s", got)
 	}
-	_, err := admin.Drop(t.Context(), n.store, admin.Selection{Rows: []int64{n.row("r", "next"), n.row("r", "0")}}, "")
+	_, err := admin.Drop(t.Context(), n.store, admin.Selection{Rows: []int64{n.Row("r", "next"), n.Row("r", "0")}}, "")
 	if !errors.Is(err, ErrConflict) {
 		t.Errorf("drop of a consumed input: %v", err)
 	}
-	n.drop(n.row("r", "dead"))
-	n.must(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "stuck")}}, "broken"))
-	n.drop(n.row("r", "stuck"))
+	n.Drop(n.Row("r", "dead"))
+	n.Must(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.Row("r", "stuck")}}, "broken"))
+	n.Drop(n.Row("r", "stuck"))
 	n.settle()
-	n.mustBe("r", "idle", "2")
-	if got := n.inputs("r"); got != "0 consumed, dead dropped, stuck dropped, next consumed" {
+	n.MustBe("r", "idle", "2")
+	if got := n.Inputs("r"); got != "0 consumed, dead dropped, stuck dropped, next consumed" {
 		t.Errorf("inputs: %s", got)
 	}
-	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused, 3 postrider.run.resumed" {
+	if got := strings.Join(n.Exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused, 3 postrider.run.resumed" {
 		t.Errorf("records: %s", got)
 	}
-	n.wantAudit(t, fmt.Sprintf("drop d/r input %d dead by an operator; dead: agent says terminal: no dead", n.row("r", "dead")),
-		fmt.Sprintf("drop d/r input %d stuck broken", n.row("r", "stuck")))
+	n.WantAudit(t, fmt.Sprintf("drop d/r input %d dead by an operator; dead: agent says terminal: no dead", n.Row("r", "dead")),
+		fmt.Sprintf("drop d/r input %d stuck broken", n.Row("r", "stuck")))
 	for _, id := range []string{"dead", "stuck"} {
-		if out := n.send("a", "r", id, "{}"); !out.Duplicate {
+		if out := n.Send("a", "r", id, "{}"); !out.Duplicate {
 			t.Errorf("the ID of dropped input %s was not reported as a duplicate", id)
 		}
 		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != query.InputDropped || in.Reason == "" {
 			t.Errorf("%+v, %v", in, err)
 		}
 	}
-	n.rewind("r", 0)
+	n.Rewind("r", 0)
 	n.settle()
-	if got := n.inputs("r"); got != "0 consumed, dead dropped, stuck dropped, next consumed" {
+	if got := n.Inputs("r"); got != "0 consumed, dead dropped, stuck dropped, next consumed" {
 		t.Errorf("after a rewind: %s", got)
 	}
 }
@@ -65,11 +65,11 @@ func TestDroppedInputIsNeverDelivered(t *testing.T) {
 func TestDropFencesTheStepInFlight(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
-	n.send("a", "r", "2", "{}")
+	n.Send("a", "r", "1", `{"events": [{"type": "e"}]}`)
+	n.Send("a", "r", "2", "{}")
 	c, plan := n.claimAndPlan(t)
 	other := n.openSecondStore(t)
-	n.must(admin.Drop(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""))
+	n.Must(admin.Drop(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{n.Row("r", "1")}}, ""))
 	err := n.store.Write(t.Context(), n.committing(c, plan, false))
 	if !errors.Is(err, history.ErrFenced) {
 		t.Errorf("late commit: got %v, want ErrFenced", err)
@@ -80,10 +80,10 @@ func TestDropFencesTheStepInFlight(t *testing.T) {
 		t.Errorf("late failure: got %v, want ErrFenced", err)
 	}
 	n.settle()
-	if got := n.inputs("r"); got != "1 dropped, 2 consumed" {
+	if got := n.Inputs("r"); got != "1 dropped, 2 consumed" {
 		t.Errorf("inputs: %s", got)
 	}
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 }
 
 // Dropping an input cancels the agent that is processing it, so the run does not wait for that step.
@@ -100,23 +100,23 @@ func TestDropCancelsTheAgent(t *testing.T) {
 			}
 			return scripted(ctx, s)
 		}), Options{Poll: time.Millisecond, Grace: time.Millisecond})
-		n.send("a", "r", "1", "{}")
-		n.send("a", "r", "2", "{}")
-		n.send("a", "busy", "3", "{}")
+		n.Send("a", "r", "1", "{}")
+		n.Send("a", "r", "2", "{}")
+		n.Send("a", "busy", "3", "{}")
 		n.start(t)
 		for waits := map[string]bool{"1": true, "3": true}; len(waits) > 0; {
 			delete(waits, testkit.Receive(t, "the agent is invoked for both runs", asked))
 		}
-		which := admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}
-		n.must(admin.Drop(t.Context(), n.openSecondStore(t), which, ""))
+		which := admin.Selection{Tenant: "d", Rows: []int64{n.Row("r", "1")}}
+		n.Must(admin.Drop(t.Context(), n.openSecondStore(t), which, ""))
 		if err := testkit.Receive(t, "the step is cancelled", told); !errors.Is(err, errRewound) {
 			t.Errorf("got cancellation cause %v, want errRewound", err)
 		}
 		if id := testkit.Receive(t, "the agent is invoked for the next input", asked); id != "2" {
 			t.Errorf("got next input %s, want 2", id)
 		}
-		testkit.Eventually(t, "the next input is consumed", func() bool { return n.inputs("r") == "1 dropped, 2 consumed" })
-		if d := n.show("r"); d.Attempts != 0 {
+		testkit.Eventually(t, "the next input is consumed", func() bool { return n.Inputs("r") == "1 dropped, 2 consumed" })
+		if d := n.Show("r"); d.Attempts != 0 {
 			t.Errorf("got %d failed attempts, want 0", d.Attempts)
 		}
 	})

@@ -38,16 +38,16 @@ func TestKilledRequeueAndDropHandleEachDeadLetterOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for _, run := range []string{"r1", "r2"} {
-		n.send("a", run, "", `{"events":[`+strings.Repeat(`{"type":"e"},`, 499)+`{"type":"e"}]}`)
+		n.Send("a", run, "", `{"events":[`+strings.Repeat(`{"type":"e"},`, 499)+`{"type":"e"}]}`)
 	}
 	n.settle()
-	n.exec("UPDATE branch SET shipped = exportable")
-	n.exec("INSERT INTO dead (branch, lsn, record, reason, attempts, first_us, last_us) SELECT branch, lsn, id, 'poison', 3, 1, 1 FROM outbox WHERE type = 'e'")
+	n.Exec("UPDATE branch SET shipped = exportable")
+	n.Exec("INSERT INTO dead (branch, lsn, record, reason, attempts, first_us, last_us) SELECT branch, lsn, id, 'poison', 3, 1, 1 FROM outbox WHERE type = 'e'")
 	for _, c := range []struct{ action, column string }{{"requeue", "requeued_us"}, {"drop", "dropped_us"}} {
 		handled := func(want int) {
 			t.Helper()
-			letters := n.value("SELECT count(" + c.column + ") || ' of ' || count(*) FROM dead d JOIN outbox o ON o.id = d.record")
-			lines := n.value("SELECT count(*) || ' for ' || count(DISTINCT subject) FROM audit WHERE action = ?", c.action)
+			letters := n.Value("SELECT count(" + c.column + ") || ' of ' || count(*) FROM dead d JOIN outbox o ON o.id = d.record")
+			lines := n.Value("SELECT count(*) || ' for ' || count(DISTINCT subject) FROM audit WHERE action = ?", c.action)
 			if letters != fmt.Sprintf("%d of 1000", want) || lines != fmt.Sprintf("%d for %[1]d", want) {
 				t.Errorf("%s: %s dead letters were handled, want %d; got audit rows %q (rows for distinct subjects)", c.action, letters, want, lines)
 			}

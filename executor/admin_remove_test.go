@@ -12,16 +12,6 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// finishAndShipRun ends run r and ships its records, so that the run can be removed.
-func (n *node) finishAndShipRun() {
-	n.t.Helper()
-	n.send("a", "r", "in1", `{"events": [{"type": "e"}], "commands": [{"type": "t", "id": "c1", "in": "1h", "data": {}}]}`)
-	n.send("a", "r", "in2", `{"commands": [{"run": "other", "type": "t", "id": "c1", "data": {}}]}`)
-	n.send("a", "r", "end", `{"next": "done"}`)
-	n.settle()
-	n.ackPending(1000, nil)
-}
-
 // removeWithoutSweep interrupts admin.RemoveRun after its first transaction, which ends with the audit row. The run is
 // then gone, and its rows are queued for deletion.
 func (n *node) removeWithoutSweep(run string) error {
@@ -47,28 +37,28 @@ func (n *node) removeWithoutSweep(run string) error {
 func TestRemovedRunIsGone(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 11, 30)
-	n.rewind("r", 7)
-	n.finishAndShipRun()
+	n.Steps("r", 11, 30)
+	n.Rewind("r", 7)
+	n.FinishAndShipRun()
 	n.o.KeepSteps = 2
 	n.runRetention()
-	gens, other := n.show("r").Gen, n.show("other").RunInfo
+	gens, other := n.Show("r").Gen, n.Show("other").RunInfo
 	out, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "test")
 	if want := (admin.RemovedRun{Tenant: "d", Run: "r", Status: "done", Steps: 10, Inputs: 1}); err != nil || out != want {
 		t.Fatalf("%+v, %v; want %+v", out, err, want)
 	}
 	for _, q := range []string{"SELECT count(*) FROM checkpoint WHERE branch NOT IN (SELECT id FROM branch)", "SELECT count(*) FROM outbox WHERE branch NOT IN (SELECT id FROM branch)",
 		"SELECT count(*) FROM inbox WHERE run_name = 'r'", "SELECT count(*) FROM seen WHERE run_name = 'r'", "SELECT count(*) FROM remains", "SELECT count(*) FROM run WHERE name = 'r'"} {
-		n.wantValue(q, "0")
+		n.WantValue(q, "0")
 	}
-	if now := n.show("other").RunInfo; now != other {
+	if now := n.Show("other").RunInfo; now != other {
 		t.Errorf("the other run changed: got %+v, want %+v", now, other)
 	}
-	if in := n.send("a", "r", "in1", "{}"); in.Duplicate { // same ID, different content
+	if in := n.Send("a", "r", "in1", "{}"); in.Duplicate { // same ID, different content
 		t.Error("an input ID of the removed run is still in use")
 	}
 	n.settle()
-	if d := n.show("r"); d.Gen != gens+1 || d.Step != 1 {
+	if d := n.Show("r"); d.Gen != gens+1 || d.Step != 1 {
 		t.Errorf("got new run %+v, want step 1 of the generation after %d", d.RunInfo, gens)
 	}
 }
@@ -78,32 +68,32 @@ func TestEveryRemovedRunOfANameKeepsItsBranches(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for range 2 {
-		n.send("a", "r", "", `{"next": "done"}`)
+		n.Send("a", "r", "", `{"next": "done"}`)
 		n.settle()
-		n.ackPending(1000, nil)
-		n.must(admin.RemoveRun(t.Context(), n.store, "d", "r", ""))
+		n.AckPending(1000, nil)
+		n.Must(admin.RemoveRun(t.Context(), n.store, "d", "r", ""))
 	}
-	n.wantValue("SELECT group_concat(gen ORDER BY gen) FROM removed_branch", "1,2")
+	n.WantValue("SELECT group_concat(gen ORDER BY gen) FROM removed_branch", "1,2")
 }
 
 // The rows of a removed run are deleted in batches. Those deletes must not affect a new run of the same name.
 func TestPendingDeletesSpareANewRunOfTheSameName(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.finishAndShipRun()
-	testkit.Must(n.t, n.removeWithoutSweep("r"))
-	n.send("a", "r", "in1", `{"events": [{"type": "new"}]}`)
-	n.send("a", "r", "later", `{}`)
+	n.FinishAndShipRun()
+	testkit.Must(n.T, n.removeWithoutSweep("r"))
+	n.Send("a", "r", "in1", `{"events": [{"type": "new"}]}`)
+	n.Send("a", "r", "later", `{}`)
 	n.settle()
-	want := n.show("r")
+	want := n.Show("r")
 	n.runRetention()
-	if got := n.show("r"); fmt.Sprint(got) != fmt.Sprint(want) || got.Step != 2 {
+	if got := n.Show("r"); fmt.Sprint(got) != fmt.Sprint(want) || got.Step != 2 {
 		t.Errorf("the new run changed: got %+v, want %+v", got, want)
 	}
-	if in := n.send("a", "r", "in1", `{"events": [{"type": "new"}]}`); !in.Duplicate {
+	if in := n.Send("a", "r", "in1", `{"events": [{"type": "new"}]}`); !in.Duplicate {
 		t.Error("an input ID of the new run was freed")
 	}
-	n.wantValue("SELECT group_concat(input_id) FROM (SELECT input_id FROM seen WHERE run_name = 'r' ORDER BY input_id)",
+	n.WantValue("SELECT group_concat(input_id) FROM (SELECT input_id FROM seen WHERE run_name = 'r' ORDER BY input_id)",
 		"in1,later")
 }
 
@@ -117,8 +107,8 @@ func TestRunIsNotRemovedWhileItIsNeeded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
-			n.finishAndShipRun()
-			n.exec(c.do)
+			n.FinishAndShipRun()
+			n.Exec(c.do)
 			before := dump(t, n.store, false)
 			_, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "")
 			kept, ok := errors.AsType[*admin.Kept](err)

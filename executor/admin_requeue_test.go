@@ -25,36 +25,36 @@ func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 	m := failByID{"1": agent.Terminal, "2": agent.Terminal}
 	n := newFailingNode(t, m, noBackoff)
 	for _, id := range []string{"1", "2"} {
-		n.send("a", "r", id, "{}")
+		n.Send("a", "r", id, "{}")
 	}
 	n.settle()
-	if got := n.inputs("r"); got != "1 dead, 2 dead" {
+	if got := n.Inputs("r"); got != "1 dead, 2 dead" {
 		t.Fatalf("inputs: %s", got)
 	}
 	clear(m)
-	n.send("a", "r", "3", "{}")
-	one, two := n.row("r", "1"), n.row("r", "2")
-	n.requeue(two)
-	if out := n.send("a", "r", "2", "{}"); !out.Duplicate {
+	n.Send("a", "r", "3", "{}")
+	one, two := n.Row("r", "1"), n.Row("r", "2")
+	n.Requeue(two)
+	if out := n.Send("a", "r", "2", "{}"); !out.Duplicate {
 		t.Error("the ID of a requeued input was not reported as a duplicate")
 	}
-	n.requeue(one)
-	if got := n.inputs("r"); got != "1 pending, 2 pending, 3 pending" {
+	n.Requeue(one)
+	if got := n.Inputs("r"); got != "1 pending, 2 pending, 3 pending" {
 		t.Errorf("inputs: %s", got)
 	}
 	n.settle()
-	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2 3" {
+	if got := strings.Join(n.StepInputs("r"), " "); got != "1 2 3" {
 		t.Errorf("steps consumed %s, want 1 2 3", got)
 	}
-	n.wantAudit(t, fmt.Sprintf("requeue d/r input %d 2 ", two), fmt.Sprintf("requeue d/r input %d 1 ", one))
-	if out := n.send("a", "r", "1", "{}"); !out.Duplicate {
+	n.WantAudit(t, fmt.Sprintf("requeue d/r input %d 2 ", two), fmt.Sprintf("requeue d/r input %d 1 ", one))
+	if out := n.Send("a", "r", "1", "{}"); !out.Duplicate {
 		t.Error("the ID of a consumed input was not reported as a duplicate")
 	}
 
 	// These are outside inputs, so a rewind does not redeliver them and their IDs stay in use.
-	n.rewind("r", 1)
+	n.Rewind("r", 1)
 	n.settle()
-	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 consumed" {
+	if got := n.Inputs("r"); got != "1 consumed, 2 consumed, 3 consumed" {
 		t.Errorf("after a rewind: %s", got)
 	}
 }
@@ -64,20 +64,20 @@ func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
 	t.Parallel()
 	m := failByID{}
 	n := newFailingNode(t, m, noBackoff)
-	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}]}`)
+	n.Send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}]}`)
 	id := validate.CommandIDPrefix + "n1/d/r/c"
 	m[id] = agent.Terminal
 	n.settle()
 	clear(m)
-	n.requeue(n.row("r", id))
+	n.Requeue(n.Row("r", id))
 	n.settle()
-	n.rewind("r", 1)
-	if got := n.inputs("r"); got != "1 consumed, "+id+" pending" {
+	n.Rewind("r", 1)
+	if got := n.Inputs("r"); got != "1 consumed, "+id+" pending" {
 		t.Errorf("inputs after a rewind that keeps the step that created the command: %s", got)
 	}
 	n.settle()
-	n.rewind("r", 0)
-	if got := n.inputs("r"); got != "1 consumed, "+id+" consumed" || n.value("SELECT count(*) FROM seen WHERE input_id = ?", id) != "0" {
+	n.Rewind("r", 0)
+	if got := n.Inputs("r"); got != "1 consumed, "+id+" consumed" || n.Value("SELECT count(*) FROM seen WHERE input_id = ?", id) != "0" {
 		t.Errorf("inputs after a rewind that abandons the step that created the command: %s", got)
 	}
 }
@@ -88,10 +88,10 @@ func TestRequeueResetsAttempts(t *testing.T) {
 	o := noBackoff
 	o.MaxAttempts, o.DeadLetter = 3, true
 	n := newFailingNode(t, m, o)
-	n.send("a", "r", "1", "{}")
+	n.Send("a", "r", "1", "{}")
 	n.settle()
-	row := n.row("r", "1")
-	n.requeue(row)
+	row := n.Row("r", "1")
+	n.Requeue(row)
 	in, err := query.ReadInput(t.Context(), n.store, row)
 	if err != nil || in.Attempts != 0 || in.LastError != "" || in.Reason != "" || in.NextUS != 0 || in.State != query.InputPending {
 		t.Errorf("%+v, %v", in, err)
@@ -107,17 +107,17 @@ func TestRequeueResetsAttempts(t *testing.T) {
 func TestRequeuedInputDoesNotExpireAgain(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "1", "{}")
-	n.exec("UPDATE inbox SET expires_us = 1")
+	n.Send("a", "r", "1", "{}")
+	n.Exec("UPDATE inbox SET expires_us = 1")
 	n.settle()
-	if got := n.inputs("r"); got != "1 dead" {
+	if got := n.Inputs("r"); got != "1 dead" {
 		t.Fatalf("inputs: %s", got)
 	}
-	if list := n.requeue(n.row("r", "1")); !list[0].NoExpiry {
+	if list := n.Requeue(n.Row("r", "1")); !list[0].NoExpiry {
 		t.Errorf("%+v", list)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 }
 
 func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
@@ -125,22 +125,22 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 	m := failByID{"dead": agent.Terminal}
 	n := newFailingNode(t, m, noBackoff)
 	for _, run := range []string{"over", "gone", "r"} {
-		n.send("a", run, "dead", "{}")
+		n.Send("a", run, "dead", "{}")
 	}
 	n.settle()
-	n.send("a", "over", "end", `{"next": "done"}`)
-	n.send("a", "gone", "end", `{"next": "fail"}`)
+	n.Send("a", "over", "end", `{"next": "done"}`)
+	n.Send("a", "gone", "end", `{"next": "fail"}`)
 	// Commands that their runs must reject: one reuses an ID for other content, and one names the wrong agent.
-	n.send("a", "r", "x1", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {}}]}`)
+	n.Send("a", "r", "x1", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {}}]}`)
 	n.settle()
-	n.rewind("r2", 0) // the consumed input keeps its ID
-	n.send("a", "r", "x2", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {"next": "wait"}},
+	n.Rewind("r2", 0) // the consumed input keeps its ID
+	n.Send("a", "r", "x2", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {"next": "wait"}},
 		{"agent": "b", "run": "r2", "type": "t", "id": "d", "data": {}}]}`)
 	n.settle()
 	m["stuck"] = agent.Retryable
-	n.send("a", "p", "stuck", "{}")
+	n.Send("a", "p", "stuck", "{}")
 	n.settle()
-	n.send("a", "r", "later", "{}")
+	n.Send("a", "r", "later", "{}")
 	if _, err := Receive(t.Context(), n.store, []ingress.Inbound{
 		{Tenant: "d", Agent: "a", Run: "r", Type: ingress.TypeRaw, Source: "mqtt:x",
 			Data: []byte(`{"fine": true}`), Fault: "is no CloudEvent"},
@@ -154,23 +154,23 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 		is   error
 		want string
 	}{
-		{n.row("over", "dead"), ErrConflict, "run over is done and accepts no input"},
-		{n.row("gone", "dead"), ErrConflict, "run gone is failed and accepts no input"},
-		{n.row("over", "end"), ErrConflict, "is consumed, not dead"},
-		{n.row("r", "later"), ErrConflict, "is pending, not dead"},
-		{n.row("p", "stuck"), ErrConflict, "run p is paused at it"},
-		{n.row("r2", validate.CommandIDPrefix+"n1/d/r/c"), ErrConflict, "belongs to another input of run r2"},
-		{n.row("r2", validate.CommandIDPrefix+"n1/d/r/d"), ErrConflict, "is for agent b, but run r2 belongs to agent a"},
-		{n.row("r", ""), ErrConflict, "is malformed and cannot be delivered to an agent: is no CloudEvent"},
-		{n.row("r", "pr:x"), ErrConflict, "is malformed and cannot be delivered to an agent: id: "},
+		{n.Row("over", "dead"), ErrConflict, "run over is done and accepts no input"},
+		{n.Row("gone", "dead"), ErrConflict, "run gone is failed and accepts no input"},
+		{n.Row("over", "end"), ErrConflict, "is consumed, not dead"},
+		{n.Row("r", "later"), ErrConflict, "is pending, not dead"},
+		{n.Row("p", "stuck"), ErrConflict, "run p is paused at it"},
+		{n.Row("r2", validate.CommandIDPrefix+"n1/d/r/c"), ErrConflict, "belongs to another input of run r2"},
+		{n.Row("r2", validate.CommandIDPrefix+"n1/d/r/d"), ErrConflict, "is for agent b, but run r2 belongs to agent a"},
+		{n.Row("r", ""), ErrConflict, "is malformed and cannot be delivered to an agent: is no CloudEvent"},
+		{n.Row("r", "pr:x"), ErrConflict, "is malformed and cannot be delivered to an agent: id: "},
 		{1 << 40, ErrNotFound, "there is no input 1099511627776"},
 	} {
-		_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dead"), c.row}}, "")
+		_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.Row("r", "dead"), c.row}}, "")
 		if !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("row %d: %v, want %q", c.row, err, c.want)
 		}
 	}
-	_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "e", Rows: []int64{n.row("r", "dead")}}, "")
+	_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "e", Rows: []int64{n.Row("r", "dead")}}, "")
 	if !errors.Is(err, ErrNotFound) {
 		t.Errorf("requeue for another tenant: got %v, want ErrNotFound", err)
 	}
@@ -197,7 +197,7 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 		t.Errorf("requeue of all: got %+v, %v; want 7 results, 6 of them refused", list, err)
 	}
 	n.settle()
-	if got := n.inputs("r"); !strings.Contains(got, "dead consumed") {
+	if got := n.Inputs("r"); !strings.Contains(got, "dead consumed") {
 		t.Errorf("inputs: %s", got)
 	}
 }
@@ -210,15 +210,15 @@ func TestRequeueCreatesAMissingRun(t *testing.T) {
 	if out, err := Receive(t.Context(), n.store, in); err != nil || out[0] != record.DeadInput {
 		t.Fatalf("%v, %v", out, err)
 	}
-	row := n.row("r", "1")
+	row := n.Row("r", "1")
 	_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Rows: []int64{row}}, "")
 	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "was never hosted here and has no route") {
 		t.Errorf("requeue while the agent is not hosted: got %v, want ErrConflict", err)
 	}
 	n.restart(t, map[string]agent.Agent{"c": agent.Func(scripted)}, noBackoff)
-	n.requeue(row)
+	n.Requeue(row)
 	n.settle()
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "1"); err != nil || in.State != query.InputConsumed || in.Row != row {
 		t.Errorf("%+v, %v", in, err)
 	}
@@ -229,25 +229,25 @@ func TestRequeueCreatesAMissingRun(t *testing.T) {
 func TestRequeueAfterARoutingLoopIsFixed(t *testing.T) {
 	t.Parallel()
 	other := newNode(t, singleAgent(scripted), routed("b=n2")) // each node is named n1 and knows the other as n2
-	other.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops-1))
+	other.Deliver(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops-1))
 	other.settle()
-	other.want("commands of the other node", other.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
+	other.Want("commands of the other node", other.Commands(), []string{"~node 1: b@n2 r x {} hops 8"})
 
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
-	n.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops))
+	n.Deliver(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops))
 	n.settle()
-	n.want("inbox", n.inbox(), []string{"x dead nowhere: was handed over 8 times; the nodes' routes form a loop"})
-	n.requeue(n.row("r", "x"))
+	n.Want("inbox", n.Inbox(), []string{"x dead nowhere: was handed over 8 times; the nodes' routes form a loop"})
+	n.Requeue(n.Row("r", "x"))
 	n.settle()
-	n.want("inbox", n.inbox(), []string{"x handed-over nowhere: to node n2"})
-	n.want("commands", n.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
+	n.Want("inbox", n.Inbox(), []string{"x handed-over nowhere: to node n2"})
+	n.Want("commands", n.Commands(), []string{"~node 1: b@n2 r x {} hops 8"})
 
 	other.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
-	if out := other.receive(fromNode("n2", 2, 1, "b", "r", "x", "{}", inbox.MaxHops)); out[0] != record.Stored {
+	if out := other.Deliver(fromNode("n2", 2, 1, "b", "r", "x", "{}", inbox.MaxHops)); out[0] != record.Stored {
 		t.Errorf("after the route is fixed: got outcome %s, want stored", out)
 	}
 	other.settle()
-	other.mustBe("r", "idle", "1")
+	other.MustBe("r", "idle", "1")
 }
 
 // A requeued input without a run does not overtake earlier unassigned inputs.
@@ -255,14 +255,14 @@ func TestRequeueDoesNotOvertakeUnassignedInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for i, outcome := range []any{"dead", nil, "dead"} {
-		n.exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
+		n.Exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
 			VALUES ('d', ?1, 'a', ?2, 't', 'cli', 1, ?3, iif(?4 IS NULL, NULL, 1), ?4, iif(?4 IS NULL, NULL, 'x'), x'7b7d')`,
 			[]string{"other", "r", "r"}[i], fmt.Sprint(i), i+1, outcome)
 	}
-	n.requeue(1, 3)
-	n.want("inbox", n.inbox(), []string{"0 pending here", "1 pending nowhere", "2 pending nowhere"})
+	n.Requeue(1, 3)
+	n.Want("inbox", n.Inbox(), []string{"0 pending here", "1 pending nowhere", "2 pending nowhere"})
 	n.settle()
-	if got := strings.Join(append(n.stepInputs("r"), n.stepInputs("other")...), " "); got != "1 2 0" {
+	if got := strings.Join(append(n.StepInputs("r"), n.StepInputs("other")...), " "); got != "1 2 0" {
 		t.Errorf("steps consumed %s, want 1 2 0", got)
 	}
 }
@@ -272,18 +272,18 @@ func TestRequeueRejectsAReusedID(t *testing.T) {
 	t.Parallel()
 	m := failByID{"x": agent.Terminal}
 	n := newFailingNode(t, m, noBackoff)
-	n.send("a", "r", "x", "{}")
+	n.Send("a", "r", "x", "{}")
 	n.settle()
 	clear(m)
-	n.exec("DELETE FROM seen") // simulate the end of the deduplication window
-	n.send("a", "r", "x", "{}")
+	n.Exec("DELETE FROM seen") // simulate the end of the deduplication window
+	n.Send("a", "r", "x", "{}")
 	n.settle()
 	_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{1}}, "")
 	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "belongs to another input") {
 		t.Errorf("requeue: %v", err)
 	}
 	n.settle()
-	if got := strings.Join(n.stepInputs("r"), " "); got != "x" {
+	if got := strings.Join(n.StepInputs("r"), " "); got != "x" {
 		t.Errorf("steps consumed %s, want x", got)
 	}
 }
@@ -307,8 +307,8 @@ func TestRequeueReportsOnceWhenItsWriteUnitIsRerun(t *testing.T) {
 	t.Parallel()
 	m := failByID{"1": agent.Terminal, "2": agent.Terminal}
 	n := newFailingNode(t, m, noBackoff)
-	n.send("a", "r", "1", "{}")
-	n.send("a", "r", "2", "{}")
+	n.Send("a", "r", "1", "{}")
+	n.Send("a", "r", "2", "{}")
 	n.settle()
 	requeued := 0
 	n.before = func(query string) error { // only the writer calls it
@@ -329,7 +329,7 @@ func TestRequeueReportsOnceWhenItsWriteUnitIsRerun(t *testing.T) {
 	answer := make(chan error, 1)
 	go func() {
 		var err error
-		list, err = admin.Requeue(requeue, n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1"), n.row("r", "2")}}, "")
+		list, err = admin.Requeue(requeue, n.store, admin.Selection{Tenant: "d", Rows: []int64{n.Row("r", "1"), n.Row("r", "2")}}, "")
 		answer <- err
 	}()
 	testkit.Receive(t, "the requeue is in the queue", requeue.yes)
@@ -348,7 +348,7 @@ func TestRequeueReportsOnceWhenItsWriteUnitIsRerun(t *testing.T) {
 	if requeued != 4 {
 		t.Errorf("the requeue statement ran %d times, want 4 (twice for each input)", requeued)
 	}
-	n.wantAudit(t, fmt.Sprintf("requeue d/r input %d 1 ", n.row("r", "1")), fmt.Sprintf("requeue d/r input %d 2 ", n.row("r", "2")))
+	n.WantAudit(t, fmt.Sprintf("requeue d/r input %d 1 ", n.Row("r", "1")), fmt.Sprintf("requeue d/r input %d 2 ", n.Row("r", "2")))
 }
 
 // A selection across all tenants is also handled in batches. Each dead letter is handled once, ordered by tenant and then by
@@ -357,7 +357,7 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 2*adminBatchSize + 50
-	n.exec(`WITH RECURSIVE k (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM k WHERE i + 1 < ?)
+	n.Exec(`WITH RECURSIVE k (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM k WHERE i + 1 < ?)
 		INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
 		SELECT substr('edf', i % 3 + 1, 1), 'r', 'a', i, 't', 'cli', 1, 1, 1, 'dead', 'x', x'7b7d' FROM k`, many)
 	list, err := admin.Drop(t.Context(), n.store, admin.Selection{All: true}, "")
@@ -369,7 +369,7 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 			t.Fatalf("out of order: %+v comes after %+v", h, before)
 		}
 	}
-	n.wantValue("SELECT count(*) FROM inbox WHERE outcome = 'dead'", "0")
+	n.WantValue("SELECT count(*) FROM inbox WHERE outcome = 'dead'", "0")
 }
 
 // An input that is requeued ahead of an input awaiting a retry does not inherit that input's attempts.
@@ -377,17 +377,17 @@ func TestRequeueAheadOfARetryingInput(t *testing.T) {
 	t.Parallel()
 	m := failByID{"1": agent.Terminal, "2": agent.Retryable}
 	n := newFailingNode(t, m, Options{BackoffMin: time.Hour, BackoffMax: time.Hour})
-	n.send("a", "r", "1", "{}")
-	n.send("a", "r", "2", "{}")
+	n.Send("a", "r", "1", "{}")
+	n.Send("a", "r", "2", "{}")
 	n.settle()
-	n.mustBe("r", "waiting", "")
+	n.MustBe("r", "waiting", "")
 	clear(m)
-	n.requeue(n.row("r", "1"))
-	if d := n.show("r"); d.Attempts != 0 || d.Status != "ready" {
+	n.Requeue(n.Row("r", "1"))
+	if d := n.Show("r"); d.Attempts != 0 || d.Status != "ready" {
 		t.Errorf("%+v", d.RunInfo)
 	}
 	n.settle()
-	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2" {
+	if got := strings.Join(n.StepInputs("r"), " "); got != "1 2" {
 		t.Errorf("steps consumed %s, want 1 2", got)
 	}
 }
@@ -396,8 +396,8 @@ func TestBulkRequeueAndDropSpanBatches(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 2*adminBatchSize + 5
-	n.sendMany(many, 3)
-	n.exec("UPDATE inbox SET ended_us = 1, outcome = 'dead', reason = 'x'")
+	n.SendMany(many, 3)
+	n.Exec("UPDATE inbox SET ended_us = 1, outcome = 'dead', reason = 'x'")
 	list, err := admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Run: "r1"}, "")
 	if err != nil || len(list) != many/3 {
 		t.Fatalf("%d dropped, %v", len(list), err)
@@ -407,5 +407,5 @@ func TestBulkRequeueAndDropSpanBatches(t *testing.T) {
 		t.Fatalf("%d requeued, %v", len(list), err)
 	}
 	n.settle()
-	n.wantValue("SELECT count(*) FROM checkpoint WHERE step > 0", fmt.Sprint(many-many/3))
+	n.WantValue("SELECT count(*) FROM checkpoint WHERE step > 0", fmt.Sprint(many-many/3))
 }

@@ -21,15 +21,15 @@ func TestResumeContinuesAPausedRun(t *testing.T) {
 	o := noBackoff
 	o.MaxContinue = 3
 	n := newFailingNode(t, m, o)
-	n.send("a", "r", "1", "{}")
-	n.send("a", "r", "2", "{}")
-	n.send("a", "c", "1", "{}")
+	n.Send("a", "r", "1", "{}")
+	n.Send("a", "r", "2", "{}")
+	n.Send("a", "c", "1", "{}")
 	delete(m, "1")
 	n.settle()
 	m["1"] = agent.Retryable
-	n.send("a", "p", "1", "{}")
+	n.Send("a", "p", "1", "{}")
 	n.settle()
-	n.mustBe("p", "paused", "")
+	n.MustBe("p", "paused", "")
 	out, err := admin.Resume(t.Context(), n.store, "d", "p", "mended")
 	if err != nil || out.Was != "paused" || out.Step != 0 || out.LSN != 3 {
 		t.Fatalf("%+v, %v", out, err)
@@ -42,21 +42,21 @@ func TestResumeContinuesAPausedRun(t *testing.T) {
 		t.Errorf("%+v, %v", in, err)
 	}
 	n.settle() // uses up all attempts again
-	if d := n.show("p"); d.Status != "paused" || d.Attempts != 5 {
+	if d := n.Show("p"); d.Status != "paused" || d.Attempts != 5 {
 		t.Errorf("%+v", d.RunInfo)
 	}
 	clear(m)
-	n.must(admin.Resume(t.Context(), n.store, "d", "p", ""))
+	n.Must(admin.Resume(t.Context(), n.store, "d", "p", ""))
 	n.settle()
-	n.mustBe("p", "idle", "1")
-	got := n.value("SELECT group_concat(CAST(data AS TEXT)) FROM outbox WHERE type = ?", record.TypeRunResumed)
+	n.MustBe("p", "idle", "1")
+	got := n.Value("SELECT group_concat(CAST(data AS TEXT)) FROM outbox WHERE type = ?", record.TypeRunResumed)
 	if got != `{"reason":"mended"},{"reason":"by an operator"}` {
 		t.Errorf("events: %s", got)
 	}
-	n.wantAudit(t, "resume d/p mended", "resume d/p by an operator")
-	n.rewind("p", 0)
+	n.WantAudit(t, "resume d/p mended", "resume d/p by an operator")
+	n.Rewind("p", 0)
 	n.settle()
-	n.mustBe("p", "idle", "null")
+	n.MustBe("p", "idle", "null")
 }
 
 // Resume resets the count of steps without input.
@@ -71,25 +71,25 @@ func TestResumeAfterTooManyContinues(t *testing.T) {
 		}
 		return e, err
 	}), o)
-	n.send("a", "r", "1", "{}")
+	n.Send("a", "r", "1", "{}")
 	n.settle()
-	n.mustBe("r", "paused", "3")
-	n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
+	n.MustBe("r", "paused", "3")
+	n.Must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 	n.settle()
-	n.mustBe("r", "idle", "5")
+	n.MustBe("r", "idle", "5")
 }
 
 func TestReopenedRunAcceptsInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "f", "1", `{"next": "fail"}`)
-	n.send("a", "r", "1", "{}")
-	n.send("a", "r", "2", `{"next": "done", "commands": [{"type": "t", "id": "c", "data": {}}]}`)
-	n.send("a", "r", "3", "{}")
+	n.Send("a", "f", "1", `{"next": "fail"}`)
+	n.Send("a", "r", "1", "{}")
+	n.Send("a", "r", "2", `{"next": "done", "commands": [{"type": "t", "id": "c", "data": {}}]}`)
+	n.Send("a", "r", "3", "{}")
 	n.settle()
-	n.mustBe("r", "done", "2")
+	n.MustBe("r", "done", "2")
 	command := validate.CommandIDPrefix + "n1/d/r/c"
-	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 pending, "+command+" dead" {
+	if got := n.Inputs("r"); got != "1 consumed, 2 consumed, 3 pending, "+command+" dead" {
 		t.Fatalf("inputs: %s", got)
 	}
 	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "3"); err != nil || in.Reason != "its run is done" {
@@ -106,46 +106,46 @@ func TestReopenedRunAcceptsInputs(t *testing.T) {
 	if _, err := admin.Reopen(t.Context(), n.store, "d", "f", ""); err != nil {
 		t.Errorf("reopen of a failed run: %v", err)
 	}
-	n.requeue(n.row("r", command))
-	n.send("a", "r", "4", "{}")
+	n.Requeue(n.Row("r", command))
+	n.Send("a", "r", "4", "{}")
 	n.settle()
-	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2 3 "+command+" 4" {
+	if got := strings.Join(n.StepInputs("r"), " "); got != "1 2 3 "+command+" 4" {
 		t.Errorf("steps consumed %s, want all inputs in order of arrival", got)
 	}
-	n.mustBe("r", "idle", "5")
-	n.mustBe("f", "idle", "1")
-	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.done, 3 postrider.run.resumed" {
+	n.MustBe("r", "idle", "5")
+	n.MustBe("f", "idle", "1")
+	if got := strings.Join(n.Exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.done, 3 postrider.run.resumed" {
 		t.Errorf("records: %s", got)
 	}
-	got := n.value("SELECT CAST(data AS TEXT) FROM outbox WHERE type = ?", record.TypeRunResumed)
+	got := n.Value("SELECT CAST(data AS TEXT) FROM outbox WHERE type = ?", record.TypeRunResumed)
 	if got != `{"reason":"reopened: not yet"}` {
 		t.Errorf("event: %s", got)
 	}
 
 	// After a rewind to a later step, the run continues. After a rewind to the step that ended it, the run has ended again
 	// and can be reopened again.
-	n.rewind("r", 4)
+	n.Rewind("r", 4)
 	n.settle()
-	n.mustBe("r", "idle", "4")
-	n.rewind("r", 2)
-	n.mustBe("r", "done", "2")
-	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 consumed, "+command+" pending, 4 consumed" {
+	n.MustBe("r", "idle", "4")
+	n.Rewind("r", 2)
+	n.MustBe("r", "done", "2")
+	if got := n.Inputs("r"); got != "1 consumed, 2 consumed, 3 consumed, "+command+" pending, 4 consumed" {
 		t.Errorf("inputs: %s", got)
 	}
-	n.must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
+	n.Must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
 	n.settle()
-	n.mustBe("r", "idle", "3")
-	n.rewind("r", 1)
+	n.MustBe("r", "idle", "3")
+	n.Rewind("r", 1)
 	n.settle()
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 }
 
 func TestResumeAndReopenRejectInvalidRequests(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "1", "{}")
+	n.Send("a", "r", "1", "{}")
 	n.settle()
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		_, err := runstate.NodeHead(ctx, tx, "d")
 		return err
 	})

@@ -32,14 +32,14 @@ func watchdog(context.Context, agent.Step) (agent.Effects, error) {
 // ratio is the time for the shortest run, or for the first rewinds, divided by the time for the others; the lowest value is
 // reported.
 func BenchmarkRewind(b *testing.B) {
-	n := &node{t: b, path: filepath.Join(b.TempDir(), "node.db")}
+	n := withFixture(b, &node{path: filepath.Join(b.TempDir(), "node.db")})
 	n.Executor = New(testkit.OpenStore(b, n.path, "n1", sqlite.Options{}), "n1", map[string]agent.Agent{"a": agent.Func(watchdog), "idle": agent.Func(scripted)}, noBackoff)
 	defer n.store.Close()
 	testkit.Must(b, n.recoverClaims(b.Context()))
 	rewind := func(by int64, dry bool) time.Duration {
-		r := admin.Rewinding{Run: "r0", To: n.show("r0").Step - by, DryRun: dry}
+		r := admin.Rewinding{Run: "r0", To: n.Show("r0").Step - by, DryRun: dry}
 		began := time.Now()
-		n.rewindWith(r)
+		n.RewindWith(r)
 		return time.Since(began)
 	}
 	median := func(list []time.Duration) time.Duration {
@@ -47,7 +47,7 @@ func BenchmarkRewind(b *testing.B) {
 		return list[len(list)/2]
 	}
 	for b.Loop() { // runs once, regardless of -benchtime
-		if n.value("SELECT count(*) FROM run") != "0" {
+		if n.Value("SELECT count(*) FROM run") != "0" {
 			continue
 		}
 		var first time.Duration

@@ -34,19 +34,19 @@ func inputOutcomes(out admin.Rewound) map[string]string {
 func rewindFixture(t *testing.T) *node {
 	t.Helper()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
-	n.send("a", "r", "first", `{"commands": [{"type": "t", "id": "untouched", "in": "1h"}, {"type": "t", "id": "cancelled", "in": "1h"}, {"type": "t", "id": "done", "data": {}}]}`)
+	n.Send("a", "r", "first", `{"commands": [{"type": "t", "id": "untouched", "in": "1h"}, {"type": "t", "id": "cancelled", "in": "1h"}, {"type": "t", "id": "done", "data": {}}]}`)
 	n.settle() // step 2 consumes the command "done"
-	n.send("b", "sender", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-peer", "data": {}}]}`)
-	n.send("b", "fickle", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-nobody", "data": {}}]}`)
+	n.Send("b", "sender", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-peer", "data": {}}]}`)
+	n.Send("b", "fickle", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-nobody", "data": {}}]}`)
 	n.settle()
-	n.rewind("fickle", 0)
-	n.send("a", "r", "late", `{"cancel": ["cancelled"], "commands": [{"type": "t", "id": "waits", "in": "1h"}, {"type": "t", "id": "chain", "data": {}},
+	n.Rewind("fickle", 0)
+	n.Send("a", "r", "late", `{"cancel": ["cancelled"], "commands": [{"type": "t", "id": "waits", "in": "1h"}, {"type": "t", "id": "chain", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "taken", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "not-yet", "in": "1h"},
 		{"agent": "x@far", "run": "z", "type": "t", "id": "afar", "in": "1h"}]}`)
 	n.settle()
-	n.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
+	n.Exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
 	n.settle() // the command "afar" is handed over
-	n.mustBe("r", "waiting", "6")
+	n.MustBe("r", "waiting", "6")
 	return n
 }
 
@@ -74,13 +74,13 @@ func TestRewindHandlesEachKindOfInput(t *testing.T) {
 			c.how.Run, c.how.To = "r", 1
 			dry := c.how
 			dry.DryRun = true
-			would := n.rewindWith(dry)
+			would := n.RewindWith(dry)
 			mustEqual(t, "after a dry run", dump(t, n.store, false), before)
 			want := maps.Clone(want)
 			for _, id := range c.given {
 				want[id] = admin.GivenAgain
 			}
-			did := n.rewindWith(c.how)
+			did := n.RewindWith(c.how)
 			if got := inputOutcomes(did); !maps.Equal(got, want) || !maps.Equal(inputOutcomes(would), want) {
 				t.Errorf("got input outcomes\n%v\nand in a dry run\n%v\nwant\n%v", got, inputOutcomes(would), want)
 			}
@@ -88,14 +88,14 @@ func TestRewindHandlesEachKindOfInput(t *testing.T) {
 				t.Errorf("unexpected results: rewind %+v, dry run %+v", did, would)
 			}
 			var ids []string
-			for _, id := range strings.Fields(n.value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + inbox.PendingSQL + ` ORDER BY due_us, i.id)`)) {
+			for _, id := range strings.Fields(n.Value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + inbox.PendingSQL + ` ORDER BY due_us, i.id)`)) {
 				ids = append(ids, id[strings.LastIndex(id, "/")+1:])
 			}
 			if got := strings.Join(ids, " "); got != c.pending {
 				t.Errorf("pending: %s, want %s", got, c.pending)
 			}
 			n.settle()
-			if d := n.show("r"); d.Status != "waiting" || d.Attempts != 0 {
+			if d := n.Show("r"); d.Status != "waiting" || d.Attempts != 0 {
 				t.Errorf("got run %+v, want it waiting with no failed attempts", d.RunInfo)
 			}
 		})
@@ -105,7 +105,7 @@ func TestRewindHandlesEachKindOfInput(t *testing.T) {
 func TestRejectedRewindChangesNothing(t *testing.T) {
 	t.Parallel()
 	n := rewindFixture(t)
-	n.send("a", "over", "end", `{"next": "done"}`)
+	n.Send("a", "over", "end", `{"next": "done"}`)
 	n.settle()
 	before := dump(t, n.store, false)
 	three, hint := int64(3), &Input{Type: "t", Data: []byte("{}")}
@@ -136,34 +136,34 @@ func TestRejectedRewindChangesNothing(t *testing.T) {
 func TestRewindNamesTheOldestStep(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 5)
-	n.exec("UPDATE run SET oldest = 3")
+	n.Steps("r", 1, 5)
+	n.Exec("UPDATE run SET oldest = 3")
 	if _, err := admin.Rewind(t.Context(), n.store, "d", "r", 2, ""); !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "step 2 of run r is no longer kept; the oldest is 3") {
 		t.Errorf("%v", err)
 	}
-	n.rewind("r", 3)
+	n.Rewind("r", 3)
 	n.settle()
-	n.mustBe("r", "idle", "3")
+	n.MustBe("r", "idle", "3")
 }
 
 // An injected input precedes all pending inputs, including one that an earlier rewind injected. No pending input is lost.
 func TestInjectedInputComesFirst(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 3)
-	n.send("a", "r", "waits", "{}")
+	n.Steps("r", 1, 3)
+	n.Send("a", "r", "waits", "{}")
 	hint := func(to int64) string {
-		return n.rewindWith(admin.Rewinding{Run: "r", To: to, Reason: "a hint", AllInputs: true, Inject: &Input{Type: "hint", Data: []byte(`{"events": [{"type": "hinted"}]}`), Source: "cli"}}).Injected
+		return n.RewindWith(admin.Rewinding{Run: "r", To: to, Reason: "a hint", AllInputs: true, Inject: &Input{Type: "hint", Data: []byte(`{"events": [{"type": "hinted"}]}`), Source: "cli"}}).Injected
 	}
 	first := hint(2)
 	second := hint(1)
 	n.settle()
-	if got, want := n.stepInputs("r"), []string{"in1", second, "in2", first, "in3", "waits"}; !slices.Equal(got, want) {
+	if got, want := n.StepInputs("r"), []string{"in1", second, "in2", first, "in3", "waits"}; !slices.Equal(got, want) {
 		t.Errorf("steps consumed %v, want %v", got, want)
 	}
-	n.wantValue("SELECT group_concat(detail, ', ') FROM audit WHERE action = 'rewind' AND subject = 'd/r'",
+	n.WantValue("SELECT group_concat(detail, ', ') FROM audit WHERE action = 'rewind' AND subject = 'd/r'",
 		"from step 3 to 2: a hint, from step 2 to 1: a hint")
-	n.wantValue("SELECT count(*) FROM outbox WHERE type = 'postrider.branch.opened' AND CAST(data AS TEXT) LIKE '%\"reason\":\"a hint\"}'",
+	n.WantValue("SELECT count(*) FROM outbox WHERE type = 'postrider.branch.opened' AND CAST(data AS TEXT) LIKE '%\"reason\":\"a hint\"}'",
 		"2")
 }
 
@@ -179,20 +179,20 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 		}
 		return scripted(ctx, s)
 	}), o)
-	n.steps("r", 1, 1)
-	n.send("a", "r", "cause", `{"commands": [{"type": "poison", "id": "p"}]}`)
+	n.Steps("r", 1, 1)
+	n.Send("a", "r", "cause", `{"commands": [{"type": "poison", "id": "p"}]}`)
 	n.settle()
-	n.send("a", "r", "behind", "{}")
-	n.mustBe("r", "paused", "2")
-	n.rewind("r", 2) // the step at which the run is paused
-	n.mustBe("r", "ready", "2")
-	n.wantValue("SELECT attempts || COALESCE(last_error, '') FROM inbox WHERE type = 'poison'", "0")
+	n.Send("a", "r", "behind", "{}")
+	n.MustBe("r", "paused", "2")
+	n.Rewind("r", 2) // the step at which the run is paused
+	n.MustBe("r", "ready", "2")
+	n.WantValue("SELECT attempts || COALESCE(last_error, '') FROM inbox WHERE type = 'poison'", "0")
 	n.settle()
-	n.mustBe("r", "paused", "2")
-	n.rewind("r", 1)
+	n.MustBe("r", "paused", "2")
+	n.Rewind("r", 1)
 	n.settle()
-	n.mustBe("r", "idle", "2")
-	if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "behind"}) {
+	n.MustBe("r", "idle", "2")
+	if got := n.StepInputs("r"); !slices.Equal(got, []string{"in1", "behind"}) {
 		t.Errorf("steps consumed %v, want [in1 behind]", got)
 	}
 }
@@ -207,13 +207,13 @@ func TestTimersAcrossARewind(t *testing.T) {
 			d.record(s.Input.Type)
 			return scripted(ctx, s)
 		}), Options{Poll: time.Minute})
-		n.send("a", "r", "1", `{"commands": [{"type": "kept", "in": "1h", "data": {"commands": [{"type": "of a timer", "in": "1h"}]}}, {"type": "later", "in": "4h"}]}`)
+		n.Send("a", "r", "1", `{"commands": [{"type": "kept", "in": "1h", "data": {"commands": [{"type": "of a timer", "in": "1h"}]}}, {"type": "later", "in": "4h"}]}`)
 		stop := n.start(t)
 		advance(90 * time.Minute)
-		n.send("a", "r", "2", `{"commands": [{"type": "gone", "in": "1h"}]}`)
+		n.Send("a", "r", "2", `{"commands": [{"type": "gone", "in": "1h"}]}`)
 		n.Wake()
 		advance(10 * time.Minute)
-		n.rewind("r", 1)
+		n.Rewind("r", 1)
 		n.Wake()
 		advance(10 * time.Hour)
 		stop()
@@ -225,30 +225,30 @@ func TestTimersAcrossARewind(t *testing.T) {
 func TestLineageIgnoresTheWallClock(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 4)
+	n.Steps("r", 1, 4)
 	var parents []string
 	for i, to := range []int64{3, 3, 2, 4, 0, 1} { // a fork step twice, an ancestor's step, the head, the start
 		behind, booted := -time.Duration(i+1)*365*24*time.Hour, time.Now()
 		n.clocks = sqlite.Clocks{Wall: func() time.Time { return time.Now().Add(behind) }, Uptime: func() time.Duration { return time.Since(booted) }, Boot: fmt.Sprint("boot ", i)}
 		n.restart(t, singleAgent(scripted), noBackoff)
-		out := n.rewind("r", to)
-		parents = append(parents, n.value("SELECT gen FROM branch WHERE ulid = ?", out.Parent))
-		if out.Gen != int64(i+2) || n.show("r").Branch != out.Branch {
-			t.Errorf("rewind %d: %+v, and branch %s is live", i+1, out, n.show("r").Branch)
+		out := n.Rewind("r", to)
+		parents = append(parents, n.Value("SELECT gen FROM branch WHERE ulid = ?", out.Parent))
+		if out.Gen != int64(i+2) || n.Show("r").Branch != out.Branch {
+			t.Errorf("rewind %d: %+v, and branch %s is live", i+1, out, n.Show("r").Branch)
 		}
 		n.settle()
-		n.steps("r", 10*(i+1)+1, 10*(i+1)+2)
+		n.Steps("r", 10*(i+1)+1, 10*(i+1)+2)
 	}
-	if n.value("SELECT count(*) FROM branch b JOIN branch next ON next.gen = b.gen + 1 WHERE next.opened_us > b.opened_us") != "0" {
+	if n.Value("SELECT count(*) FROM branch b JOIN branch next ON next.gen = b.gen + 1 WHERE next.opened_us > b.opened_us") != "0" {
 		t.Error("the clock did not go back")
 	}
 	if want := []string{"1", "1", "1", "4", "1", "6"}; !slices.Equal(parents, want) {
 		t.Errorf("got parent generations %v, want %v", parents, want)
 	}
-	if got, want := n.stepInputs("r"), []string{"in51", "in61", "in62"}; !slices.Equal(got, want) {
+	if got, want := n.StepInputs("r"), []string{"in51", "in61", "in62"}; !slices.Equal(got, want) {
 		t.Errorf("steps consumed %v, want %v", got, want)
 	}
-	if got, want := strings.Join(n.exported("r"), ", "), "1 postrider.run.started, 2 postrider.branch.opened, 3 e51, 4 postrider.branch.opened, 5 e61, 6 e62"; got != want {
+	if got, want := strings.Join(n.Exported("r"), ", "), "1 postrider.run.started, 2 postrider.branch.opened, 3 e51, 4 postrider.branch.opened, 5 e61, 6 e62"; got != want {
 		t.Errorf("records %s, want %s", got, want)
 	}
 }
@@ -258,17 +258,17 @@ func TestLineageIgnoresTheWallClock(t *testing.T) {
 func TestRewindListsWhatWasSent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 1)
+	n.Steps("r", 1, 1)
 	for i := range 3 {
-		n.send("a", "r", fmt.Sprint("m", i), fmt.Sprintf(`{"events": [{"type": "e"}], "messages": [{"topic": "lamp/%d", "data": 1}], "commands": [{"agent": "x@far", "run": "z", "type": "go"}]}`, i))
+		n.Send("a", "r", fmt.Sprint("m", i), fmt.Sprintf(`{"events": [{"type": "e"}], "messages": [{"topic": "lamp/%d", "data": 1}], "commands": [{"agent": "x@far", "run": "z", "type": "go"}]}`, i))
 	}
 	n.settle() // LSNs 3 to 11
-	n.mustBe("r", "idle", "4")
-	branch := n.show("r").Branch
-	n.ship(branch, 6)
+	n.MustBe("r", "idle", "4")
+	branch := n.Show("r").Branch
+	n.Ship(branch, 6)
 	sent := func(withheld, possibly, shipped int64, want ...string) {
 		t.Helper()
-		out := n.rewindWith(admin.Rewinding{Run: "r", To: 1, DryRun: true})
+		out := n.RewindWith(admin.Rewinding{Run: "r", To: 1, DryRun: true})
 		var got []string
 		for _, s := range out.Sent {
 			got = append(got, fmt.Sprint(s.LSN, " ", s.Kind, " ", s.Destination, " ", s.Possibly))
@@ -283,12 +283,12 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 	lock, err := outbox.New(n.store, "n1").Exclude("a relay")
 	testkit.Must(t, err)
 	sent(5, 5, 4, all...)
-	n.exec("UPDATE relay_lease SET last_error = 'no broker'")
+	n.Exec("UPDATE relay_lease SET last_error = 'no broker'")
 	sent(5, 0, 4, certain...) // a relay without a connection
-	n.exec("UPDATE branch SET deliveries = 1")
+	n.Exec("UPDATE branch SET deliveries = 1")
 	sent(5, 5, 4, all...) // the connection ended with records in flight
-	n.exec("UPDATE branch SET deliveries = 0")
-	n.exec("UPDATE relay_lease SET last_error = NULL")
+	n.Exec("UPDATE branch SET deliveries = 0")
+	n.Exec("UPDATE relay_lease SET last_error = NULL")
 	testkit.Must(t, lock.Release())
 	sent(5, 0, 4, certain...)
 }
@@ -298,7 +298,7 @@ func TestRewindListsSentCommandsWithoutAReceipt(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	// The timer leaves through the run ~node, and the other command through the step's own branch.
-	n.send("a", "r", "m", `{"commands": [{"agent": "x@far", "run": "z", "type": "now"}, {"agent": "x@far", "run": "z", "type": "timer", "in": "1us"}]}`)
+	n.Send("a", "r", "m", `{"commands": [{"agent": "x@far", "run": "z", "type": "now"}, {"agent": "x@far", "run": "z", "type": "timer", "in": "1us"}]}`)
 	box := outbox.New(n.store, "n1")
 	var commands []outbox.Item
 	testkit.Eventually(t, "both commands are in the outbox", func() bool {
@@ -308,28 +308,28 @@ func TestRewindListsSentCommandsWithoutAReceipt(t *testing.T) {
 		return err == nil && len(commands) == 2
 	})
 	for _, c := range commands {
-		n.ship(c.Key.Branch, c.LSN)
+		n.Ship(c.Key.Branch, c.LSN)
 	}
 	listed := func(state string, want ...string) {
 		t.Helper()
 		var got []string
-		for _, s := range n.rewindWith(admin.Rewinding{Run: "r", To: 0, DryRun: true}).Sent {
+		for _, s := range n.RewindWith(admin.Rewinding{Run: "r", To: 0, DryRun: true}).Sent {
 			got = append(got, s.Type)
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s commands: the rewind lists %q, want %q", state, got, want)
 		}
 	}
-	n.exec("INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) SELECT branch, lsn, to_node, 0, 1, 0 FROM outbox WHERE kind = 2")
+	n.Exec("INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) SELECT branch, lsn, to_node, 0, 1, 0 FROM outbox WHERE kind = 2")
 	listed("unreceipted", "now", "timer")
 
 	records, _, err := box.List(t.Context(), outbox.Filter{States: []string{"unreceipted"}, Limit: 10})
 	if err != nil || len(records) != 2 {
 		t.Fatalf("got %d unreceipted records, want 2: %v", len(records), err)
 	}
-	n.must(admin.DropRecords(t.Context(), n.store, admin.Selection{Rows: []int64{records[0].ID, records[1].ID}}, ""))
+	n.Must(admin.DropRecords(t.Context(), n.store, admin.Selection{Rows: []int64{records[0].ID, records[1].ID}}, ""))
 	listed("dropped", "now", "timer")
 
-	n.exec("UPDATE dead SET attempts = 3, first_error = 'connection closed'")
+	n.Exec("UPDATE dead SET attempts = 3, first_error = 'connection closed'")
 	listed("rejected by the broker") // it never accepted them
 }

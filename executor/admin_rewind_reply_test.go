@@ -15,11 +15,11 @@ import (
 
 // remoteReply stores a reply to the command id, from a run of another node. effects are for the scripted agent.
 func (n *node) remoteReply(run, id, effects string) {
-	n.t.Helper()
-	lsn := int64(len(n.inbox()) + 1)
+	n.T.Helper()
+	lsn := int64(len(n.Inbox()) + 1)
 	in := fromNode("n2", 1, lsn, "a", run, fmt.Sprint("pr:n2/d/desk/", lsn), effects, 1)
 	in.Attributes = ingress.CommandAttributes(ingress.Sender{Node: "n2", Agent: "b", Run: "desk", ID: "x"}, id, 0)
-	n.receive(in)
+	n.Deliver(in)
 }
 
 // repliesOf lists the replies in the report of a rewind, each as its reply_to and what it becomes.
@@ -41,21 +41,21 @@ func TestRewindRedeliversALocalReply(t *testing.T) {
 	for _, id := range []string{"q", ""} {
 		var k asking
 		n := newNode(t, k.agents(), noBackoff)
-		n.send("a", "r", "", ask(id, ""))
+		n.Send("a", "r", "", ask(id, ""))
 		n.settle()
 		reply := k.got[2]
 
 		for range 3 {
 			for _, dry := range []bool{true, false} {
-				out := n.rewindWith(admin.Rewinding{Run: "r", To: 1, DryRun: dry})
-				n.want("replies", repliesOf(out), []string{reply.ReplyTo + ": pending again"})
+				out := n.RewindWith(admin.Rewinding{Run: "r", To: 1, DryRun: dry})
+				n.Want("replies", repliesOf(out), []string{reply.ReplyTo + ": pending again"})
 			}
 			n.settle()
-			n.want("consumed", n.stepInputs("r")[1:], []string{reply.ID})
+			n.Want("consumed", n.StepInputs("r")[1:], []string{reply.ID})
 		}
-		n.want("replies", repliesOf(n.rewind("r", 0)), []string{reply.ReplyTo + ": left consumed"})
+		n.Want("replies", repliesOf(n.Rewind("r", 0)), []string{reply.ReplyTo + ": left consumed"})
 		n.settle()
-		n.mustBe("r", "idle", "null")
+		n.MustBe("r", "idle", "null")
 		if len(k.got) != 6 {
 			t.Errorf("the agents got %d inputs, want the question once and the reply four times", len(k.got))
 		}
@@ -65,10 +65,10 @@ func TestRewindRedeliversALocalReply(t *testing.T) {
 func TestRewindLeavesTheReplyOfARewoundRun(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, new(asking).agents(), noBackoff)
-	n.send("a", "r", "", ask("q", ""))
+	n.Send("a", "r", "", ask("q", ""))
 	n.settle()
-	n.rewind("desk", 0)
-	n.want("replies", repliesOf(n.rewind("r", 1)), []string{"q: left consumed"})
+	n.Rewind("desk", 0)
+	n.Want("replies", repliesOf(n.Rewind("r", 1)), []string{"q: left consumed"})
 }
 
 // Each step may consume a reply to q, and may send q. Every such history of four steps is rewound to each of its steps.
@@ -91,7 +91,7 @@ func TestRewindMatchesRepliesWithReusedIDs(t *testing.T) {
 			histories[h], batch = append(histories[h], s), append(batch, in)
 		}
 	}
-	n.receive(batch...)
+	n.Deliver(batch...)
 	n.consumeAll(t)
 
 	for h, steps := range histories {
@@ -102,12 +102,12 @@ func TestRewindMatchesRepliesWithReusedIDs(t *testing.T) {
 					want = append(want, fmt.Sprint(step-1))
 				}
 			}
-			for _, in := range n.rewindWith(admin.Rewinding{Run: fmt.Sprint("r", h), To: int64(to), DryRun: true}).Inputs {
+			for _, in := range n.RewindWith(admin.Rewinding{Run: fmt.Sprint("r", h), To: int64(to), DryRun: true}).Inputs {
 				if in.Becomes == admin.PendingAgain {
 					got = append(got, in.ID)
 				}
 			}
-			n.want(fmt.Sprintf("redelivered by a rewind of %v to step %d", steps, to), got, want)
+			n.Want(fmt.Sprintf("redelivered by a rewind of %v to step %d", steps, to), got, want)
 		}
 	}
 }
@@ -121,47 +121,47 @@ func TestReplyIsRedeliveredAfterRetention(t *testing.T) {
 	n.clocks = clock.Clocks()
 	n.restart(t, singleAgent(scripted), o)
 
-	n.send("a", "r", "", remoteAsk("old"))
-	n.steps("r", 2, 20)
-	n.send("a", "r", "", remoteAsk("undone"))
+	n.Send("a", "r", "", remoteAsk("old"))
+	n.Steps("r", 2, 20)
+	n.Send("a", "r", "", remoteAsk("undone"))
 	n.settle()
-	n.rewind("r", 20)
+	n.Rewind("r", 20)
 	clock.Advance(time.Second)
 	for _, id := range []string{"old", "undone"} {
 		n.remoteReply("r", id, "{}")
 	}
 	n.settle()
 
-	n.ackPending(1000, nil)
-	n.exec("DELETE FROM unreceipted")
+	n.AckPending(1000, nil)
+	n.Exec("DELETE FROM unreceipted")
 	for range 3 {
 		n.runRetention()
 		clock.Advance(2 * time.Hour)
 	}
-	left := n.value("SELECT (SELECT count(*) FROM outbox WHERE input_id LIKE '%/old') + count(*) " +
+	left := n.Value("SELECT (SELECT count(*) FROM outbox WHERE input_id LIKE '%/old') + count(*) " +
 		"FROM checkpoint WHERE sent = 'old'")
 	if left != "0" {
 		t.Fatalf("%s rows of the command are left", left)
 	}
-	n.want("replies", repliesOf(n.rewind("r", 20)), []string{"undone: left consumed", "old: pending again"})
+	n.Want("replies", repliesOf(n.Rewind("r", 20)), []string{"undone: left consumed", "old: pending again"})
 }
 
 func TestReplyToAnEarlierRewoundStepIsNotRedelivered(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "", remoteAsk(""))
+	n.Send("a", "r", "", remoteAsk(""))
 	n.settle()
-	undone := "pr:" + n.show("r").Branch + "/1/0"
-	n.rewind("r", 0)
-	n.send("a", "r", "", remoteAsk(""))
+	undone := "pr:" + n.Show("r").Branch + "/1/0"
+	n.Rewind("r", 0)
+	n.Send("a", "r", "", remoteAsk(""))
 	n.settle()
-	kept := "pr:" + n.show("r").Branch + "/1/0"
+	kept := "pr:" + n.Show("r").Branch + "/1/0"
 
 	for _, id := range []string{undone, "never sent", kept} {
 		n.remoteReply("r", id, "{}")
 	}
 	n.settle()
-	n.want("replies", repliesOf(n.rewind("r", 1)),
+	n.Want("replies", repliesOf(n.Rewind("r", 1)),
 		[]string{undone + ": left consumed", "never sent: left consumed", kept + ": pending again"})
 }
 
@@ -169,30 +169,30 @@ func TestReplyToAnEarlierRewoundStepIsNotRedelivered(t *testing.T) {
 func TestReplyIsRedeliveredAfterARestore(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "", remoteAsk(""))
+	n.Send("a", "r", "", remoteAsk(""))
 	n.settle()
-	branch := n.show("r").Branch
+	branch := n.Show("r").Branch
 	n.renewAfterRollback()
 	n.renewAfterRollback()
-	if got := n.value("SELECT request_branch FROM checkpoint WHERE step = 1"); got != branch {
+	if got := n.Value("SELECT request_branch FROM checkpoint WHERE step = 1"); got != branch {
 		t.Errorf("the moved step has the request branch %q, want %s", got, branch)
 	}
 
 	n.remoteReply("r", "pr:"+branch+"/1/0", "{}")
 	n.settle()
-	n.want("replies", repliesOf(n.rewind("r", 1)), []string{"pr:" + branch + "/1/0: pending again"})
+	n.Want("replies", repliesOf(n.Rewind("r", 1)), []string{"pr:" + branch + "/1/0: pending again"})
 }
 
 func TestDroppingAQueueKeepsReplies(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "", remoteAsk("q"))
+	n.Send("a", "r", "", remoteAsk("q"))
 	n.settle()
 	n.remoteReply("r", "q", "{}")
-	n.send("a", "r", "outside", "{}")
-	n.must(admin.DropPending(t.Context(), n.store, "d", "r", ""))
+	n.Send("a", "r", "outside", "{}")
+	n.Must(admin.DropPending(t.Context(), n.store, "d", "r", ""))
 	n.settle()
-	if got := n.stepInputs("r"); len(got) != 2 || !slices.ContainsFunc(got, func(id string) bool { return strings.HasPrefix(id, "pr:n2/") }) {
+	if got := n.StepInputs("r"); len(got) != 2 || !slices.ContainsFunc(got, func(id string) bool { return strings.HasPrefix(id, "pr:n2/") }) {
 		t.Errorf("the run consumed %v, want its first input and the reply", got)
 	}
 }

@@ -23,48 +23,22 @@ import (
 	"postrider/outbox"
 )
 
-// steps takes one step with one event for each input number in [from, to]. On a root branch, step s ends at LSN s+1.
-func (n *node) steps(run string, from, to int) {
-	n.t.Helper()
-	for i := from; i <= to; i++ {
-		n.send("a", run, fmt.Sprint("in", i), `{"events": [{"type": "e`+fmt.Sprint(i)+`"}]}`)
-	}
-	n.settle()
-}
-
-// ship acknowledges everything pending up to an LSN of one branch.
-func (n *node) ship(branch string, lsn int64) {
-	n.t.Helper()
-	box := outbox.New(n.store, n.node)
-	fence, err := box.Lease(context.Background(), "test")
-	testkit.Must(n.t, err)
-	items, err := box.Drain(context.Background(), "", new(outbox.Cursor), 1000)
-	testkit.Must(n.t, err)
-	for _, it := range items {
-		if it.Key.Branch == branch && it.LSN == lsn {
-			testkit.Must(n.t, box.Ack(context.Background(), fence, []outbox.Shipped{{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}}))
-			return
-		}
-	}
-	n.t.Fatalf("record %d of branch %s is not pending", lsn, branch)
-}
-
 func TestRewindOpensABranchAtAStep(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 20)
-	root := n.show("r").Branch
-	n.ship(root, 13)
+	n.Steps("r", 1, 20)
+	root := n.Show("r").Branch
+	n.Ship(root, 13)
 
-	out := n.rewind("r", 10)
+	out := n.Rewind("r", 10)
 	want := admin.Rewound{Tenant: "d", Run: "r", Branch: out.Branch, Gen: 2, PreviousBranch: root, Parent: root, ForkStep: 10, ForkLSN: 11, Abandoned: 10, Withheld: 8, Shipped: 2,
 		Sent: []outbox.Sent{}, Inputs: out.Inputs, Calls: []admin.PerformedCall{}}
 	if !reflect.DeepEqual(out, want) || out.Branch == root || record.CheckBranch(out.Branch) != nil {
 		t.Errorf("rewound %+v, want %+v", out, want)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "10")
-	d := n.show("r")
+	n.MustBe("r", "idle", "10")
+	d := n.Show("r")
 	if d.Branch != out.Branch || d.Step != 10 || d.LSN != 12 || d.Gen != 2 || d.Pending != 0 {
 		t.Errorf("run %+v", d.RunInfo)
 	}
@@ -75,16 +49,16 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 	if !slices.Equal(d.Branches, wantBranches) {
 		t.Errorf("branches\n%+v\nwant\n%+v", d.Branches, wantBranches)
 	}
-	if got := n.value("SELECT CAST(data AS TEXT) || prevlsn FROM outbox WHERE type = 'postrider.branch.opened'"); got != `{"parent":"`+root+`","fork_step":10,"fork_lsn":11,"reason":"rewind"}11` {
+	if got := n.Value("SELECT CAST(data AS TEXT) || prevlsn FROM outbox WHERE type = 'postrider.branch.opened'"); got != `{"parent":"`+root+`","fork_step":10,"fork_lsn":11,"reason":"rewind"}11` {
 		t.Errorf("branch.opened %s", got)
 	}
 	// Outside inputs that abandoned steps consumed are not redelivered, and their IDs stay in use.
-	if out := n.send("a", "r", "in15", `{"events": [{"type": "e15"}]}`); !out.Duplicate {
+	if out := n.Send("a", "r", "in15", `{"events": [{"type": "e15"}]}`); !out.Duplicate {
 		t.Error("the rewind freed the ID of an outside input")
 	}
-	n.steps("r", 101, 102)
-	n.mustBe("r", "idle", "12")
-	if got := n.exported("r"); len(got) != 14 || !slices.Equal(got[10:], []string{"11 e10", "12 postrider.branch.opened", "13 e101", "14 e102"}) {
+	n.Steps("r", 101, 102)
+	n.MustBe("r", "idle", "12")
+	if got := n.Exported("r"); len(got) != 14 || !slices.Equal(got[10:], []string{"11 e10", "12 postrider.branch.opened", "13 e101", "14 e102"}) {
 		t.Errorf("exported lineage %v", got)
 	}
 	stats, err := outbox.New(n.store, "n1").Stats(t.Context(), "")
@@ -97,12 +71,12 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 40)
-	a := n.show("r").Branch
-	b := n.rewind("r", 20).Branch
+	n.Steps("r", 1, 40)
+	a := n.Show("r").Branch
+	b := n.Rewind("r", 20).Branch
 	n.settle()
-	n.steps("r", 41, 60) // b: steps 21 to 40
-	c := n.rewind("r", 30).Branch
+	n.Steps("r", 41, 60) // b: steps 21 to 40
+	c := n.Rewind("r", 30).Branch
 	n.settle()
 	for _, s := range []struct {
 		to     int64
@@ -120,12 +94,12 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 			}
 			continue
 		}
-		out := n.rewind("r", s.to)
+		out := n.Rewind("r", s.to)
 		if out.Parent != s.parent || out.ForkStep != s.to {
 			t.Errorf("rewind to %d: %+v, want parent %s", s.to, out, s.parent)
 		}
 		n.settle()
-		n.mustBe("r", "idle", fmt.Sprint(s.to))
+		n.MustBe("r", "idle", fmt.Sprint(s.to))
 	}
 	_ = c
 }
@@ -133,7 +107,7 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 func TestRewindToStepZeroHeadAndInvalidTargets(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 3)
+	n.Steps("r", 1, 3)
 	before := dump(t, n.store, false)
 	for _, c := range []struct {
 		run    string
@@ -147,19 +121,19 @@ func TestRewindToStepZeroHeadAndInvalidTargets(t *testing.T) {
 	}
 	mustEqual(t, "after rejected rewinds", dump(t, n.store, false), before)
 
-	if out := n.rewind("r", 3); out.Withheld != 0 || out.ForkLSN != 4 {
+	if out := n.Rewind("r", 3); out.Withheld != 0 || out.ForkLSN != 4 {
 		t.Errorf("rewind to the head: %+v", out)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "3")
-	if out := n.rewind("r", 0); out.ForkLSN != 1 || out.Withheld != 4 {
+	n.MustBe("r", "idle", "3")
+	if out := n.Rewind("r", 0); out.ForkLSN != 1 || out.Withheld != 4 {
 		t.Errorf("rewind to step 0: %+v", out)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "null")
-	n.steps("r", 4, 4)
-	n.mustBe("r", "idle", "1")
-	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.branch.opened, 3 e4" {
+	n.MustBe("r", "idle", "null")
+	n.Steps("r", 4, 4)
+	n.MustBe("r", "idle", "1")
+	if got := strings.Join(n.Exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.branch.opened, 3 e4" {
 		t.Errorf("records %s", got)
 	}
 }
@@ -168,15 +142,15 @@ func TestRewindToStepZeroHeadAndInvalidTargets(t *testing.T) {
 func TestRewindOfARewindOfARewind(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 10) // LSN 11
-	n.ship(n.show("r").Branch, 9)
-	first := n.rewind("r", 7) // keeps 8; 9 is shipped, 10 and 11 withheld
+	n.Steps("r", 1, 10) // LSN 11
+	n.Ship(n.Show("r").Branch, 9)
+	first := n.Rewind("r", 7) // keeps 8; 9 is shipped, 10 and 11 withheld
 	n.settle()
-	n.steps("r", 11, 13) // LSNs 9 (opened) to 12
-	second := n.rewind("r", 9)
+	n.Steps("r", 11, 13) // LSNs 9 (opened) to 12
+	second := n.Rewind("r", 9)
 	n.settle()
-	n.steps("r", 14, 14)
-	third := n.rewind("r", 5)
+	n.Steps("r", 14, 14)
+	third := n.Rewind("r", 5)
 	n.settle()
 	for i, c := range []struct {
 		out               admin.Rewound
@@ -190,8 +164,8 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 			t.Errorf("rewind %d: %+v, want %d withheld, %d shipped", i+1, c.out, c.withheld, c.shipped)
 		}
 	}
-	n.mustBe("r", "idle", "5")
-	if got := n.exported("r"); len(got) != 7 || got[6] != "7 postrider.branch.opened" {
+	n.MustBe("r", "idle", "5")
+	if got := n.Exported("r"); len(got) != 7 || got[6] != "7 postrider.branch.opened" {
 		t.Errorf("records %v", got)
 	}
 	stats, err := outbox.New(n.store, "n1").Stats(t.Context(), "")
@@ -211,12 +185,12 @@ func TestRewindToAContinueStepResumesImmediately(t *testing.T) {
 		}
 		return scripted(ctx, s)
 	}), noBackoff)
-	n.send("a", "r", "x", `{"next": "continue"}`)
+	n.Send("a", "r", "x", `{"next": "continue"}`)
 	n.settle()
-	n.mustBe("r", "idle", "20")
-	n.rewind("r", 1)
+	n.MustBe("r", "idle", "20")
+	n.Rewind("r", 1)
 	n.settle()
-	n.mustBe("r", "idle", "20")
+	n.MustBe("r", "idle", "20")
 	if !slices.Equal(inputs, []bool{true, false, false}) {
 		t.Errorf("steps with an input: got %v, want [true false false]", inputs)
 	}
@@ -225,21 +199,21 @@ func TestRewindToAContinueStepResumesImmediately(t *testing.T) {
 func TestRewindOfADoneRun(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 2)
-	n.send("a", "r", "end", `{"next": "done"}`)
-	n.send("a", "r", "behind", `{}`)
+	n.Steps("r", 1, 2)
+	n.Send("a", "r", "end", `{"next": "done"}`)
+	n.Send("a", "r", "behind", `{}`)
 	n.settle()
-	n.mustBe("r", "done", "3")
-	n.rewind("r", 3) // to its last step, so the run stays done
+	n.MustBe("r", "done", "3")
+	n.Rewind("r", 3) // to its last step, so the run stays done
 	n.settle()
-	n.mustBe("r", "done", "3")
-	n.rewind("r", 2)
+	n.MustBe("r", "done", "3")
+	n.Rewind("r", 2)
 	n.settle()
-	n.mustBe("r", "idle", "3") // step 3 consumed the input that was left pending
-	if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "behind"}) {
+	n.MustBe("r", "idle", "3") // step 3 consumed the input that was left pending
+	if got := n.StepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "behind"}) {
 		t.Errorf("steps consumed %v, want [in1 in2 behind]", got)
 	}
-	if got := n.exported("r"); !slices.Contains(got, "4 postrider.branch.opened") || slices.Contains(got, "4 postrider.run.done") {
+	if got := n.Exported("r"); !slices.Contains(got, "4 postrider.branch.opened") || slices.Contains(got, "4 postrider.run.done") {
 		t.Errorf("records %v", got)
 	}
 }
@@ -255,17 +229,17 @@ func TestRewindResumesAPausedRun(t *testing.T) {
 		}
 		return scripted(ctx, s)
 	}), o)
-	n.steps("r", 1, 2)
-	n.send("a", "r", "bad", "{}")
+	n.Steps("r", 1, 2)
+	n.Send("a", "r", "bad", "{}")
 	n.settle()
-	n.mustBe("r", "paused", "2")
+	n.MustBe("r", "paused", "2")
 	broken = false
-	if out := n.rewind("r", 2); out.Withheld != 1 { // run.paused came after the step
+	if out := n.Rewind("r", 2); out.Withheld != 1 { // run.paused came after the step
 		t.Errorf("%+v", out)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "3")
-	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 e1, 3 e2, 4 postrider.branch.opened" {
+	n.MustBe("r", "idle", "3")
+	if got := strings.Join(n.Exported("r"), ", "); got != "1 postrider.run.started, 2 e1, 3 e2, 4 postrider.branch.opened" {
 		t.Errorf("records %s", got)
 	}
 }
@@ -275,53 +249,53 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	// Step 1 leaves a command for later, a timer, and one for another run.
-	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "kept", "in": "1h", "data": {}}, {"type": "t", "id": "timer", "in": "2h", "data": {}},
+	n.Send("a", "r", "1", `{"commands": [{"type": "t", "id": "kept", "in": "1h", "data": {}}, {"type": "t", "id": "timer", "in": "2h", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "peer-timer", "in": "1h", "data": {}}]}`)
 	n.settle()
 	// Step 2 creates more commands and cancels two. Step 3 consumes the first command of step 1, and step 4 one of step 2.
-	n.send("a", "r", "2", `{"cancel": ["timer", "peer-timer"], "commands": [{"type": "t", "id": "gone", "in": "1h", "data": {}}, {"type": "t", "id": "used", "in": "1m", "data": {}},
+	n.Send("a", "r", "2", `{"cancel": ["timer", "peer-timer"], "commands": [{"type": "t", "id": "gone", "in": "1h", "data": {}}, {"type": "t", "id": "used", "in": "1m", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "consumed", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "unread", "in": "1h", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {"state": 9}}]}`)
 	n.settle()
 	for _, id := range []string{"kept", "used"} {
-		n.exec("UPDATE inbox SET due_us = arrived_us WHERE command_id = ?", id)
-		n.exec("UPDATE run SET wake_us = 1 WHERE name = 'r'")
+		n.Exec("UPDATE inbox SET due_us = arrived_us WHERE command_id = ?", id)
+		n.Exec("UPDATE run SET wake_us = 1 WHERE name = 'r'")
 		n.settle()
 	}
-	n.mustBe("r", "waiting", "4")
-	n.mustBe("peer", "waiting", "2")
-	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "1" {
+	n.MustBe("r", "waiting", "4")
+	n.MustBe("peer", "waiting", "2")
+	if got := n.Value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "1" {
 		t.Fatalf("got %s dead letters, want 1 for the ID that was reused with other content", got)
 	}
 
-	out := n.rewind("r", 1)
+	out := n.Rewind("r", 1)
 	if out.Restored != 3 || out.Removed != 3 { // restored: kept, timer, peer-timer; removed: gone, unread, the dead letter
 		t.Errorf("restored %d, removed %d, want 3 and 3", out.Restored, out.Removed)
 	}
-	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "0" {
+	if got := n.Value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "0" {
 		t.Error("the dead letter of an abandoned step is still there")
 	}
-	peer := n.show("peer")
+	peer := n.Show("peer")
 	if peer.Pending != 1 || peer.WakeUS == 0 || peer.Status != "waiting" {
 		t.Errorf("got peer %+v, want it waiting for one pending timer", peer.RunInfo)
 	}
 	n.settle()
-	n.mustBe("r", "waiting", "2") // the command "kept" is due and is consumed again
-	if got := n.stepInputs("r"); !slices.Equal(got, []string{"1", "pr:n1/d/r/kept"}) {
+	n.MustBe("r", "waiting", "2") // the command "kept" is due and is consumed again
+	if got := n.StepInputs("r"); !slices.Equal(got, []string{"1", "pr:n1/d/r/kept"}) {
 		t.Errorf("steps consumed %v, want input 1 and the kept command", got)
 	}
-	if d := n.show("r"); d.Pending != 1 {
+	if d := n.Show("r"); d.Pending != 1 {
 		t.Errorf("got %d pending inputs, want 1 (the timer)", d.Pending)
 	}
 
 	// The ID of an abandoned command can be reused, unless a live step consumed the command. The ID of a kept command
 	// cannot.
-	n.send("a", "r", "3", `{"commands": [{"type": "t", "id": "gone", "data": {"state": "again"}}, {"agent": "b", "run": "peer", "type": "t", "id": "consumed", "data": {}},
+	n.Send("a", "r", "3", `{"commands": [{"type": "t", "id": "gone", "data": {"state": "again"}}, {"agent": "b", "run": "peer", "type": "t", "id": "consumed", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "unread", "data": {"state": "read"}}]}`)
 	n.settle()
-	n.mustBe("r", "waiting", `"again"`)
-	n.mustBe("peer", "waiting", `"read"`)
-	if d := n.show("peer"); d.Step != 3 {
+	n.MustBe("r", "waiting", `"again"`)
+	n.MustBe("peer", "waiting", `"read"`)
+	if d := n.Show("peer"); d.Step != 3 {
 		t.Errorf("peer took %d steps, want 3: consumed and standing are duplicates", d.Step)
 	}
 }
@@ -331,16 +305,16 @@ func TestRewindFreesCommandIDWhenItsConsumerIsAbandoned(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
-	n.send("a", "r", "1", send)
+	n.Send("a", "r", "1", send)
 	n.settle()
-	n.mustBe("peer", "idle", "1")
-	n.rewind("peer", 0)
+	n.MustBe("peer", "idle", "1")
+	n.Rewind("peer", 0)
 	n.settle()
-	n.mustBe("peer", "idle", "null") // the command came from another run, so it is not redelivered
-	n.rewind("r", 0)
-	n.send("a", "r", "2", send)
+	n.MustBe("peer", "idle", "null") // the command came from another run, so it is not redelivered
+	n.Rewind("r", 0)
+	n.Send("a", "r", "2", send)
 	n.settle()
-	n.mustBe("peer", "idle", "1")
+	n.MustBe("peer", "idle", "1")
 }
 
 // Each abandoned step is undone only once. If a command's consumer was live at that time, the command keeps its ID through
@@ -349,51 +323,51 @@ func TestLaterRewindsDoNotUndoAStepAgain(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
-	n.send("a", "r", "1", "{}")
-	n.send("a", "r", "2", send)
+	n.Send("a", "r", "1", "{}")
+	n.Send("a", "r", "2", send)
 	n.settle()
-	n.rewind("r", 1) // while the peer's step is live
-	n.rewind("peer", 0)
-	n.rewind("r", 0)
-	n.send("a", "r", "3", send)
+	n.Rewind("r", 1) // while the peer's step is live
+	n.Rewind("peer", 0)
+	n.Rewind("r", 0)
+	n.Send("a", "r", "3", send)
 	n.settle()
-	n.mustBe("peer", "idle", "null")
+	n.MustBe("peer", "idle", "null")
 }
 
 // An input restored by one rewind and consumed on the new branch is restored once more by the next.
 func TestRewindRestoresAnInputOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "1", `{"commands": [{"type": "t", "data": {}}]}`)
+	n.Send("a", "r", "1", `{"commands": [{"type": "t", "data": {}}]}`)
 	n.settle()
 	for range 3 {
-		if out := n.rewind("r", 1); out.Restored != 1 {
+		if out := n.Rewind("r", 1); out.Restored != 1 {
 			t.Errorf("restored %d, want 1", out.Restored)
 		}
 		n.settle()
-		n.mustBe("r", "idle", "2")
+		n.MustBe("r", "idle", "2")
 	}
-	if out := n.rewind("r", 0); out.Restored != 0 || out.Removed != 0 {
+	if out := n.Rewind("r", 0); out.Restored != 0 || out.Removed != 0 {
 		t.Errorf("got %+v, want nothing restored or removed: the step that created the command is abandoned", out)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "null")
+	n.MustBe("r", "idle", "null")
 }
 
 // The run of a restored input may have become idle in the meantime.
 func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "1", `{"commands": [{"run": "peer", "type": "t", "in": "1h", "id": "timer", "data": {}}]}`)
+	n.Send("a", "r", "1", `{"commands": [{"run": "peer", "type": "t", "in": "1h", "id": "timer", "data": {}}]}`)
 	n.settle()
-	n.send("a", "r", "2", `{"cancel": ["timer"]}`)
+	n.Send("a", "r", "2", `{"cancel": ["timer"]}`)
 	n.settle()
-	n.exec("UPDATE run SET wake_us = 1 WHERE name = 'peer'")
+	n.Exec("UPDATE run SET wake_us = 1 WHERE name = 'peer'")
 	n.settle()
-	n.mustBe("peer", "idle", "null")
-	n.rewind("r", 1)
-	n.mustBe("peer", "waiting", "null")
-	if got := n.value("SELECT wake_us = due_us FROM run JOIN inbox ON inbox.run = run.id WHERE name = 'peer'"); got != "1" {
+	n.MustBe("peer", "idle", "null")
+	n.Rewind("r", 1)
+	n.MustBe("peer", "waiting", "null")
+	if got := n.Value("SELECT wake_us = due_us FROM run JOIN inbox ON inbox.run = run.id WHERE name = 'peer'"); got != "1" {
 		t.Error("the run does not wake when its input is due")
 	}
 }
@@ -408,14 +382,14 @@ func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
 		}
 		return scripted(ctx, s)
 	})}, o)
-	n.send("a", "r", "x", `{"commands": [{"agent": "b", "run": "peer", "type": "poison", "data": {}}]}`)
+	n.Send("a", "r", "x", `{"commands": [{"agent": "b", "run": "peer", "type": "poison", "data": {}}]}`)
 	n.settle()
-	n.send("b", "peer", "next", `{}`)
-	n.mustBe("peer", "paused", "null")
-	n.rewind("r", 0)
+	n.Send("b", "peer", "next", `{}`)
+	n.MustBe("peer", "paused", "null")
+	n.Rewind("r", 0)
 	n.settle()
-	n.mustBe("peer", "idle", "1")
-	if got := strings.Join(n.exported("peer"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused, 3 postrider.run.resumed" {
+	n.MustBe("peer", "idle", "1")
+	if got := strings.Join(n.Exported("peer"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused, 3 postrider.run.resumed" {
 		t.Errorf("records %s", got)
 	}
 }
@@ -435,13 +409,13 @@ func TestRewindFencesTheStepInFlight(t *testing.T) {
 			}
 			return scripted(ctx, s)
 		}), noBackoff)
-		n.steps("r", 1, 3)
+		n.Steps("r", 1, 3)
 		n.start(t)
-		n.send("a", "r", "slow", "{}")
-		n.send("a", "other", "x", "{}")
+		n.Send("a", "r", "slow", "{}")
+		n.Send("a", "other", "x", "{}")
 		n.Wake()
 		testkit.Receive(t, "the step starts", entered)
-		n.must(admin.Rewind(t.Context(), n.openSecondStore(t), "d", "r", 2, "")) // another process
+		n.Must(admin.Rewind(t.Context(), n.openSecondStore(t), "d", "r", 2, "")) // another process
 		if err := testkit.Receive(t, "the step is cancelled", ended); !errors.Is(err, errRewound) {
 			t.Errorf("got cancellation cause %v, want errRewound", err)
 		}
@@ -451,18 +425,18 @@ func TestRewindFencesTheStepInFlight(t *testing.T) {
 			t.Errorf("got poll interval %s, want at most 250ms", n.o.Poll)
 		}
 		// The input was pending at the target step and was never consumed, so it is delivered again.
-		testkit.Eventually(t, "both runs are idle", func() bool { return n.show("r").Status == "idle" && n.show("other").Status == "idle" })
-		n.mustBe("r", "idle", "3")
-		if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "slow"}) {
+		testkit.Eventually(t, "both runs are idle", func() bool { return n.Show("r").Status == "idle" && n.Show("other").Status == "idle" })
+		n.MustBe("r", "idle", "3")
+		if got := n.StepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "slow"}) {
 			t.Errorf("steps consumed %v, want [in1 in2 slow]", got)
 		}
-		if got := n.value("SELECT count(*) FROM outbox WHERE type = 'late'"); got != "0" {
+		if got := n.Value("SELECT count(*) FROM outbox WHERE type = 'late'"); got != "0" {
 			t.Error("the fenced step stored a record")
 		}
 		if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")); got != 1 {
 			t.Errorf("%g steps are counted as fenced, want 1", got)
 		}
-		n.mustBe("other", "idle", "1")
+		n.MustBe("other", "idle", "1")
 	})
 }
 
@@ -474,26 +448,26 @@ func TestCancelledCommandFreesItsID(t *testing.T) {
 	timers := func(want string) {
 		t.Helper()
 		n.settle()
-		got := n.value("SELECT group_concat(CAST(data AS TEXT) || iif(cancelled_step IS NULL, '', ' cancelled') || COALESCE(' ' || outcome, ''), ', ') FROM (SELECT * FROM inbox WHERE command_id = 'k' ORDER BY id)")
+		got := n.Value("SELECT group_concat(CAST(data AS TEXT) || iif(cancelled_step IS NULL, '', ' cancelled') || COALESCE(' ' || outcome, ''), ', ') FROM (SELECT * FROM inbox WHERE command_id = 'k' ORDER BY id)")
 		if got != want {
 			t.Errorf("timers: %s, want %s", got, want)
 		}
 	}
-	n.send("a", "r", "1", `{"commands": [{"type": "t", "in": "1h", "id": "k", "data": 1}]}`)
+	n.Send("a", "r", "1", `{"commands": [{"type": "t", "in": "1h", "id": "k", "data": 1}]}`)
 	timers("1")
-	n.send("a", "r", "2", `{"cancel": ["k"], "commands": [{"type": "t", "in": "2h", "id": "k", "data": 2}]}`)
+	n.Send("a", "r", "2", `{"cancel": ["k"], "commands": [{"type": "t", "in": "2h", "id": "k", "data": 2}]}`)
 	timers("1 cancelled, 2")
-	n.send("a", "r", "3", `{"cancel": ["k"]}`)
+	n.Send("a", "r", "3", `{"cancel": ["k"]}`)
 	timers("1 cancelled, 2 cancelled")
-	n.send("a", "r", "4", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 3}]}`)
+	n.Send("a", "r", "4", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 3}]}`)
 	timers("1 cancelled, 2 cancelled, 3")
-	n.rewind("r", 2)
+	n.Rewind("r", 2)
 	timers("1 cancelled, 2")
-	n.send("a", "r", "5", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 2}]}`) // a duplicate
+	n.Send("a", "r", "5", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 2}]}`) // a duplicate
 	timers("1 cancelled, 2")
-	n.rewind("r", 1)
+	n.Rewind("r", 1)
 	timers("1")
-	n.send("a", "r", "6", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 9}]}`)
+	n.Send("a", "r", "6", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 9}]}`)
 	timers("1, 9 dead")
 }
 
@@ -502,15 +476,15 @@ func TestRewoundTimerFollowsTheClock(t *testing.T) {
 	t.Parallel()
 	base := time.Now()
 	var set time.Duration
-	n := &node{t: t, path: filepath.Join(t.TempDir(), "n.db"), clocks: sqlite.Clocks{Wall: func() time.Time { return base.Add(time.Since(base) + set) }}}
+	n := withFixture(t, &node{path: filepath.Join(t.TempDir(), "n.db"), clocks: sqlite.Clocks{Wall: func() time.Time { return base.Add(time.Since(base) + set) }}})
 	n.open(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "1", `{"commands": [{"type": "t", "at": "`+base.Add(2*time.Hour).UTC().Format(time.RFC3339)+`", "id": "c", "data": {}}]}`)
+	n.Send("a", "r", "1", `{"commands": [{"type": "t", "at": "`+base.Add(2*time.Hour).UTC().Format(time.RFC3339)+`", "id": "c", "data": {}}]}`)
 	n.settle()
-	n.send("a", "r", "2", `{"cancel": ["c"]}`)
+	n.Send("a", "r", "2", `{"cancel": ["c"]}`)
 	n.settle()
 	set = time.Hour
 	testkit.Must(t, n.watchClocks(t.Context()))
-	n.rewind("r", 1)
+	n.Rewind("r", 1)
 	var due int64
 	testkit.Must(t, n.store.Get(t.Context(), "SELECT due_us FROM inbox WHERE command_id = 'c'", nil, &due))
 	if in := time.Duration(due-n.store.SteadyUS()) * time.Microsecond; in < 59*time.Minute || in > 61*time.Minute {

@@ -34,21 +34,21 @@ func TestWatchdogFiresRepeatedly(t *testing.T) {
 			t.Helper()
 			advance(d)
 			n.settle()
-			if got := n.show("r"); got.Step != wantStep || got.Pending != 1 {
+			if got := n.Show("r"); got.Step != wantStep || got.Pending != 1 {
 				t.Fatalf("the run is at step %d with %d timers, want step %d with 1 timer", got.Step, got.Pending, wantStep)
 			}
 		}
-		n.send("a", "r", "", "1")
+		n.Send("a", "r", "", "1")
 		after(0, 1)
 		after(time.Minute, 2)
 		after(time.Minute, 3)
 		after(30*time.Second, 3)
-		n.send("a", "r", "", "1") // postpones the timer
+		n.Send("a", "r", "", "1") // postpones the timer
 		after(0, 4)
 		after(59*time.Second, 4)
 		after(time.Second, 5)
 
-		n.rewind("r", 2) // the timer of step 2 is pending again, and overdue
+		n.Rewind("r", 2) // the timer of step 2 is pending again, and overdue
 		after(0, 3)
 		after(time.Minute, 4)
 
@@ -56,7 +56,7 @@ func TestWatchdogFiresRepeatedly(t *testing.T) {
 		advance(time.Minute)
 		n.settle()
 		reject = false
-		n.send("a", "r", "", "1")
+		n.Send("a", "r", "", "1")
 		after(0, 5)
 		after(time.Minute, 6)
 	})
@@ -68,14 +68,14 @@ func TestCancelFreesTheIDOfAPrunedTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, singleAgent(scripted), noBackoff)
 		const restart = `{"cancel": ["dog"], "commands": [{"type": "t", "id": "dog", "in": "1m", "data": {}}]}`
-		n.send("a", "r", "", restart)
+		n.Send("a", "r", "", restart)
 		n.settle()
 		advance(time.Minute)
 		n.settle()
-		n.exec("DELETE FROM inbox WHERE command_id = 'dog'")
-		n.send("a", "r", "", restart)
+		n.Exec("DELETE FROM inbox WHERE command_id = 'dog'")
+		n.Send("a", "r", "", restart)
 		n.settle()
-		if got := n.show("r").Pending; got != 1 {
+		if got := n.Show("r").Pending; got != 1 {
 			t.Errorf("%d timers are pending, want 1", got)
 		}
 	})
@@ -96,12 +96,12 @@ func TestDuplicateCommandIsCountedAndLogged(t *testing.T) {
 			var log testkit.Log
 			n := newLoggingNode(t, &log, singleAgent(scripted), routed("b=n2"))
 			for range 3 {
-				n.send("a", "r", "", `{"cancel": [`+c.cancel+`], "commands": [{"type": "t", "id": "c", "data": {}, `+c.command+`}]}`)
+				n.Send("a", "r", "", `{"cancel": [`+c.cancel+`], "commands": [{"type": "t", "id": "c", "data": {}, `+c.command+`}]}`)
 				n.settle()
 				advance(time.Minute)
 				n.settle()
 			}
-			n.wantValue("SELECT count(*) FROM inbox WHERE command_id = 'c'", "1")
+			n.WantValue("SELECT count(*) FROM inbox WHERE command_id = 'c'", "1")
 			if got := testutil.ToFloat64(n.m.duplicateCommands); got != 2 {
 				t.Errorf("%g duplicates are counted, want 2", got)
 			}
@@ -120,7 +120,7 @@ func TestDuplicateCommandFromAnotherNodeIsLogged(t *testing.T) {
 	for _, c := range []struct{ lsn, want int }{{2, 0}, {2, 0}, {3, 1}} {
 		in := ingress.Inbound{Tenant: "d", Agent: "a", Run: "r", ID: "pr:n2/d/s/c", Type: "t", Source: "/n2/d/s/b", Data: []byte("{}"),
 			FromNode: "n2", From: record.BranchKey{Tenant: "d", Run: "s", Branch: "b"}, LSN: int64(c.lsn)}
-		n.must(Receive(t.Context(), n.store, []ingress.Inbound{in}))
+		n.Must(Receive(t.Context(), n.store, []ingress.Inbound{in}))
 		if logged, counted := log.Count("command dropped as a duplicate"), testutil.ToFloat64(n.m.duplicateCommands); logged != c.want || int(counted) != c.want {
 			t.Errorf("after LSN %d: logged %d and counted %g, want %d", c.lsn, logged, counted, c.want)
 		}

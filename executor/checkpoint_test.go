@@ -22,12 +22,12 @@ import (
 // commitStates commits steps of run r, many per transaction. next computes each state from the previous one; nil leaves it
 // unchanged.
 func (n *node) commitStates(steps int, next func(step int64, old []byte) []byte) {
-	n.t.Helper()
-	n.send("a", "r", "", "1")
-	c := n.claimNext(n.t)
+	n.T.Helper()
+	n.Send("a", "r", "", "1")
+	c := n.claimNext(n.T)
 	n.o.MaxContinue = 1e9
 	for steps > 0 {
-		n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		n.Write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			for first := c.step; steps > 0 && c.step>>history.BlockBits == first>>history.BlockBits; steps-- { // the next block needs committed bases
 				plan := &stepPlan{state: next(c.step, c.state), next: agent.Continue}
 				if steps == 1 {
@@ -46,10 +46,10 @@ func (n *node) commitStates(steps int, next func(step int64, old []byte) []byte)
 }
 
 func (n *node) stateOf(checkpoint int64) ([]byte, []history.Base) {
-	n.t.Helper()
+	n.T.Helper()
 	state, bases, err := history.ReadState(context.Background(), n.store, checkpoint)
 	if err != nil {
-		n.t.Fatalf("checkpoint %d: %v", checkpoint, err)
+		n.T.Fatalf("checkpoint %d: %v", checkpoint, err)
 	}
 	return state, bases
 }
@@ -84,8 +84,8 @@ func TestStatesAreStoredAsDeltas(t *testing.T) {
 }
 
 func (n *node) head() (checkpoint int64) {
-	n.t.Helper()
-	testkit.Must(n.t, n.store.Get(context.Background(), "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.name = 'r'", nil, &checkpoint))
+	n.T.Helper()
+	testkit.Must(n.T, n.store.Get(context.Background(), "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.name = 'r'", nil, &checkpoint))
 	return checkpoint
 }
 
@@ -96,8 +96,8 @@ func TestStatesRoundTrip(t *testing.T) {
 	agents := singleAgent(scripted)
 	n := newNode(t, agents, noBackoff)
 	rapid.Check(t, func(t1 *rapid.T) {
-		n.t = t1
-		n.exec("UPDATE run SET name = 'r' || id WHERE name = 'r'") // each case has its own run
+		n.T = t1
+		n.Exec("UPDATE run SET name = 'r' || id WHERE name = 'r'") // each case has its own run
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t1, "seed"), 0))
 		states := map[int64][]byte{} // by checkpoint
 		var lineage []int64          // checkpoints of the lineage's steps, from step 1
@@ -137,7 +137,7 @@ func TestStatesRoundTrip(t *testing.T) {
 				n.restart(t, agents, noBackoff)
 			}
 			to := rapid.IntRange(max(1, len(lineage)-200), len(lineage)).Draw(t1, "to")
-			n.rewind("r", int64(to))
+			n.Rewind("r", int64(to))
 			lineage = lineage[:to]
 		}
 		for checkpoint, want := range states {
@@ -147,7 +147,7 @@ func TestStatesRoundTrip(t *testing.T) {
 		kept := lineage[r.IntN(len(lineage)):]
 		ids, err := json.Marshal(kept)
 		testkit.Must(t1, err)
-		n.exec(history.WithBases+"DELETE FROM checkpoint WHERE id NOT IN (SELECT id FROM base) AND id NOT IN (SELECT value FROM json_each(?2))", kept[0], string(ids))
+		n.Exec(history.WithBases+"DELETE FROM checkpoint WHERE id NOT IN (SELECT id FROM base) AND id NOT IN (SELECT value FROM json_each(?2))", kept[0], string(ids))
 		for _, checkpoint := range kept {
 			check(checkpoint, states[checkpoint])
 		}
@@ -161,17 +161,17 @@ func TestLoadStateOfADeletedCheckpoint(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	r := rand.New(rand.NewPCG(1, 2))
 	n.commitStates(3, func(_ int64, old []byte) []byte { return append(old, noise(r, 5_000)...) })
-	n.send("a", "r", "", "1")
+	n.Send("a", "r", "", "1")
 	c := n.claimNext(t)
-	n.exec("DELETE FROM checkpoint WHERE step < 3")
+	n.Exec("DELETE FROM checkpoint WHERE step < 3")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrPruned) {
 		t.Errorf("base deleted: got %v, want ErrPruned", err)
 	}
-	n.exec("DELETE FROM checkpoint")
+	n.Exec("DELETE FROM checkpoint")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrPruned) {
 		t.Errorf("checkpoint deleted: got %v, want ErrPruned", err)
 	}
-	n.exec("UPDATE run SET claim = claim + 1")
+	n.Exec("UPDATE run SET claim = claim + 1")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrFenced) {
 		t.Errorf("claim fenced: got %v, want ErrFenced", err)
 	}
@@ -184,9 +184,9 @@ func TestStateWhoseBaseCannotBeRead(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	state := noise(r, 100_000)
 	n.commitStates(1<<history.BlockBits-1, func(step int64, old []byte) []byte { return append(fmt.Appendf(nil, "%02d", step), state...) })
-	n.send("a", "r", "", "1")
+	n.Send("a", "r", "", "1")
 	c := n.claimNext(t)
-	n.exec("DELETE FROM checkpoint WHERE step = 1")
+	n.Exec("DELETE FROM checkpoint WHERE step = 1")
 	s, err := n.encode(t.Context(), c, state)
 	if !errors.Is(err, history.ErrPruned) || s.BaseID() != nil {
 		t.Errorf("got error %v and base %v, want ErrPruned and no base", err, s.BaseID())
@@ -206,7 +206,7 @@ func BenchmarkState(b *testing.B) {
 				name = "grows"
 			}
 			b.Run(fmt.Sprintf("%s/steps=%d", name, steps), func(b *testing.B) {
-				n := &node{t: b, Executor: New(testkit.NewStore(b, sqlite.Options{}), "n1", singleAgent(scripted), noBackoff)}
+				n := withFixture(b, &node{Executor: New(testkit.NewStore(b, sqlite.Options{}), "n1", singleAgent(scripted), noBackoff)})
 				defer n.store.Close()
 				testkit.Must(b, n.recoverClaims(b.Context()))
 				r := rand.New(rand.NewPCG(1, 2))
@@ -246,7 +246,7 @@ func BenchmarkState(b *testing.B) {
 }
 
 func (n *node) fileBytes() (bytes int64) {
-	n.t.Helper()
-	testkit.Must(n.t, n.store.Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &bytes))
+	n.T.Helper()
+	testkit.Must(n.T, n.store.Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &bytes))
 	return bytes
 }

@@ -34,7 +34,7 @@ func TestChildThatCannotStartIsAnswered(t *testing.T) {
 				n, remote := newNode(t, familyAgents(), noBackoff), newSecondNode(t)
 				receiver := map[string]*node{"": n, "@n2": remote}[at]
 				if c.owner != "" {
-					receiver.send(c.owner, "c", "", c.earlier)
+					receiver.Send(c.owner, "c", "", c.earlier)
 					receiver.settle()
 				}
 
@@ -42,11 +42,11 @@ func TestChildThatCannotStartIsAnswered(t *testing.T) {
 				remote.take(n.outgoing())
 				_, err := admin.Requeue(t.Context(), receiver.store, receiver.question("inbox"), "")
 				wantRefusedAsAnswered(t, err)
-				n.must(admin.Drop(t.Context(), receiver.store, receiver.question("inbox"), ""))
+				n.Must(admin.Drop(t.Context(), receiver.store, receiver.question("inbox"), ""))
 
 				n.take(remote.outgoing())
 				n.wantAnswers(c.want)
-				n.rewind("p", 1)
+				n.Rewind("p", 1)
 				n.wantAnswers(c.want)
 			})
 		}
@@ -90,8 +90,8 @@ func TestOtherQuestionsWaitForAnOperatorUnlessUnattended(t *testing.T) {
 	n = newNode(t, familyAgents(), noBackoff)
 	n.ask("b", "check", invalidData)
 	n.wantAnswers()
-	n.must(admin.Requeue(t.Context(), n.store, n.question("inbox"), ""))
-	n.must(admin.Drop(t.Context(), n.store, n.question("inbox"), ""))
+	n.Must(admin.Requeue(t.Context(), n.store, n.question("inbox"), ""))
+	n.Must(admin.Drop(t.Context(), n.store, n.question("inbox"), ""))
 	n.wantAnswers("the question was dropped")
 }
 
@@ -113,15 +113,15 @@ func TestExpiredOrConflictingQuestionIsNotAnswered(t *testing.T) {
 func TestChildEndedByForceIsAnsweredOnce(t *testing.T) {
 	t.Parallel()
 	n := parentWithChild(t)
-	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", "stuck"))
-	n.rewind("c", 1) // before the parent has seen the answer
+	n.Must(admin.ForceCancel(t.Context(), n.store, "d", "c", "stuck"))
+	n.Rewind("c", 1) // before the parent has seen the answer
 	n.wantAnswers()
 
-	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", "stuck"))
+	n.Must(admin.ForceCancel(t.Context(), n.store, "d", "c", "stuck"))
 	n.wantAnswers("cancelled by an operator: stuck")
 
-	n.exec("UPDATE branch SET shipped = exportable")
-	n.must(admin.RemoveRun(t.Context(), n.store, "d", "c", ""))
+	n.Exec("UPDATE branch SET shipped = exportable")
+	n.Must(admin.RemoveRun(t.Context(), n.store, "d", "c", ""))
 	n.wantAnswers("cancelled by an operator: stuck")
 }
 
@@ -129,25 +129,25 @@ func TestQuestionsInTheQueueOfAnEndedRun(t *testing.T) {
 	t.Parallel()
 	behindTheEnd := func(inputType string) *node {
 		n := newNode(t, familyAgents(), noBackoff)
-		n.send("b", "c", "", finish)
+		n.Send("b", "c", "", finish)
 		n.ask("b", inputType, "{}")
 		return n
 	}
 
 	n := behindTheEnd("start")
 	n.wantAnswers("the run has ended")
-	n.must(admin.Reopen(t.Context(), n.store, "d", "c", ""))
+	n.Must(admin.Reopen(t.Context(), n.store, "d", "c", ""))
 	n.settle()
 	n.wantCount(0, startedQuestions)
 
 	n = behindTheEnd("check")
-	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
+	n.Must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
 	n.wantAnswers("cancelled by an operator")
 
 	n = behindTheEnd("check")
 	n.wantAnswers()
-	n.exec("UPDATE branch SET shipped = exportable")
-	n.must(admin.RemoveRun(t.Context(), n.store, "d", "c", ""))
+	n.Exec("UPDATE branch SET shipped = exportable")
+	n.Must(admin.RemoveRun(t.Context(), n.store, "d", "c", ""))
 	n.wantAnswers("the run was removed")
 }
 
@@ -166,11 +166,11 @@ func TestQuestionLostInTheOutboxIsAnsweredAndCancelled(t *testing.T) {
 		} else {
 			(&commandLink{t: t, from: n}).ship()
 		}
-		n.must(admin.DropRecords(t.Context(), n.store, n.question("outbox"), ""))
+		n.Must(admin.DropRecords(t.Context(), n.store, n.question("outbox"), ""))
 
 		n.wantAnswers("could not be delivered to node n2")
 		remote.take(n.outgoing())
-		remote.mustBe("c", "failed", "")
+		remote.MustBe("c", "failed", "")
 	}
 }
 
@@ -178,18 +178,18 @@ func TestLateAnswerNeedsNoOperator(t *testing.T) {
 	t.Parallel()
 	const answer = `{"commands":[{"agent":"a","run":"p","reply_to":"ask:1","type":"reply"}]}`
 	n := newNode(t, familyAgents(), noBackoff)
-	n.send("b", "c", "", answer)
+	n.Send("b", "c", "", answer)
 	n.settle()
 	n.wantCount(0, "run WHERE name = 'p'")
 
-	n.send("b", "c", "", answer) // is pending when the parent ends
-	n.send("a", "p", "", finish)
+	n.Send("b", "c", "", answer) // is pending when the parent ends
+	n.Send("a", "p", "", finish)
 	n.settle()
-	n.send("b", "c", "", answer)
+	n.Send("b", "c", "", answer)
 	n.wantAnswers()
 	n.wantCount(0, "inbox i WHERE outcome = 'dead' OR "+inbox.PendingSQL)
 
-	n.must(admin.Reopen(t.Context(), n.store, "d", "p", ""))
+	n.Must(admin.Reopen(t.Context(), n.store, "d", "p", ""))
 	n.wantAnswers("reply null", "reply null")
 }
 
@@ -198,9 +198,9 @@ func TestAnswerForARestoredChildThatIsEndedByForceIsMarked(t *testing.T) {
 	t.Parallel()
 	n := parentWithChild(t)
 	backup := n.path + ".backup"
-	n.must(sqlite.Backup(t.Context(), n.path, backup, nil))
+	n.Must(sqlite.Backup(t.Context(), n.path, backup, nil))
 	n.restore(t, backup, familyAgents(), noBackoff)
-	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
+	n.Must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
 	n.wantCount(1, "inbox WHERE type = 'reply.failure' AND replay_us > 0")
 }
 
@@ -211,7 +211,7 @@ func TestCommitIgnoresAReloadAfterItsStep(t *testing.T) {
 	agents := familyAgents()
 	agents["b"] = reloadingAgent{scripted, &unattended}
 	n := newNode(t, agents, noBackoff)
-	n.send("b", "c", "", `{"next":"done"}`)
+	n.Send("b", "c", "", `{"next":"done"}`)
 	n.ask("b", "t", "{}")
 
 	n.before = func(query string) error {
@@ -219,5 +219,5 @@ func TestCommitIgnoresAReloadAfterItsStep(t *testing.T) {
 		return nil
 	}
 	n.wantAnswers()
-	n.mustBe("c", "done", "")
+	n.MustBe("c", "done", "")
 }

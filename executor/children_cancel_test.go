@@ -49,7 +49,7 @@ func TestParentCancelsOnlyItsOwnChild(t *testing.T) {
 			n.settle()
 			n.cancelChild("b")
 			n.wantAnswers(c.answer)
-			n.mustBe("c", c.status, "")
+			n.MustBe("c", c.status, "")
 			n.wantCount(0, deadLetters)
 		})
 	}
@@ -65,8 +65,8 @@ func parentWithChild(t *testing.T) *node {
 func TestCancellationPassesAChildsHoldAndQueue(t *testing.T) {
 	t.Parallel()
 	n := parentWithChild(t)
-	n.must(admin.Pause(t.Context(), n.store, "d", "c", ""))
-	n.send("b", "c", "", finish)
+	n.Must(admin.Pause(t.Context(), n.store, "d", "c", ""))
+	n.Send("b", "c", "", finish)
 	n.cancelChild("b")
 	n.restart(t, familyAgents(), noBackoff)
 	n.wantAnswers(childsOwnAnswer)
@@ -98,7 +98,7 @@ func TestCancellationFencesAChildsFirstStep(t *testing.T) {
 	}
 	n.wantAnswers(confirmed)
 
-	n.rewind("p", 1)
+	n.Rewind("p", 1)
 	n.wantAnswers(withdrawn)
 	n.wantCount(0, startedQuestions)
 }
@@ -148,7 +148,7 @@ func TestParentsNoticeReachesOnlyAChildThatHasStarted(t *testing.T) {
 					advance(time.Minute)
 				case "restore":
 					backup := filepath.Join(t.TempDir(), "backup.db")
-					n.must(sqlite.Backup(t.Context(), n.path, backup, nil))
+					n.Must(sqlite.Backup(t.Context(), n.path, backup, nil))
 					n.restore(t, backup, familyAgents(), noBackoff)
 				}
 				remote.take(n.outgoing())
@@ -171,7 +171,7 @@ func TestCancellationWithdrawsADeadQuestion(t *testing.T) {
 	n := newNode(t, familyAgents(), noBackoff)
 	n.ask("b", "check", invalidData)
 	n.settle()
-	n.exec("DELETE FROM seen")
+	n.Exec("DELETE FROM seen")
 	n.cancelChild("b")
 	n.wantAnswers(confirmed)
 	n.wantCount(0, deadLetters)
@@ -181,13 +181,13 @@ func TestRewindOfAParentTakesBackAPendingCancellation(t *testing.T) {
 	t.Parallel()
 	n := parentWithChild(t)
 	n.cancelChild("b")
-	n.rewind("p", 1)
+	n.Rewind("p", 1)
 	n.wantAnswers()
-	n.mustBe("c", "idle", "")
+	n.MustBe("c", "idle", "")
 
 	n.cancelChild("b")
 	n.wantAnswers(childsOwnAnswer)
-	n.rewind("p", 1)
+	n.Rewind("p", 1)
 	n.wantAnswers(childsOwnAnswer)
 }
 
@@ -198,8 +198,8 @@ func TestChildsCancellationInheritsTheMarkOfARestore(t *testing.T) {
 		n.ask(to, "start", startedChild)
 		remote.take(n.outgoing())
 
-		n.send("a", "p", "", `{"commands":[`+cancellationFor(to)+`]}`)
-		n.write(restored.Note)
+		n.Send("a", "p", "", `{"commands":[`+cancellationFor(to)+`]}`)
+		n.Write(restored.Note)
 		n.restart(t, familyAgents(), noBackoff)
 		remote.take(n.outgoing())
 		n.take(remote.outgoing())
@@ -221,11 +221,11 @@ func TestRemoteChildIsCancelledAfterItsParentHasEnded(t *testing.T) {
 		n.parentDoes(`{"next":"fail"}`)
 		n.restart(t, agents, routed("b=n2"))
 		remote.take(n.outgoing())
-		remote.mustBe("c", "failed", "")
+		remote.MustBe("c", "failed", "")
 
 		n.take(remote.outgoing())
 		n.wantCount(0, deadLetters)
-		n.rewind("p", 1)
+		n.Rewind("p", 1)
 		n.wantAnswers(childsOwnAnswer)
 	}
 }
@@ -247,7 +247,7 @@ func TestUnsentQuestionIsRecalled(t *testing.T) {
 		remote.wantCount(0, "run WHERE name = 'c'")
 		n.wantAnswers(unconfirmed)
 
-		n.rewind("p", 1)
+		n.Rewind("p", 1)
 		n.wantAnswers(withdrawn)
 	}
 }

@@ -47,16 +47,17 @@ func familyAgents() map[string]agent.Agent {
 }
 
 func newSecondNode(t *testing.T) *node {
-	n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
+	n := withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db")})
+	n.Name = "n2"
 	n.Executor = New(testkit.OpenStore(t, n.path, "n2", sqlite.Options{}), "n2", familyAgents(), noBackoff)
-	testkit.Must(n.t, n.recoverClaims(t.Context()))
+	testkit.Must(n.T, n.recoverClaims(t.Context()))
 	return n
 }
 
 // parentDoes takes only the parent's steps.
 func (n *node) parentDoes(effects string) {
-	n.t.Helper()
-	n.send("a", "p", "", effects)
+	n.T.Helper()
+	n.Send("a", "p", "", effects)
 	n.workOn("p")
 }
 
@@ -80,34 +81,34 @@ func (n *node) cancelChild(to string) {
 // question selects the question's row in the inbox or the outbox.
 func (n *node) question(table string) admin.Selection {
 	var row int64
-	fmt.Sscan(n.value("SELECT id FROM "+table+" WHERE input_id = 'pr:n1/d/p/ask:1'"), &row)
+	fmt.Sscan(n.Value("SELECT id FROM "+table+" WHERE input_id = 'pr:n1/d/p/ask:1'"), &row)
 	return admin.Selection{Rows: []int64{row}}
 }
 
 // wantAnswers settles, and checks the answers that the parent has consumed on its live branch by a part of each.
 func (n *node) wantAnswers(parts ...string) {
-	n.t.Helper()
+	n.T.Helper()
 	n.settle()
-	got := strings.FieldsFunc(n.value(`SELECT group_concat(type || ' ' || CAST(data AS TEXT), char(10) ORDER BY consumed_step)
+	got := strings.FieldsFunc(n.Value(`SELECT group_concat(type || ' ' || CAST(data AS TEXT), char(10) ORDER BY consumed_step)
 		FROM inbox
 		WHERE attributes ->> 'reply_to' = 'ask:1' AND consumed_branch = (SELECT live FROM run WHERE name = 'p')`),
 		func(c rune) bool { return c == '\n' })
 	if !slices.EqualFunc(got, parts, strings.Contains) {
-		n.t.Errorf("the parent has got the answers %q, want %q; the inbox has %q", got, parts, n.inbox())
+		n.T.Errorf("the parent has got the answers %q, want %q; the inbox has %q", got, parts, n.Inbox())
 	}
 }
 
 func (n *node) wantCount(want int, from string) {
-	n.t.Helper()
-	if got := n.value("SELECT count(*) FROM " + from); got != fmt.Sprint(want) {
-		n.t.Errorf("%s: %s rows, want %d; the inbox has %q", from, got, want, n.inbox())
+	n.T.Helper()
+	if got := n.Value("SELECT count(*) FROM " + from); got != fmt.Sprint(want) {
+		n.T.Errorf("%s: %s rows, want %d; the inbox has %q", from, got, want, n.Inbox())
 	}
 }
 
 // outgoing settles, and returns the commands that a relay would now send.
 func (n *node) outgoing() (list []record.Record) {
 	n.settle()
-	for _, it := range n.pending() {
+	for _, it := range n.Pending() {
 		if it.Kind == record.Command && !it.Withheld {
 			list = append(list, it.Record)
 		}
@@ -119,20 +120,20 @@ func (n *node) outgoing() (list []record.Record) {
 func (n *node) take(list []record.Record) {
 	decoder := ingress.Ingress{Node: n.node}
 	for _, r := range list {
-		n.receive(decoder.Decode(record.Named(decoder.Topics.Of(&r), r.Node), r.AppendCloudEvent(nil), false)...)
+		n.Deliver(decoder.Decode(record.Named(decoder.Topics.Of(&r), r.Node), r.AppendCloudEvent(nil), false)...)
 		n.settle()
 	}
 }
 
 // holdQuestion puts the question on probation, and returns a function that makes it a dead letter of the outbox.
 func (n *node) holdQuestion() (reject func()) {
-	ctx, box, items := context.Background(), n.newOutbox(), n.pending()
+	ctx, box, items := context.Background(), n.newOutbox(), n.Pending()
 	box.OnDeadCommand(AnswerDeadCommand)
 	fence, err := box.Lease(ctx, "test")
-	n.must(fence, err)
+	n.Must(fence, err)
 
 	started, q := items[0], &items[1]
-	testkit.Must(n.t, box.Ack(ctx, fence, []outbox.Shipped{{Branch: q.Branch, LSN: started.LSN, Bytes: started.Bytes}}))
-	testkit.Must(n.t, box.Hold(ctx, fence, q.Branch, q.LSN))
-	return func() { n.must(box.Tried(ctx, fence, q, outbox.Trial{Cause: "refused", Strike: true, Limit: 1})) }
+	testkit.Must(n.T, box.Ack(ctx, fence, []outbox.Shipped{{Branch: q.Branch, LSN: started.LSN, Bytes: started.Bytes}}))
+	testkit.Must(n.T, box.Hold(ctx, fence, q.Branch, q.LSN))
+	return func() { n.Must(box.Tried(ctx, fence, q, outbox.Trial{Cause: "refused", Strike: true, Limit: 1})) }
 }

@@ -56,7 +56,7 @@ func (n *batteryless) consume(ctx context.Context, s agent.Step) (agent.Effects,
 func (n *batteryless) reboot(by time.Duration) {
 	advance(time.Second)
 	n.stop()
-	n.exec("SELECT 1")
+	n.Exec("SELECT 1")
 	n.machine.reboot()
 	n.machine.set(n.machine.now().Add(by))
 	n.synchronized.Store(false)
@@ -87,7 +87,7 @@ func (n *batteryless) add(run, typ string, a inbox.Arrival) {
 	if a.Expires != 0 {
 		a.Expires += n.store.SteadyUS()
 	}
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error { return inbox.DeliverLocal(ctx, tx, a) })
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error { return inbox.DeliverLocal(ctx, tx, a) })
 }
 
 func (n *batteryless) tickOn(text string) {
@@ -160,16 +160,16 @@ func TestCorrectedClockRevisesEarlierWork(t *testing.T) {
 	})
 
 	testBatteryless(t, "rewind", func(t *testing.T, n *batteryless) {
-		n.send("a", "r", "set", `{"commands": [{"id": "x", "type": "timer", "in": "100h"}]}`)
-		n.send("a", "r", "cancel", `{"cancel": ["x"]}`)
+		n.Send("a", "r", "set", `{"commands": [{"id": "x", "type": "timer", "in": "100h"}]}`)
+		n.Send("a", "r", "cancel", `{"cancel": ["x"]}`)
 		for range 2 { // the timer is pending in neither revision
 			n.settle()
 			n.reboot(0)
 			n.correct(threeDays)
 		}
-		n.rewindWith(admin.Rewinding{Tenant: "d", Run: "r", To: 1})
+		n.RewindWith(admin.Rewinding{Tenant: "d", Run: "r", To: 1})
 		const lateHours = "SELECT (steady_us - due_us) / 3600000000 FROM inbox, meta WHERE type = 'timer'"
-		if got := n.value(lateHours); got != "44" {
+		if got := n.Value(lateHours); got != "44" {
 			t.Errorf("the timer is %s hours late, want 44", got)
 		}
 	})
@@ -192,7 +192,7 @@ func TestCorrectedClockRevisesEarlierWork(t *testing.T) {
 	})
 
 	testBatteryless(t, "expiry report", func(t *testing.T, n *batteryless) {
-		n.send("a", "r", "1", "{"+expiringOff+"}")
+		n.Send("a", "r", "1", "{"+expiringOff+"}")
 		n.settle()
 		n.reboot(0)
 		n.serve()
@@ -200,7 +200,7 @@ func TestCorrectedClockRevisesEarlierWork(t *testing.T) {
 		n.correct(threeDays)
 		for range 2 {
 			advance(10 * time.Second)
-			if got := n.value(reportsQuery); got != valveReport {
+			if got := n.Value(reportsQuery); got != valveReport {
 				t.Fatalf("the reports are %s, want %s", got, valveReport)
 			}
 			n.serve()

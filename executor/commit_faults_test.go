@@ -21,9 +21,9 @@ const killInputs = 200
 func (n *node) deliverAndStep(k int) {
 	id := fmt.Sprint("in", k)
 	if k%2 == 0 {
-		n.send("a", "r", id, "{}")
+		n.Send("a", "r", id, "{}")
 	} else {
-		n.receive(fromNode("n2", 1, int64(k), "a", "r", id, "{}", 1))
+		n.Deliver(fromNode("n2", 1, int64(k), "a", "r", id, "{}", 1))
 	}
 	n.settle()
 }
@@ -49,10 +49,10 @@ func inputsChild(path string) {
 	if err != nil {
 		panic(err)
 	}
-	n := &node{Executor: New(store, "n1", singleAgent(adder), noBackoff), t: panicTester{}}
+	n := withFixture(panicTester{}, &node{Executor: New(store, "n1", singleAgent(adder), noBackoff)})
 	done := 0
-	if n.value("SELECT count(*) FROM run") != "0" {
-		fmt.Sscan(string(n.show("r").State), &done)
+	if n.Value("SELECT count(*) FROM run") != "0" {
+		fmt.Sscan(string(n.Show("r").State), &done)
 	}
 	armed = done == 0
 	if err := n.recoverClaims(context.Background()); err != nil {
@@ -80,7 +80,7 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	for k := 1; k <= 3; k++ {
 		whole.deliverAndStep(k)
 	}
-	n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
+	n := withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db")})
 	kills := 0
 	for at := 1; ; at = at%90 + 1 {
 		killed, last := n.spawn(t, "inputs", "POSTRIDER_TEST_KILL_AT="+strconv.Itoa(at))
@@ -97,14 +97,14 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	n.open(t, singleAgent(adder), noBackoff)
 	defer n.store.Close()
 	n.settle()
-	n.mustBe("r", "idle", fmt.Sprint(killInputs))
+	n.MustBe("r", "idle", fmt.Sprint(killInputs))
 	added := map[int64]bool{}
-	for _, it := range n.pending() {
+	for _, it := range n.Pending() {
 		if it.Type == "added" && it.Kind == record.Event {
 			added[it.LSN] = true
 		}
 	}
-	if waits := n.value("SELECT count(*) FROM inbox WHERE consumed_branch IS NULL"); len(added) != killInputs || waits != "0" {
+	if waits := n.Value("SELECT count(*) FROM inbox WHERE consumed_branch IS NULL"); len(added) != killInputs || waits != "0" {
 		t.Errorf("got %d records and %s pending inputs, want %d and 0", len(added), waits, killInputs)
 	}
 }
@@ -126,10 +126,10 @@ func transactionChild(path, role string) {
 	if err != nil {
 		panic(err)
 	}
-	n := &node{Executor: New(store, "n1", singleAgent(scripted), noBackoff), t: panicTester{}}
+	n := withFixture(panicTester{}, &node{Executor: New(store, "n1", singleAgent(scripted), noBackoff)})
 	unit := n.rewindToOne
 	if role == "step" {
-		c, plan := n.claimAndPlan(n.t)
+		c, plan := n.claimAndPlan(n.T)
 		unit = n.transaction(n.committing(c, plan, false))
 	}
 	armed, i = true, 0
@@ -192,7 +192,7 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
 	t.Parallel()
 	template := rewindFixture(t)
-	template.ackPending(0, nil) // takes the relay lease
+	template.AckPending(0, nil) // takes the relay lease
 	before := dump(t, template.store, false)
 	killAtEach(t, template, "rewind", func(n *node, when string) {
 		store := n.openSecondStore(t)

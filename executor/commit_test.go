@@ -25,11 +25,11 @@ const busyStep = `{"state": {"x": 1}, "events": [{"type": "e1"}, {"type": "e2", 
 
 // prepare sets up a node so that busyStep is the next step of run r.
 func prepare(n *node) {
-	n.send("a", "over", "end", `{"next": "done"}`)
-	n.send("a", "r", "first", `{"commands": [{"type": "t", "in": "1h", "id": "timer", "data": {}}], "events": [{"type": "e0"}]}`)
+	n.Send("a", "over", "end", `{"next": "done"}`)
+	n.Send("a", "r", "first", `{"commands": [{"type": "t", "in": "1h", "id": "timer", "data": {}}], "events": [{"type": "e0"}]}`)
 	n.settle()
-	n.send("a", "r", "busy", busyStep)
-	n.send("a", "r", "last", `{"events": [{"type": "e3"}]}`)
+	n.Send("a", "r", "busy", busyStep)
+	n.Send("a", "r", "last", `{"events": [{"type": "e3"}]}`)
 }
 
 // claimNext claims the next step of run r.
@@ -42,19 +42,19 @@ func (n *node) claimNext(t tester) *claim {
 
 // plan invokes the agent for a claim and returns the plan of its effects.
 func (n *node) plan(c *claim) *stepPlan {
-	n.t.Helper()
+	n.T.Helper()
 	step := agent.Step{Number: c.step, Attempt: c.attempt, State: c.state}
 	if c.input != nil {
 		step.Input = &c.input.Input
 	}
 	answer, err := n.agents[c.agent].Step(context.Background(), step)
-	testkit.Must(n.t, err)
+	testkit.Must(n.T, err)
 	pl := planner{node: "n1", routes: n.o.Routes, maxRecord: n.o.MaxRecord, hosted: n.hosted, unattended: n.isUnattended}
 	plan, err := pl.plan(c, answer, 1, 1)
 	if err == nil {
 		plan.encoded, err = n.encode(context.Background(), c, plan.state)
 	}
-	testkit.Must(n.t, err)
+	testkit.Must(n.T, err)
 	return plan
 }
 
@@ -78,9 +78,9 @@ func (n *node) claimAndPlan(t tester) (*claim, *stepPlan) {
 
 // pauseAtNextStep pauses run r at its next step.
 func (n *node) pauseAtNextStep() *claim {
-	n.t.Helper()
-	c, _ := n.claimAndPlan(n.t)
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	n.T.Helper()
+	c, _ := n.claimAndPlan(n.T)
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
 	})
 	return c
@@ -93,22 +93,22 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	fault := errors.New("fault")
 	for name, unit := range map[string]func(n *node) func() error{
 		"step": func(n *node) func() error {
-			c, plan := n.claimAndPlan(n.t)
+			c, plan := n.claimAndPlan(n.T)
 			return n.transaction(n.committing(c, plan, false))
 		},
 		"step that pauses": func(n *node) func() error {
-			c, plan := n.claimAndPlan(n.t)
+			c, plan := n.claimAndPlan(n.T)
 			plan.next, n.o.MaxContinue = agent.Continue, 1
 			return n.transaction(n.committing(c, plan, false))
 		},
 		"failure, paused": func(n *node) func() error {
-			c, _ := n.claimAndPlan(n.t)
+			c, _ := n.claimAndPlan(n.T)
 			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
 			})
 		},
 		"failure, dead letter": func(n *node) func() error {
-			c, _ := n.claimAndPlan(n.t)
+			c, _ := n.claimAndPlan(n.T)
 			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "dead", attempts: 5})
 			})
@@ -120,8 +120,8 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 			})
 		},
 		"requeue": func(n *node) func() error {
-			c, _ := n.claimAndPlan(n.t)
-			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+			c, _ := n.claimAndPlan(n.T)
+			n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "dead", attempts: 5})
 			})
 			return func() error {
@@ -129,7 +129,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 			}
 		},
 		"drop of the input in flight": func(n *node) func() error {
-			c, _ := n.claimAndPlan(n.t)
+			c, _ := n.claimAndPlan(n.T)
 			return func() error {
 				return errorOf(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
 			}
@@ -149,12 +149,12 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 		},
 		"removal": func(n *node) func() error {
 			n.settle()
-			n.ackPending(1000, nil)
+			n.AckPending(1000, nil)
 			return func() error { return n.removeWithoutSweep("over") }
 		},
 		"rewind": func(n *node) func() error {
 			n.settle()
-			n.ackPending(0, nil) // takes the relay lease
+			n.AckPending(0, nil) // takes the relay lease
 			return n.rewindToOne
 		},
 	} {
@@ -162,7 +162,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 			want := newNode(t, singleAgent(scripted), noBackoff)
 			prepare(want)
 			testkit.Must(t, unit(want)())
-			if !t.Run("runs continue without a fault", func(t *testing.T) { want.t = t; want.settle() }) {
+			if !t.Run("runs continue without a fault", func(t *testing.T) { want.T = t; want.settle() }) {
 				return
 			}
 

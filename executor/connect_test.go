@@ -12,18 +12,18 @@ import (
 
 // subscribe stores the report of a relay that has just made a connection.
 func (n *node) subscribe() {
-	n.exec("REPLACE INTO setup (process, holder, report) VALUES ('relay', '', ?)",
+	n.Exec("REPLACE INTO setup (process, holder, report) VALUES ('relay', '', ?)",
 		fmt.Appendf(nil, `{"brokers": [{"receiving": true, "subscribed_us": %d}]}`, time.Now().UnixMicro()))
 }
 
 // mustHaveConnects lets a second pass, and checks the runs of all connect inputs. A question mark means pending.
 func (n *node) mustHaveConnects(want string) {
-	n.t.Helper()
+	n.T.Helper()
 	advance(time.Second)
-	got := n.value(`SELECT group_concat(run_name || iif(consumed_step IS NULL, '?', ''), ' ' ORDER BY run_name, id)
+	got := n.Value(`SELECT group_concat(run_name || iif(consumed_step IS NULL, '?', ''), ' ' ORDER BY run_name, id)
 		FROM inbox WHERE type = 'mqtt.connected' AND source = 'connect'`)
 	if got != want {
-		n.t.Fatalf("the connect inputs are %q, want %q", got, want)
+		n.T.Fatalf("the connect inputs are %q, want %q", got, want)
 	}
 }
 
@@ -79,15 +79,15 @@ func TestConnectInputs(t *testing.T) {
 	runInBubble(t, "all open runs", func(t *testing.T) {
 		o := Options{Connects: append(one, Connect{Agent: "a", Run: "*"})}
 		n := newNode(t, singleAgent(scripted), o)
-		n.send("a", "done", "1", finish)
-		n.send("a", "idle", "1", "{}")
-		n.send("a", "paused", "1", `{"pause": "wait"}`)
+		n.Send("a", "done", "1", finish)
+		n.Send("a", "idle", "1", "{}")
+		n.Send("a", "paused", "1", `{"pause": "wait"}`)
 		n.settle()
 		stop := n.start(t)
 		n.mustHaveConnects("idle paused? r")
 		n.subscribe()
 		n.mustHaveConnects("idle idle paused? r r")
-		n.rewind("idle", 1)
+		n.Rewind("idle", 1)
 		n.mustHaveConnects("idle idle paused? r r")
 
 		stop()
@@ -98,7 +98,7 @@ func TestConnectInputs(t *testing.T) {
 
 	runInBubble(t, "while inputs are refused", func(t *testing.T) {
 		n := newNode(t, singleAgent(scripted), Options{Connects: one, Limits: Limits{MaxBacklog: 1}})
-		n.send("a", "other", "1", "{}")
+		n.Send("a", "other", "1", "{}")
 		n.start(t)
 		n.mustHaveConnects("")
 		(&pipeline{node: n}).ship()
@@ -107,9 +107,9 @@ func TestConnectInputs(t *testing.T) {
 
 	runInBubble(t, "several batches", func(t *testing.T) {
 		n := newNode(t, singleAgent(adder), Options{Connects: []Connect{{Agent: "a", Run: "*"}}})
-		n.sendMany(70, 70)
+		n.SendMany(70, 70)
 		n.start(t)
 		synctest.Wait()
-		n.wantValue("SELECT count(*) FROM inbox WHERE source = 'connect'", "70")
+		n.WantValue("SELECT count(*) FROM inbox WHERE source = 'connect'", "70")
 	})
 }

@@ -64,7 +64,7 @@ func (n *node) mixedSteps(t *testing.T, runs, from, to int) {
 			batch = append(batch, mqttInput("a", fmt.Sprint("r", r), fmt.Sprint(step), effects+"}"))
 		}
 	}
-	n.receive(batch...)
+	n.Deliver(batch...)
 	n.settle()
 }
 
@@ -82,12 +82,12 @@ func TestDamagedStatePausesItsRun(t *testing.T) {
 			o := noBackoff
 			o.Logger = log.Logger()
 			n := newNode(t, singleAgent(scripted), o)
-			n.steps("r", 1, 3)
-			n.exec(damage, n.value("SELECT head_id FROM branch"))
-			n.steps("r", 4, 4)
-			n.steps("other", 1, 1)
-			n.mustBe("other", "idle", "1")
-			if status := n.value("SELECT status FROM run WHERE name = 'r'"); status != "paused" || !slices.Equal(n.damagedRuns(t), []string{"r"}) {
+			n.Steps("r", 1, 3)
+			n.Exec(damage, n.Value("SELECT head_id FROM branch"))
+			n.Steps("r", 4, 4)
+			n.Steps("other", 1, 1)
+			n.MustBe("other", "idle", "1")
+			if status := n.Value("SELECT status FROM run WHERE name = 'r'"); status != "paused" || !slices.Equal(n.damagedRuns(t), []string{"r"}) {
 				t.Errorf("the run is %s, and %v are reported", status, n.damagedRuns(t))
 			}
 			if log.Count("stopped by damage") != 1 || !strings.Contains(log.String(), "tenant=d run=r branch=") {
@@ -96,9 +96,9 @@ func TestDamagedStatePausesItsRun(t *testing.T) {
 			if runs, err := query.DamagedRuns(t.Context(), n.store); err != nil || len(runs) != 1 || runs[0].Readable != 2 {
 				t.Errorf("DamagedRuns: %+v, error %v; want step 2 as the last readable one", runs, err)
 			}
-			n.rewindWith(admin.Rewinding{Run: "r", To: 2, AllInputs: true})
+			n.RewindWith(admin.Rewinding{Run: "r", To: 2, AllInputs: true})
 			n.settle()
-			n.mustBe("r", "idle", "4")
+			n.MustBe("r", "idle", "4")
 			if runs := n.damagedRuns(t); runs != nil {
 				t.Errorf("%v are still reported", runs)
 			}
@@ -109,10 +109,10 @@ func TestDamagedStatePausesItsRun(t *testing.T) {
 func TestMissingCheckpointPausesItsRun(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 1)
-	n.exec("DELETE FROM checkpoint WHERE step = 1")
-	n.steps("r", 2, 2)
-	if status := n.value("SELECT status FROM run"); status != "paused" || len(n.damagedRuns(t)) != 1 {
+	n.Steps("r", 1, 1)
+	n.Exec("DELETE FROM checkpoint WHERE step = 1")
+	n.Steps("r", 2, 2)
+	if status := n.Value("SELECT status FROM run"); status != "paused" || len(n.damagedRuns(t)) != 1 {
 		t.Errorf("the run is %s, and %v are reported", status, n.damagedRuns(t))
 	}
 }
@@ -123,7 +123,7 @@ func TestDamagedLastPageMakesRunsWait(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.mixedSteps(t, 1, 1, 40)
 	n.damagePage(t, testkit.Page{Of: "outbox", Type: "leaf", Percent: 100})
-	n.steps("r0", 41, 41)
+	n.Steps("r0", 41, 41)
 	if status := n.stepStatus("r0"); status != "waiting, 0" || !slices.Equal(n.damagedRuns(t), []string{"r0"}) {
 		t.Errorf("the run is %s, and %v are reported", status, n.damagedRuns(t))
 	}
@@ -132,7 +132,7 @@ func TestDamagedLastPageMakesRunsWait(t *testing.T) {
 		t.Errorf("after the salvage, %v are still reported", runs)
 	}
 	n.settle()
-	if d := n.show("r0"); d.Step != 41 || d.Status != "idle" {
+	if d := n.Show("r0"); d.Step != 41 || d.Status != "idle" {
 		t.Errorf("after the salvage, the run is %s at step %d", d.Status, d.Step)
 	}
 }
@@ -141,8 +141,8 @@ func TestDamagedLastPageMakesRunsWait(t *testing.T) {
 func TestRunContinuesAfterADamagedIndexIsRebuilt(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 1)
-	n.send("a", "r", "", `{"state": 2}`)
+	n.Steps("r", 1, 1)
+	n.Send("a", "r", "", `{"state": 2}`)
 	testkit.Must(t, errors.Join(n.store.Close(), testkit.DamagePage(n.path, testkit.Page{Of: "inbox_pending", Type: "leaf"})))
 	n.Executor = New(n.openSecondStore(t), "n1", n.agents, n.o)
 	n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)})
@@ -151,7 +151,7 @@ func TestRunContinuesAfterADamagedIndexIsRebuilt(t *testing.T) {
 	}
 	n.salvage(t)
 	n.settle()
-	n.mustBe("r", "idle", "2")
+	n.MustBe("r", "idle", "2")
 }
 
 func TestRetentionPassesADamagedPage(t *testing.T) {
@@ -164,15 +164,15 @@ func TestRetentionPassesADamagedPage(t *testing.T) {
 			n.clocks = clock.Clocks()
 			n.open(t, singleAgent(scripted), noBackoff)
 			n.mixedSteps(t, 6, 1, 40)
-			n.ackPending(10_000, nil)
+			n.AckPending(10_000, nil)
 			n.damagePage(t, testkit.Page{Of: table, Type: "leaf", Percent: 20})
 			n.o.KeepShipped, n.o.KeepSteps = day, 1
 			n.runRetention()
 			clock.Advance(day)
 			n.runRetention()
-			n.wantValue("SELECT count(*) FROM ship_log", "0")
+			n.WantValue("SELECT count(*) FROM ship_log", "0")
 			// The rows on the damaged page and on its neighbors stay, and so do the steps of a run that cannot be pruned.
-			if few := n.value("SELECT (SELECT count(*) FROM "+table+" WHERE id > seq / 2) < seq / 6 FROM sqlite_sequence WHERE name = ?", table); few != "1" {
+			if few := n.Value("SELECT (SELECT count(*) FROM "+table+" WHERE id > seq / 2) < seq / 6 FROM sqlite_sequence WHERE name = ?", table); few != "1" {
 				t.Error("the rows after the damaged page are left")
 			}
 		})
@@ -183,11 +183,11 @@ func TestSalvageOfAnIntactDatabaseLosesNothing(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.mixedSteps(t, 3, 1, 20)
-	n.rewind("r0", 10)
-	n.rewind("r1", 20)
+	n.Rewind("r0", 10)
+	n.Rewind("r1", 20)
 	n.mixedSteps(t, 3, 21, 25)
-	n.rewind("r0", 5)
-	n.ackPending(100, nil)
+	n.Rewind("r0", 5)
+	n.AckPending(100, nil)
 	n.o.KeepSteps = 8
 	n.runRetention()
 	before := dump(t, n.store, false)
@@ -212,17 +212,17 @@ func TestSalvageReplacesLostRecords(t *testing.T) {
 			t.Parallel()
 			n := newNode(t, singleAgent(scripted), noBackoff)
 			n.mixedSteps(t, 3, 1, 20)
-			n.rewind("r0", 18)
+			n.Rewind("r0", 18)
 			n.mixedSteps(t, 3, 21, 26)
 			type key struct {
 				run string
 				lsn int64
 			}
 			original := map[key]outbox.Item{}
-			for _, it := range n.pending() {
+			for _, it := range n.Pending() {
 				original[key{it.Key.Run, it.LSN}] = it
 			}
-			n.exec("UPDATE outbox SET type = 'changed' WHERE type = ?", record.TypeBranchOpened)
+			n.Exec("UPDATE outbox SET type = 'changed' WHERE type = ?", record.TypeBranchOpened)
 			page.Of, page.Type = "outbox", "leaf"
 			n.damagePage(t, page)
 			var unshipped, replaced int64
@@ -232,8 +232,8 @@ func TestSalvageReplacesLostRecords(t *testing.T) {
 			// Read the salvaged file, because the restore gives pending records new keys.
 			salvaged := testkit.OpenStore(t, n.path+".salvaged", "n1", sqlite.Options{ReadOnly: true})
 			items, err := outbox.New(salvaged, "n1").Drain(t.Context(), "", new(outbox.Cursor), 1000)
-			if err != nil || len(n.pending()) <= len(items) {
-				t.Errorf("%d records are pending after the salvage, and %d after the restore; error %v", len(items), len(n.pending()), err)
+			if err != nil || len(n.Pending()) <= len(items) {
+				t.Errorf("%d records are pending after the salvage, and %d after the restore; error %v", len(items), len(n.Pending()), err)
 			}
 			lastEvent := map[string]int64{}
 			for _, it := range items {
@@ -258,7 +258,7 @@ func TestSalvageReplacesLostRecords(t *testing.T) {
 			if len(original) > 0 || replaced == 0 || replaced != unshipped-1 { // postrider.branch.opened is rebuilt
 				t.Errorf("%d records did not ship, %d were replaced, and %d were reported", len(original), replaced, unshipped)
 			}
-			if bad := n.value("SELECT count(*) FROM outbox WHERE prev_id >= id"); bad != "0" {
+			if bad := n.Value("SELECT count(*) FROM outbox WHERE prev_id >= id"); bad != "0" {
 				t.Errorf("%s IDs are out of order", bad)
 			}
 		})
@@ -282,11 +282,11 @@ func TestSalvageLetsRunsRewindPastLostCheckpoints(t *testing.T) {
 		t.Fatalf("after the salvage, %+v are damaged and %v are reported, want %v; error %v", damaged, n.damagedRuns(t), paused, err)
 	}
 	for _, r := range damaged {
-		n.rewindWith(admin.Rewinding{Run: r.Run, To: r.Readable, AllInputs: true})
+		n.RewindWith(admin.Rewinding{Run: r.Run, To: r.Readable, AllInputs: true})
 	}
 	n.settle()
 	for r := range runs {
-		if d := n.show(fmt.Sprint("r", r)); d.Step != steps+1 || d.Status != "idle" {
+		if d := n.Show(fmt.Sprint("r", r)); d.Step != steps+1 || d.Status != "idle" {
 			t.Errorf("run %s is %s at step %d", d.Run, d.Status, d.Step)
 		}
 	}
@@ -296,11 +296,11 @@ func TestSalvageLetsRunsRewindPastLostCheckpoints(t *testing.T) {
 func TestSalvagedStateDoesNotBuildOnAnotherRunsPlaceholder(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("a", 1, 1)
-	n.steps("b", 1, 1)
-	n.steps("a", 2, 2)
-	n.exec("UPDATE checkpoint SET codec = 0, base_id = prev_id, state = NULL WHERE step = 2")
-	n.exec("DELETE FROM checkpoint WHERE id IN (2, 3)") // step 1 of a, and step 0 of b
+	n.Steps("a", 1, 1)
+	n.Steps("b", 1, 1)
+	n.Steps("a", 2, 2)
+	n.Exec("UPDATE checkpoint SET codec = 0, base_id = prev_id, state = NULL WHERE step = 2")
+	n.Exec("DELETE FROM checkpoint WHERE id IN (2, 3)") // step 1 of a, and step 0 of b
 	n.salvage(t)
 	if runs, err := query.DamagedRuns(t.Context(), n.store); err != nil || len(runs) != 1 || runs[0].Run != "a" || runs[0].Readable != 0 {
 		t.Errorf("DamagedRuns: %+v, error %v; want run a, readable at step 0", runs, err)
@@ -310,16 +310,16 @@ func TestSalvagedStateDoesNotBuildOnAnotherRunsPlaceholder(t *testing.T) {
 func TestSalvageEndsARunWithoutAnyState(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 3)
-	n.ackPending(100, nil)
+	n.Steps("r", 1, 3)
+	n.AckPending(100, nil)
 	n.o.KeepSteps = 1
 	n.runRetention()
-	n.exec("DELETE FROM checkpoint")
+	n.Exec("DELETE FROM checkpoint")
 	if s := n.salvage(t); !slices.Equal(s.Ended, []string{"d/r"}) {
 		t.Errorf("%+v", s)
 	}
 	n.checkRunCounts(t)
-	n.ackPending(100, nil)
+	n.AckPending(100, nil)
 	if _, err := admin.RemoveRun(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Error(err)
 	}
@@ -330,15 +330,15 @@ func TestSalvageTakesAFixedNumberOfStatementsPerLostRecord(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const runs = 100
-	n.sendMany(runs, runs)
-	n.exec("DELETE FROM outbox")
+	n.SendMany(runs, runs)
+	n.Exec("DELETE FROM outbox")
 	statements := 0
 	n.before = func(string) error { statements++; return nil }
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		_, err := salvage.Repair(ctx, tx, &sqlite.LeftOut{})
 		return err
 	})
-	if records := n.value("SELECT count(*) FROM outbox"); records != fmt.Sprint(runs) || statements > 20*runs {
+	if records := n.Value("SELECT count(*) FROM outbox"); records != fmt.Sprint(runs) || statements > 20*runs {
 		t.Errorf("%s records were replaced with %d statements", records, statements)
 	}
 }
@@ -356,7 +356,7 @@ func TestDamagedRuleCountsStopNoInput(t *testing.T) {
 		t.Fatalf("got %v, %v; want a new input", out, err)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 }
 
 // The next stored checkpoint of a pending record may belong to a much later step.
@@ -364,18 +364,18 @@ func TestSalvageReplacesARecordOfAPrunedStep(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for range 5 {
-		n.send("a", "r", "", `{"events": [{"type": "e"}, {"type": "e"}]}`)
+		n.Send("a", "r", "", `{"events": [{"type": "e"}, {"type": "e"}]}`)
 	}
 	n.settle()
 	n.o.KeepSteps = 1
 	n.runRetention()
 
-	n.exec("UPDATE outbox SET type = 'changed' WHERE lsn = 2")
+	n.Exec("UPDATE outbox SET type = 'changed' WHERE lsn = 2")
 	if lost := n.salvage(t).Lost; len(lost) != 1 {
 		t.Errorf("lost %+v, want one record", lost)
 	}
 	var steps []int64
-	for _, it := range n.pending() {
+	for _, it := range n.Pending() {
 		steps = append(steps, it.Step)
 	}
 	if got, want := fmt.Sprint(steps), "[0 0 0 1 1 2 2 3 3 4 4 5 5]"; got != want {

@@ -62,7 +62,7 @@ func withDeferredRun(t *testing.T, test func(t *testing.T, r deferredRun)) {
 		r := deferredRun{agent: &deferrer{}}
 		r.node = newNode(t, map[string]agent.Agent{"a": r.agent}, Options{MaxContinue: 3})
 		r.shutDown = r.start(t)
-		r.send("a", "r", "", `{"commands": [{"type": "t", "in": "1h", "data": {}}]}`)
+		r.Send("a", "r", "", `{"commands": [{"type": "t", "in": "1h", "data": {}}]}`)
 		r.takes(time.Minute, "cli")
 		test(t, r)
 	})
@@ -70,13 +70,13 @@ func withDeferredRun(t *testing.T, test func(t *testing.T, r deferredRun)) {
 
 // takes checks what the agent sees until some time has passed.
 func (r deferredRun) takes(wait time.Duration, want string) {
-	r.t.Helper()
+	r.T.Helper()
 	advance(wait)
 
 	r.agent.mu.Lock()
 	defer r.agent.mu.Unlock()
 	if got := strings.Join(r.agent.log, " "); got != want {
-		r.t.Errorf("the agent has seen %q, want %q", got, want)
+		r.T.Errorf("the agent has seen %q, want %q", got, want)
 	}
 	r.agent.log = nil
 }
@@ -90,8 +90,8 @@ func TestDeferredRunTakesInputsUntilItIsWoken(t *testing.T) {
 		}
 
 		for range 5 { // more than MaxContinue
-			r.send("a", "r", "", `{"commands": [{"type": "t", "in": "1s", "data": {}}]}`)
-			r.send("a", "r", "", `{"makes": "a dead letter"}`)
+			r.Send("a", "r", "", `{"commands": [{"type": "t", "in": "1s", "data": {}}]}`)
+			r.Send("a", "r", "", `{"makes": "a dead letter"}`)
 			r.takes(time.Minute, "cli cli timer")
 			r.agent.wake()
 			r.takes(0, "-")
@@ -108,14 +108,14 @@ func TestDeferralEndsAtTheStepDeadline(t *testing.T) {
 
 func TestWakeTakesItsPlaceAmongTheInputs(t *testing.T) {
 	withDeferredRun(t, func(t *testing.T, r deferredRun) {
-		wake, send := func() { r.agent.wake() }, func() { r.send("a", "r", "", "{}") }
+		wake, send := func() { r.agent.wake() }, func() { r.Send("a", "r", "", "{}") }
 		for want, events := range map[string][]func(){"- cli": {wake, send}, "cli": {send, wake}} {
 			r.stop(admin.Pause, "r")
 			for _, event := range events {
 				event()
 				r.takes(time.Second, "")
 			}
-			r.must(admin.Resume(t.Context(), r.store, "d", "r", ""))
+			r.Must(admin.Resume(t.Context(), r.store, "d", "r", ""))
 			r.takes(time.Minute, want)
 		}
 	})
@@ -126,9 +126,9 @@ func TestInputsDoNotResetTheAttemptsOfADeferredStep(t *testing.T) {
 		r.agent.fails = true
 		r.agent.wake()
 		advance(time.Millisecond)
-		r.send("a", "r", "", "{}")
+		r.Send("a", "r", "", "{}")
 		r.takes(time.Minute, "- - - - -")
-		r.mustBe("r", "paused", "")
+		r.MustBe("r", "paused", "")
 	})
 }
 
@@ -143,20 +143,20 @@ func TestRestartMakesADeferredStepDue(t *testing.T) {
 
 func TestRewindInterruptsTheAgentAndMakesADeferredStepDue(t *testing.T) {
 	withDeferredRun(t, func(t *testing.T, r deferredRun) {
-		r.send("a", "r", "", "{}")
+		r.Send("a", "r", "", "{}")
 		r.takes(time.Second, "cli")
 		r.stop(admin.Pause, "r")
-		r.rewind("r", 1)
+		r.Rewind("r", 1)
 		r.takes(time.Minute, "interrupt:r")
 
-		r.must(admin.Resume(t.Context(), r.store, "d", "r", ""))
+		r.Must(admin.Resume(t.Context(), r.store, "d", "r", ""))
 		r.takes(time.Minute, "-")
 	})
 }
 
 func TestForcedCancellationInterruptsOnlyItsRun(t *testing.T) {
 	withDeferredRun(t, func(t *testing.T, r deferredRun) {
-		r.send("a", "other", "", "{}")
+		r.Send("a", "other", "", "{}")
 		r.takes(time.Second, "cli")
 		r.stop(admin.ForceCancel, "r")
 		r.takes(time.Minute, "interrupt:r")
@@ -169,15 +169,15 @@ func TestForcedCancellationInterruptsOnlyItsRun(t *testing.T) {
 func TestNewInputLeavesTheRestoreMarkOnAnUnattendedRunsFunctions(t *testing.T) {
 	withDeferredRun(t, func(t *testing.T, r deferredRun) {
 		r.shutDown()
-		r.exec("UPDATE run SET replay_us = 7 WHERE name = 'r'")
+		r.Exec("UPDATE run SET replay_us = 7 WHERE name = 'r'")
 		r.restart(t, r.agents, Options{Unattended: []string{"a"}})
 		r.start(t)
 		r.takes(time.Second, "-")
 
-		r.send("a", "r", "", "{}")
+		r.Send("a", "r", "", "{}")
 		r.takes(time.Second, "cli")
 		r.agent.wake()
 		r.takes(time.Second, "-")
-		r.wantValue("SELECT replay_us FROM run WHERE name = 'r'", "7")
+		r.WantValue("SELECT replay_us FROM run WHERE name = 'r'", "7")
 	})
 }

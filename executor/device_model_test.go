@@ -57,7 +57,7 @@ type queueModel struct {
 
 func newQueueModel(t *testing.T, failures tester, deviceBroker bool) *queueModel {
 	m := &queueModel{machine: &testkit.Clock{}}
-	m.node = &node{t: failures, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.machine.Clocks()}
+	m.node = withFixture(failures, &node{path: filepath.Join(t.TempDir(), "node.db"), clocks: m.machine.Clocks()})
 	o := noBackoff
 	o.KeepShipped, o.KeepSteps, o.KeepFinished = time.Hour, 3, time.Hour
 	m.open(t, singleAgent(agent.Func(messenger)), o)
@@ -68,7 +68,7 @@ func newQueueModel(t *testing.T, failures tester, deviceBroker bool) *queueModel
 func (m *queueModel) route(deviceBroker bool) {
 	box := outbox.New(m.store, "n1")
 	_, err := box.Route(context.Background(), outbox.Routing{DeviceBroker: deviceBroker})
-	testkit.Must(m.t, err)
+	testkit.Must(m.T, err)
 
 	m.boxes = []*outbox.Outbox{box}
 	if deviceBroker {
@@ -81,11 +81,11 @@ func (m *queueModel) step(run string, in queuedStep) {
 		in.Messages[i].Topic = strconv.Itoa(len(m.messages) + i)
 	}
 	data, err := json.Marshal(in)
-	testkit.Must(m.t, err)
-	m.send("a", run, "", string(data))
+	testkit.Must(m.T, err)
+	m.Send("a", run, "", string(data))
 	m.settle()
 
-	step := m.show(run).Step
+	step := m.Show(run).Step
 	for _, msg := range in.Messages {
 		m.messages = append(m.messages,
 			&queuedMessage{run: run, step: step, size: len(msg.Payload), uplink: msg.Uplink, expires: msg.ExpiresIn > 0, state: "pending"})
@@ -105,12 +105,12 @@ func (m *queueModel) published(broker int, it *outbox.Item) *queuedMessage {
 	msg := m.messages[i]
 	if m.brokerOf(msg) != broker || len(it.Data) != msg.size || msg.abandoned ||
 		msg.state != "pending" && !(it.Requeued && msg.requeued) {
-		m.t.Fatalf("broker %d got message %d: %+v", broker, i, msg)
+		m.T.Fatalf("broker %d got message %d: %+v", broker, i, msg)
 	}
 
 	for j, earlier := range m.messages[:i] {
 		if !it.Requeued && earlier.run == msg.run && earlier.state == "pending" && m.brokerOf(earlier) == broker {
-			m.t.Fatalf("message %d passed message %d", i, j)
+			m.T.Fatalf("message %d passed message %d", i, j)
 		}
 	}
 	return msg
@@ -121,11 +121,11 @@ func (m *queueModel) published(broker int, it *outbox.Item) *queuedMessage {
 func (m *queueModel) ship(broker, limit int, reject bool) (n int) {
 	ctx, box := context.Background(), m.boxes[broker]
 	fence, err := box.Lease(ctx, "test")
-	testkit.Must(m.t, err)
+	testkit.Must(m.T, err)
 
 	for cursor := new(outbox.Cursor); n < limit; {
 		items, err := box.Drain(ctx, "", cursor, 20)
-		testkit.Must(m.t, err)
+		testkit.Must(m.T, err)
 		if len(items) == 0 {
 			return n + m.shipRequeued(broker, fence)
 		}
@@ -135,13 +135,13 @@ func (m *queueModel) ship(broker, limit int, reject bool) (n int) {
 			mark := outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
 			switch {
 			case it.Kind != record.Message && broker == 1:
-				m.t.Fatalf("the device broker got %+v", it)
+				m.T.Fatalf("the device broker got %+v", it)
 			case it.Kind != record.Message, it.Withheld:
 			case box.Expired(&it.Record):
 				m.published(broker, &it).state = "expired"
 				mark.Expired = []int64{it.LSN}
 			case reject:
-				testkit.Must(m.t, box.Ack(ctx, fence, marks))
+				testkit.Must(m.T, box.Ack(ctx, fence, marks))
 				m.bury(broker, fence, &it)
 				reject = false
 				marks = nil
@@ -151,7 +151,7 @@ func (m *queueModel) ship(broker, limit int, reject bool) (n int) {
 			marks = append(marks, mark)
 			n++
 		}
-		testkit.Must(m.t, box.Ack(ctx, fence, marks))
+		testkit.Must(m.T, box.Ack(ctx, fence, marks))
 	}
 	return n
 }
@@ -159,31 +159,31 @@ func (m *queueModel) ship(broker, limit int, reject bool) (n int) {
 // bury takes a message through probation.
 func (m *queueModel) bury(broker int, fence int64, it *outbox.Item) {
 	ctx, box := context.Background(), m.boxes[broker]
-	testkit.Must(m.t, box.Hold(ctx, fence, it.Branch, it.LSN))
+	testkit.Must(m.T, box.Hold(ctx, fence, it.Branch, it.LSN))
 
 	held, err := box.Held(ctx, 10)
-	testkit.Must(m.t, err)
+	testkit.Must(m.T, err)
 	suspect, err := box.Suspect(ctx, false)
 	if err != nil || suspect == nil || suspect.ID != it.ID || len(held) != 1 || held[0].ID != it.ID {
-		m.t.Fatalf("record %d is on probation, but got %+v, %+v, %v", it.ID, suspect, held, err)
+		m.T.Fatalf("record %d is on probation, but got %+v, %+v, %v", it.ID, suspect, held, err)
 	}
 
 	if dead, err := box.Tried(ctx, fence, suspect, outbox.Trial{Cause: "rejected", Strike: true, Limit: 1}); !dead {
-		m.t.Fatalf("record %d is not dead: %v", it.ID, err)
+		m.T.Fatalf("record %d is not dead: %v", it.ID, err)
 	}
 	m.published(broker, it).state = "dead"
 }
 
 func (m *queueModel) shipRequeued(broker int, fence int64) int {
 	it, err := m.boxes[broker].Suspect(context.Background(), true)
-	testkit.Must(m.t, err)
+	testkit.Must(m.T, err)
 	if it == nil {
 		return 0
 	}
 
 	msg := m.published(broker, it)
 	msg.state, msg.requeued = "shipped", false
-	testkit.Must(m.t, m.boxes[broker].Requeued(context.Background(), fence, it, false))
+	testkit.Must(m.T, m.boxes[broker].Requeued(context.Background(), fence, it, false))
 	return 1
 }
 
@@ -193,14 +193,14 @@ func (m *queueModel) shipAll(broker int) {
 	}
 	for i, msg := range m.messages {
 		if m.brokerOf(msg) == broker && (msg.state == "pending" || msg.requeued && !msg.abandoned) {
-			m.t.Fatalf("broker %d did not get message %d: %+v", broker, i, msg)
+			m.T.Fatalf("broker %d did not get message %d: %+v", broker, i, msg)
 		}
 	}
 }
 
 func (m *queueModel) list(states ...string) []outbox.Listed {
 	list, _, err := m.boxes[0].List(context.Background(), outbox.Filter{States: states, Limit: 10_000})
-	testkit.Must(m.t, err)
+	testkit.Must(m.T, err)
 	return list
 }
 
@@ -213,17 +213,17 @@ func (m *queueModel) rewindTo(run string, to int64) {
 		}
 	}
 
-	out := m.rewind(run, to)
+	out := m.Rewind(run, to)
 	for _, s := range out.Sent {
 		got = append(got, s.Destination)
 	}
 	slices.Sort(want)
 	slices.Sort(got)
 	// A record that retention keeps only for its neighbor may be left out.
-	complete := m.value("SELECT 1 FROM remains WHERE what = 4") == ""
+	complete := m.Value("SELECT 1 FROM remains WHERE what = 4") == ""
 	if withheld = len(m.list("withheld")) - withheld; out.Withheld != int64(withheld) || out.Possibly != 0 ||
 		complete && !slices.Equal(got, want) {
-		m.t.Fatalf("rewind reports %+v, want %d withheld and the messages %v", out, withheld, want)
+		m.T.Fatalf("rewind reports %+v, want %d withheld and the messages %v", out, withheld, want)
 	}
 
 	for _, msg := range m.messages {
@@ -239,15 +239,15 @@ func (m *queueModel) rewindTo(run string, to int64) {
 
 // rebuildDeviceMessages does what a salvage does with a damaged table device_message.
 func (m *queueModel) rebuildDeviceMessages() {
-	m.exec("DELETE FROM device_message")
-	m.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	m.Exec("DELETE FROM device_message")
+	m.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		_, err := salvage.Repair(ctx, tx, &sqlite.LeftOut{Tables: map[string]bool{"device_message": true}})
 		return err
 	})
 
 	// The salvage clears the links to deleted records, which checkStructure expects to dangle.
-	m.exec("UPDATE outbox SET prev_id = -1 WHERE prev_id IS NULL AND lsn > (SELECT fork_lsn + 1 FROM branch WHERE id = branch)")
-	m.exec("UPDATE branch SET tail_id = -1 WHERE tail_id = 0 AND head_lsn > fork_lsn")
+	m.Exec("UPDATE outbox SET prev_id = -1 WHERE prev_id IS NULL AND lsn > (SELECT fork_lsn + 1 FROM branch WHERE id = branch)")
+	m.Exec("UPDATE branch SET tail_id = -1 WHERE tail_id = 0 AND head_lsn > fork_lsn")
 
 	// Nothing else tells which broker an abandoned message was for. It is not sent in either case.
 	for _, l := range m.list(outbox.States...) {
@@ -277,12 +277,12 @@ func (m *queueModel) check() {
 		state, kept := stored[strconv.Itoa(i)]
 		needed := msg.state == "pending" || msg.state == "dead" && !msg.abandoned
 		if (kept || needed) && state != msg.state || state == "expired" && !msg.expires {
-			m.t.Fatalf("message %d is %q, want %+v", i, state, msg)
+			m.T.Fatalf("message %d is %q, want %+v", i, state, msg)
 		}
 	}
 	for _, state := range []string{"pending", "withheld", "dead", "expired"} {
 		if got := m.list(state); !slices.Equal(got, byState[state]) {
-			m.t.Fatalf("the %s records are listed as\n%v, want\n%v", state, got, byState[state])
+			m.T.Fatalf("the %s records are listed as\n%v, want\n%v", state, got, byState[state])
 		}
 	}
 
@@ -297,7 +297,7 @@ func (m *queueModel) check() {
 	}
 
 	got, err := box.Stats(ctx, "")
-	testkit.Must(m.t, err)
+	testkit.Must(m.T, err)
 	if slices.ContainsFunc(byState["pending"], func(l outbox.Listed) bool { return l.RecordedUS == got.OldestUS }) {
 		want.OldestUS = got.OldestUS // after a restore, a branch's first record is not its oldest
 	} else if want.Pending > 0 {
@@ -307,14 +307,14 @@ func (m *queueModel) check() {
 		want.DevicePending = got.DevicePending // leftovers
 	}
 	if got != want {
-		m.t.Fatalf("stats are\n%+v, want\n%+v", got, want)
+		m.T.Fatalf("stats are\n%+v, want\n%+v", got, want)
 	}
 
 	summary, err := box.Summary(ctx)
-	testkit.Must(m.t, err)
+	testkit.Must(m.T, err)
 	backlog, err := outbox.Backlog(ctx, m.store)
 	if err != nil || summary.Pending != want.Pending || summary.Dead != want.Dead || backlog["d"] != want.Pending {
-		m.t.Fatalf("summary %+v and backlog %v, %v; want %+v", summary, backlog, err, want)
+		m.T.Fatalf("summary %+v and backlog %v, %v; want %+v", summary, backlog, err, want)
 	}
 }
 
@@ -348,15 +348,15 @@ func TestBothQueuesAgreeWithTheirModel(t *testing.T) {
 			"ship all": func(t *rapid.T) { m.shipAll(broker(t)) },
 			"rewind": func(t *rapid.T) {
 				name := run(t)
-				oldest, _ := strconv.ParseInt(m.value("SELECT oldest FROM run WHERE name = ?", name), 10, 64)
-				m.rewindTo(name, max(oldest, m.show(name).Step-rapid.Int64Range(1, 5).Draw(t, "steps")))
+				oldest, _ := strconv.ParseInt(m.Value("SELECT oldest FROM run WHERE name = ?", name), 10, 64)
+				m.rewindTo(name, max(oldest, m.Show(name).Step-rapid.Int64Range(1, 5).Draw(t, "steps")))
 			},
 			"requeue": func(*rapid.T) {
 				for _, l := range m.list("dead") {
 					i, _ := strconv.Atoi(l.Destination)
 					if msg := m.messages[i]; !msg.abandoned && !msg.expires {
 						_, err := admin.RequeueRecords(t.Context(), m.store, admin.Selection{Rows: []int64{l.ID}}, "")
-						testkit.Must(m.t, err)
+						testkit.Must(m.T, err)
 						msg.requeued = true
 					}
 				}
@@ -382,7 +382,7 @@ func TestBothQueuesAgreeWithTheirModel(t *testing.T) {
 			m.shipAll(broker)
 		}
 		m.check()
-		if row := m.value("SELECT lsn FROM device_message WHERE record NOT IN (SELECT id FROM outbox)"); row != "" {
+		if row := m.Value("SELECT lsn FROM device_message WHERE record NOT IN (SELECT id FROM outbox)"); row != "" {
 			rt.Fatalf("message %s was deleted, but is still in its device queue", row)
 		}
 	})
@@ -400,7 +400,7 @@ func TestRunStaysUntilItsDeviceMessagesAreSent(t *testing.T) {
 	m.age()
 
 	m.check()
-	if oldest := m.value("SELECT oldest FROM run"); oldest != "5" {
+	if oldest := m.Value("SELECT oldest FROM run"); oldest != "5" {
 		t.Errorf("the oldest step is %q, want 5: pending messages keep no step", oldest)
 	}
 	_, err := admin.RemoveRun(t.Context(), m.store, "d", "r", "")
@@ -411,7 +411,7 @@ func TestRunStaysUntilItsDeviceMessagesAreSent(t *testing.T) {
 	m.shipAll(1)
 	m.age()
 	for _, table := range []string{"run", "outbox", "device_message", "device_queue"} {
-		if rows := m.value("SELECT count(*) FROM " + table); rows != "0" {
+		if rows := m.Value("SELECT count(*) FROM " + table); rows != "0" {
 			t.Errorf("%s rows of %s are left", rows, table)
 		}
 	}
@@ -436,7 +436,7 @@ func TestDamagedDeviceMessage(t *testing.T) {
 	m.step("r0", queuedStep{Messages: make([]agent.Message, 3)})
 	m.step("r1", queuedStep{Messages: make([]agent.Message, 1)})
 	m.shipAll(0)
-	m.exec("UPDATE outbox SET data = x'00' WHERE topic = '1'")
+	m.Exec("UPDATE outbox SET data = x'00' WHERE topic = '1'")
 
 	sent := m.ship(1, 100, false)
 	damage, err := m.boxes[0].Damaged(t.Context())
@@ -462,10 +462,10 @@ func TestReshippedMessagesDoNotReachTheDeviceBroker(t *testing.T) {
 		m.step("r", queuedStep{Messages: make([]agent.Message, 1)})
 
 		_, err := m.boxes[0].Reship(t.Context(), func(context.Context, record.BranchKey) (int64, error) { return 0, nil })
-		testkit.Must(m.t, err)
+		testkit.Must(m.T, err)
 		m.route(true)
 		m.shipAll(1)
-		m.ackPending(100, nil)
+		m.AckPending(100, nil)
 	}
 }
 

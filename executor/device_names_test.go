@@ -17,19 +17,19 @@ func TestEverySenderReachesADevicesRunByItsOwnName(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	run := record.RunName("Living Room")
-	if got := n.send("a", "Living Room", "sent", "{}").Run; got != run {
+	if got := n.Send("a", "Living Room", "sent", "{}").Run; got != run {
 		t.Errorf("Submit reports the run %q, want %s", got, run)
 	}
-	n.send("a", "sender", "", `{"commands": [{"run": "Living Room", "type": "t", "id": "c", "data": {}}, {"agent": "a@n2", "run": "Living Room", "type": "t"}]}`)
+	n.Send("a", "sender", "", `{"commands": [{"run": "Living Room", "type": "t", "id": "c", "data": {}}, {"agent": "a@n2", "run": "Living Room", "type": "t"}]}`)
 	n.settle()
 	decoder := ingress.Ingress{Node: "n1", Public: []string{"a"}}
 	event := `{"specversion": "1.0", "id": "1", "source": "/s", "type": "t", "torun": "Living Room", "data": {}}`
-	n.must(Receive(t.Context(), n.store, decoder.Decode("postrider/v1/d/agents/a/inbox", []byte(event), false)))
+	n.Must(Receive(t.Context(), n.store, decoder.Decode("postrider/v1/d/agents/a/inbox", []byte(event), false)))
 	n.settle()
-	if got, want := n.stepInputs(run), []string{"sent", "pr:n1/d/sender/c", "/s 1"}; !slices.Equal(got, want) {
+	if got, want := n.StepInputs(run), []string{"sent", "pr:n1/d/sender/c", "/s 1"}; !slices.Equal(got, want) {
 		t.Errorf("the run consumed %q, want %q", got, want)
 	}
-	if got := n.value("SELECT to_run FROM outbox WHERE to_node = 'n2'"); got != run {
+	if got := n.Value("SELECT to_run FROM outbox WHERE to_node = 'n2'"); got != run {
 		t.Errorf("the command for another node names the run %q, want %s", got, run)
 	}
 	if in, err := query.FindInput(t.Context(), n.store, "d", "Living Room", "sent"); err != nil || in.Run != run {
@@ -60,7 +60,7 @@ func TestDeadLettersWithAnInvalidRunNameCanBeRequeued(t *testing.T) {
 	}
 	for _, c := range cases {
 		dead := ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche", Data: []byte(c.payload), Fault: c.reason}
-		n.must(Receive(t.Context(), n.store, []ingress.Inbound{dead}))
+		n.Must(Receive(t.Context(), n.store, []ingress.Inbound{dead}))
 	}
 	handled, err := admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, "")
 	if err != nil || len(handled) != len(cases) {
@@ -71,7 +71,7 @@ func TestDeadLettersWithAnInvalidRunNameCanBeRequeued(t *testing.T) {
 		if (h.Refused == nil) != (c.refusal == "") || h.Refused != nil && !strings.Contains(h.Refused.Text, c.refusal) {
 			t.Errorf("dead letter %d: refusal %v, want %q", h.Row, h.Refused, c.refusal)
 		}
-		if h.Refused != nil && n.value("SELECT CAST(data AS TEXT) || run_name FROM inbox WHERE id = ?", h.Row) != c.payload {
+		if h.Refused != nil && n.Value("SELECT CAST(data AS TEXT) || run_name FROM inbox WHERE id = ?", h.Row) != c.payload {
 			t.Errorf("dead letter %d was refused, but changed", h.Row)
 		}
 	}

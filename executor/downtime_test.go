@@ -76,7 +76,7 @@ func (a *alarms) Step(_ context.Context, s agent.Step) (e agent.Effects, _ error
 
 func (a *alarms) deliver(queued bool, to string, types ...string) {
 	for _, kind := range types {
-		a.receive(ingress.Inbound{
+		a.Deliver(ingress.Inbound{
 			Tenant: record.DefaultTenant, Agent: to, Run: to, Type: kind, Source: "/panel", Data: []byte("1"),
 			CatchingUp: queued,
 		})
@@ -87,20 +87,20 @@ func (a *alarms) deliver(queued bool, to string, types ...string) {
 func (a *alarms) downFor(t *testing.T, d time.Duration) (stop func()) {
 	t.Helper()
 	advance(d)
-	a.startedAfter = a.value("SELECT max(id) FROM checkpoint")
+	a.startedAfter = a.Value("SELECT max(id) FROM checkpoint")
 	a.restart(t, a.agents, a.options)
 	return a.start(t)
 }
 
 // after checks what a run has consumed since the start, when d more has passed.
 func (a *alarms) after(d time.Duration, run, want string) {
-	a.t.Helper()
+	a.T.Helper()
 	advance(d)
 
-	got := a.value(`SELECT COALESCE(group_concat(substr(i.type, 1, instr(i.type || '.', '.') - 1), ' ' ORDER BY c.id), '')
+	got := a.Value(`SELECT COALESCE(group_concat(substr(i.type, 1, instr(i.type || '.', '.') - 1), ' ' ORDER BY c.id), '')
 		FROM checkpoint c JOIN inbox i ON i.id = c.input WHERE i.run_name = ? AND c.id > ?`, run, a.startedAfter)
 	if got != want {
-		a.t.Errorf("run %s got %q, want %q", run, got, want)
+		a.T.Errorf("run %s got %q, want %q", run, got, want)
 	}
 }
 
@@ -278,10 +278,10 @@ func TestTimerWaitsForAnEarlierTickThatIsNotStoredYet(t *testing.T) {
 		a := newAlarms(t, Options{Schedules: everyHour(t, "local"), Poll: time.Minute})
 		a.deliver(false, "local", "arm.130m")
 		a.start(t)
-		a.must(admin.Pause(t.Context(), a.store, record.DefaultTenant, "local", ""))
+		a.Must(admin.Pause(t.Context(), a.store, record.DefaultTenant, "local", ""))
 
 		advance(150 * time.Minute)
-		a.must(admin.Resume(t.Context(), a.store, record.DefaultTenant, "local", ""))
+		a.Must(admin.Resume(t.Context(), a.store, record.DefaultTenant, "local", ""))
 		a.Wake()
 		a.after(time.Second, "local", "arm schedule schedule siren")
 	})
@@ -306,9 +306,9 @@ func TestDroppingOldInputsKeepsWhatAWorkflowWaitsFor(t *testing.T) {
 		a := newAlarms(t, Options{})
 		pauseAndDrop := func(types ...string) {
 			a.deliver(false, "local", types...)
-			a.must(admin.Pause(t.Context(), a.store, record.DefaultTenant, "local", ""))
+			a.Must(admin.Pause(t.Context(), a.store, record.DefaultTenant, "local", ""))
 			advance(time.Hour)
-			a.must(admin.DropAndResume(t.Context(), a.store, record.DefaultTenant, "local", "", 0))
+			a.Must(admin.DropAndResume(t.Context(), a.store, record.DefaultTenant, "local", "", 0))
 			a.settle()
 		}
 

@@ -24,7 +24,7 @@ func newPausedNode(t *testing.T, count int) (*node, *valueLog) {
 	agents := v.agents()
 	agents["sender"] = agent.Func(scripted)
 	n := newNode(t, agents, Options{MaxAttempts: 1})
-	n.receive(readings("s/1", count)...)
+	n.Deliver(readings("s/1", count)...)
 	n.settle()
 	advance(time.Hour)
 
@@ -33,7 +33,7 @@ func newPausedNode(t *testing.T, count int) (*node, *valueLog) {
 }
 
 func (n *node) auditLog() string {
-	return n.value("SELECT group_concat(action || ' ' || subject || ': ' || detail, ' | ') FROM audit")
+	return n.Value("SELECT group_concat(action || ' ' || subject || ': ' || detail, ' | ') FROM audit")
 }
 
 func TestDropOlderKeepsTimersCommandsAndResults(t *testing.T) {
@@ -42,7 +42,7 @@ func TestDropOlderKeepsTimersCommandsAndResults(t *testing.T) {
 		n, v := newPausedNode(t, 450)
 		submit := func(value string, in Input) {
 			in.Tenant, in.Agent, in.Run, in.Type, in.Data = "d", "a", "r", "t", []byte(`"`+value+`"`)
-			n.must(n.Submit(t.Context(), in))
+			n.Must(n.Submit(t.Context(), in))
 			advance(time.Second)
 		}
 
@@ -52,18 +52,18 @@ func TestDropOlderKeepsTimersCommandsAndResults(t *testing.T) {
 		submit("in", Input{In: time.Second})
 		submit("at", Input{AtUS: time.Now().UnixMicro()})
 		submit("tick", Input{})
-		n.exec("INSERT INTO schedule SELECT 'r', 'a', '@every 1h', 0, max(id) FROM inbox")
+		n.Exec("INSERT INTO schedule SELECT 'r', 'a', '@every 1h', 0, max(id) FROM inbox")
 		submit("result", Input{Source: "call"})
-		n.exec("UPDATE inbox SET created_branch = 1, created_step = 0 WHERE id = (SELECT max(id) FROM inbox)")
-		n.receive(ingress.Inbound{Tenant: "d", Agent: "a", Run: "r", ID: "pr:x/1/0", Type: "t", Data: []byte(`"remote"`),
+		n.Exec("UPDATE inbox SET created_branch = 1, created_step = 0 WHERE id = (SELECT max(id) FROM inbox)")
+		n.Deliver(ingress.Inbound{Tenant: "d", Agent: "a", Run: "r", ID: "pr:x/1/0", Type: "t", Data: []byte(`"remote"`),
 			Hops: 1, FromNode: "n2", From: record.BranchKey{Tenant: "d", Run: "x", Branch: "b"}, LSN: 1})
-		n.send("sender", "s", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "data": "local"},
+		n.Send("sender", "s", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "data": "local"},
 			{"agent": "a", "run": "r", "type": "t", "data": "timer", "in": "1s"}]}`)
 		n.settle()
 		advance(time.Hour)
 		submit("fresh", Input{})
 
-		if d := n.show("r"); d.Pending != 462 || time.Since(time.UnixMicro(d.OldestDueUS)) < 2*time.Hour {
+		if d := n.Show("r"); d.Pending != 462 || time.Since(time.UnixMicro(d.OldestDueUS)) < 2*time.Hour {
 			t.Errorf("the paused run has %d inputs, due since %s", d.Pending, time.UnixMicro(d.OldestDueUS))
 		}
 		out, err := admin.DropAndResume(t.Context(), n.store, "d", "r", "why", time.Minute)
@@ -99,7 +99,7 @@ func TestInterruptedDropLeavesTheRunPaused(t *testing.T) {
 		}
 		n.before = nil
 		n.settle()
-		n.mustBe("r", "paused", "")
+		n.MustBe("r", "paused", "")
 		if got, want := n.auditLog(), "drop d/r: pending inputs: 399"; got != want {
 			t.Errorf("audit log: %s, want %s", got, want)
 		}
@@ -109,7 +109,7 @@ func TestInterruptedDropLeavesTheRunPaused(t *testing.T) {
 			t.Errorf("the repeat: %+v, %v", all, err)
 		}
 		n.settle()
-		n.mustBe("r", "idle", "")
+		n.MustBe("r", "idle", "")
 		v.mustHave(t, "")
 	})
 }
@@ -117,9 +117,9 @@ func TestInterruptedDropLeavesTheRunPaused(t *testing.T) {
 func TestDropOlderChangesNothingUnlessTheRunIsPaused(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(adder), Options{})
-	n.send("a", "r", "1", "1")
+	n.Send("a", "r", "1", "1")
 	_, err := admin.DropAndResume(t.Context(), n.store, "d", "r", "", 0)
-	if pending := n.show("r").Pending; !errors.Is(err, ErrConflict) || pending != 1 {
+	if pending := n.Show("r").Pending; !errors.Is(err, ErrConflict) || pending != 1 {
 		t.Errorf("%v, and %d inputs are pending", err, pending)
 	}
 }
@@ -138,7 +138,7 @@ func TestDropPending(t *testing.T) {
 		n, _ := newPausedNode(t, 400)
 		drop(t, n, "400 dropped, 0 left")
 		n.settle()
-		n.mustBe("r", "paused", "")
+		n.MustBe("r", "paused", "")
 		dropped, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{States: []string{query.InputDropped}, Limit: 999})
 		if err != nil || len(dropped) != 400 {
 			t.Errorf("%d inputs are listed as dropped: %v", len(dropped), err)
@@ -149,9 +149,9 @@ func TestDropPending(t *testing.T) {
 		var v valueLog
 		n := newNode(t, v.agents(), Options{})
 		v.during = func() error { drop(t, n, "2 dropped, 1 left"); return nil }
-		n.receive(readings("s/1", 3)...)
+		n.Deliver(readings("s/1", 3)...)
 		n.settle()
-		if steps := n.show("r").Step; steps != 1 {
+		if steps := n.Show("r").Step; steps != 1 {
 			t.Errorf("%d steps, want 1", steps)
 		}
 	})
@@ -159,12 +159,12 @@ func TestDropPending(t *testing.T) {
 	runInBubble(t, "a retry ends", func(t *testing.T) {
 		v := valueLog{during: func() error { return errors.New("broken") }}
 		n := newNode(t, v.agents(), Options{})
-		n.receive(readings("s/1", 3)...)
+		n.Deliver(readings("s/1", 3)...)
 		n.settle()
 		drop(t, n, "3 dropped, 0 left")
 
 		v.during = nil
-		n.receive(reading("s/1", "new"))
+		n.Deliver(reading("s/1", "new"))
 		n.settle()
 		v.mustHave(t, "0 new")
 	})
@@ -180,7 +180,7 @@ func newCancellableNode(t *testing.T) (n *node, types *[]string) {
 		}
 		return agent.Effects{Cancellable: true}, nil
 	}), Options{MaxAttempts: 1})
-	n.send("a", "r", "1", "1")
+	n.Send("a", "r", "1", "1")
 	n.settle()
 
 	*types = nil
@@ -192,14 +192,14 @@ func TestDropKeepsACancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, types := newCancellableNode(t)
 		n.stop(admin.Cancel, "r")
-		n.receive(readings("s/1", 2)...)
+		n.Deliver(readings("s/1", 2)...)
 		if out, err := admin.DropPending(t.Context(), n.store, "d", "r", ""); err != nil || out.Dropped != 2 {
 			t.Errorf("before its step: %+v, %v", out, err)
 		}
 
 		n.settle()
-		n.mustBe("r", "paused", "")
-		n.receive(readings("s/1", 3)...)
+		n.MustBe("r", "paused", "")
+		n.Deliver(readings("s/1", 3)...)
 		advance(time.Hour)
 		if out, err := admin.DropAndResume(t.Context(), n.store, "d", "r", "", 0); err != nil || out.Dropped != 3 {
 			t.Errorf("when the run is paused at it: %+v, %v", out, err)
@@ -228,19 +228,19 @@ func TestOperatorsPauseEndsOnlyByName(t *testing.T) {
 			t.Errorf("%+v, %v; want 3 dropped", out, err)
 		}
 		n.settle()
-		if d := n.show("r"); d.Status != "paused" || !d.Held {
+		if d := n.Show("r"); d.Status != "paused" || !d.Held {
 			t.Errorf("the run is %s, held: %t", d.Status, d.Held)
 		}
 	})
 
 	runInBubble(t, "a pause after all runs were selected", func(t *testing.T) {
 		n, _ := newPausedNode(t, 3)
-		n.receive(ingress.Inbound{Tenant: "d", Agent: "a", Run: "r2", Type: "t", Data: []byte("1")})
-		n.exec("UPDATE run SET status = 'paused' WHERE name = 'r2'")
-		n.exec(`CREATE TRIGGER pause AFTER INSERT ON audit BEGIN UPDATE run SET hold = 'held' WHERE name = 'r2'; END`)
+		n.Deliver(ingress.Inbound{Tenant: "d", Agent: "a", Run: "r2", Type: "t", Data: []byte("1")})
+		n.Exec("UPDATE run SET status = 'paused' WHERE name = 'r2'")
+		n.Exec(`CREATE TRIGGER pause AFTER INSERT ON audit BEGIN UPDATE run SET hold = 'held' WHERE name = 'r2'; END`)
 
 		all, err := admin.DropAndResumeAll(t.Context(), n.store, "", "", "", 0)
-		if d := n.show("r2"); err != nil || len(all) != 1 || !d.Held || d.Pending != 1 {
+		if d := n.Show("r2"); err != nil || len(all) != 1 || !d.Held || d.Pending != 1 {
 			t.Errorf("%+v, %v; r2 has %d inputs, held: %t", all, err, d.Pending, d.Held)
 		}
 	})
@@ -248,11 +248,11 @@ func TestOperatorsPauseEndsOnlyByName(t *testing.T) {
 	runInBubble(t, "while a cancellation waits for its step", func(t *testing.T) {
 		n, _ := newCancellableNode(t)
 		n.stop(admin.Pause, "r")
-		n.receive(readings("s/1", 3)...)
+		n.Deliver(readings("s/1", 3)...)
 		n.stop(admin.Cancel, "r")
 
 		out, err := admin.DropAndResume(t.Context(), n.store, "d", "r", "", 0)
-		if d := n.show("r"); err != nil || out.Dropped != 3 || d.Held || !d.Cancelling {
+		if d := n.Show("r"); err != nil || out.Dropped != 3 || d.Held || !d.Cancelling {
 			t.Errorf("%+v, %v; held: %t, cancelling: %t", out, err, d.Held, d.Cancelling)
 		}
 	})
@@ -264,7 +264,7 @@ func TestPauseIsLoggedWithItsQueue(t *testing.T) {
 		var log testkit.Log
 		v := valueLog{during: func() error { return errors.New("broken") }}
 		n := newNode(t, v.agents(), Options{MaxAttempts: 1, Logger: log.Logger()})
-		n.receive(readings("s/1", 3)...)
+		n.Deliver(readings("s/1", 3)...)
 		advance(time.Minute)
 		n.settle()
 

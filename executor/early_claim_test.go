@@ -28,18 +28,18 @@ func inputFor(run string) Input {
 // submitAndWait submits through the executor, and waits until the bubble is idle.
 func (n *node) submitAndWait(t *testing.T, run string) {
 	t.Helper()
-	n.must(n.Submit(t.Context(), inputFor(run)))
+	n.Must(n.Submit(t.Context(), inputFor(run)))
 	synctest.Wait()
 }
 
 func (n *node) commits() int {
-	count, _ := strconv.Atoi(n.value("SELECT commit_seq FROM meta"))
+	count, _ := strconv.Atoi(n.Value("SELECT commit_seq FROM meta"))
 	return count
 }
 
 func (n *node) mustHaveConsumed(t *testing.T, want string) {
 	t.Helper()
-	n.wantValue("SELECT count(consumed_step) || ' of ' || count(*) FROM inbox", want)
+	n.WantValue("SELECT count(consumed_step) || ' of ' || count(*) FROM inbox", want)
 }
 
 // gatedAgent counts its invocations, each of which waits for the gate to be closed.
@@ -133,9 +133,9 @@ func TestEarlyClaimsKeepTheLimitOnWorkers(t *testing.T) {
 		gate := make(chan struct{})
 		n := newNode(t, gatedAgent(gate, &calls), Options{Workers: 2})
 		n.start(t)
-		n.must(n.SubmitBatch(t.Context(), []Input{inputFor("r1"), inputFor("r1"), inputFor("r2"), inputFor("r3")}))
+		n.Must(n.SubmitBatch(t.Context(), []Input{inputFor("r1"), inputFor("r1"), inputFor("r2"), inputFor("r3")}))
 		synctest.Wait()
-		if running := n.value("SELECT group_concat(name) FROM run WHERE status = 'running'"); running != "r1,r2" || calls.Load() != 2 {
+		if running := n.Value("SELECT group_concat(name) FROM run WHERE status = 'running'"); running != "r1,r2" || calls.Load() != 2 {
 			t.Errorf("%q are running in %d invocations, want r1 and r2", running, calls.Load())
 		}
 		close(gate)
@@ -151,8 +151,8 @@ func TestInputWaitsForTheIsolatedRetries(t *testing.T) {
 		gate := make(chan struct{})
 		agents := gatedAgent(gate, &calls)
 		n := newNode(t, agents, Options{})
-		n.send("a", "interrupted", "", "{}")
-		n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+		n.Send("a", "interrupted", "", "{}")
+		n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 			_, err := n.claimAs(ctx, tx, 1, claimInfo{boot: n.boot})
 			return err
 		})
@@ -177,7 +177,7 @@ func TestNoEarlyClaimOutsideRun(t *testing.T) {
 		n.start(t)()
 		n.submitAndWait(t, "after")
 		n.mustHaveConsumed(t, "1 of 2")
-		if claims := n.value("SELECT claim FROM run WHERE name = 'after'"); claims != "0" {
+		if claims := n.Value("SELECT claim FROM run WHERE name = 'after'"); claims != "0" {
 			t.Errorf("the run was claimed %s times after Run had returned", claims)
 		}
 	})
@@ -231,7 +231,7 @@ func TestEarlyClaimSurvivesARepeatedGroup(t *testing.T) {
 		n.start(t)
 		before := n.commits()
 		var writes sync.WaitGroup
-		writes.Go(func() { n.write(func(context.Context, *sqlite.Tx) error { <-writer; return nil }) })
+		writes.Go(func() { n.Write(func(context.Context, *sqlite.Tx) error { <-writer; return nil }) })
 		for i, agentName := range []string{"a", "a", "unknown"} {
 			synctest.Wait()
 			in := inputFor(fmt.Sprint("r", i))

@@ -88,8 +88,8 @@ func (n *chainNode) Ready(context.Context) error {
 }
 
 func (n *chainNode) Call(_ context.Context, r agent.ToolRequest) (json.RawMessage, error) {
-	if n.value("SELECT count(*) FROM call WHERE ulid = ? AND status = 'started'", r.Key) != "1" {
-		n.t.Errorf("call %s is performed without a committed start", r.Args)
+	if n.Value("SELECT count(*) FROM call WHERE ulid = ? AND status = 'started'", r.Key) != "1" {
+		n.T.Errorf("call %s is performed without a committed start", r.Args)
 	}
 
 	n.mu.Lock()
@@ -104,7 +104,7 @@ func (n *chainNode) begin(run string, calls int) {
 	in.Data = fmt.Append(nil, calls)
 	go func() {
 		if _, err := n.Submit(context.Background(), in); err != nil {
-			n.t.Errorf("submit to %s: %v", run, err)
+			n.T.Errorf("submit to %s: %v", run, err)
 		}
 	}()
 	synctest.Wait()
@@ -117,14 +117,14 @@ func (n *chainNode) rollBack() {
 
 // reuseClaim gives the token of the second run's lost claim to another one.
 func (n *chainNode) reuseClaim() {
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		_, err := n.claimAs(ctx, tx, 2, claimInfo{boot: n.boot})
 		return err
 	})
 }
 
 func (n *chainNode) mustHavePerformed(run string, calls int) {
-	n.t.Helper()
+	n.T.Helper()
 	var want []string
 	for ; calls > 0; calls-- {
 		want = append(want, fmt.Sprintf(`"%s %d"`, run, calls))
@@ -133,16 +133,16 @@ func (n *chainNode) mustHavePerformed(run string, calls int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !slices.Equal(n.performed[run], want) {
-		n.t.Errorf("run %s has performed %v, want %v", run, n.performed[run], want)
+		n.T.Errorf("run %s has performed %v, want %v", run, n.performed[run], want)
 	}
 }
 
 func (n *chainNode) mustCost(run string, calls, commits int) {
-	n.t.Helper()
+	n.T.Helper()
 	before := n.commits()
 	n.begin(run, calls)
 	if got := n.commits() - before; got != commits {
-		n.t.Errorf("%d calls took %d commits, want %d", calls, got, commits)
+		n.T.Errorf("%d calls took %d commits, want %d", calls, got, commits)
 	}
 	n.mustHavePerformed(run, calls)
 }
@@ -212,7 +212,7 @@ func TestTimerOfAWorkflowCostsOneCommit(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
 		in := inputFor("first")
 		in.In, in.Data = 50*time.Millisecond, []byte("0")
-		n.must(n.Submit(t.Context(), in))
+		n.Must(n.Submit(t.Context(), in))
 
 		before := n.commits()
 		advance(in.In)
@@ -242,7 +242,7 @@ func TestSlowSuccessorDelaysOneCommit(t *testing.T) {
 			n := newChainNode(t, true, Options{}, 0)
 			map[string]*atomic.Int64{"inbox": &n.stepTime, "call": &n.readyTime}[table].Store(int64(time.Second))
 			stored := func(run string) bool {
-				return n.value("SELECT count(*) FROM "+table+" WHERE run = (SELECT id FROM run WHERE name = ?)", run) == "1"
+				return n.Value("SELECT count(*) FROM "+table+" WHERE run = (SELECT id FROM run WHERE name = ?)", run) == "1"
 			}
 
 			if n.begin("r", 1); stored("r") {
@@ -279,7 +279,7 @@ func TestLostWorkLeavesNoTrace(t *testing.T) {
 				n.fail.Store(fails)
 				advance(time.Millisecond)
 
-				traces := n.value(`SELECT (SELECT count(*) FROM call WHERE error <> '' OR attempts > 0)
+				traces := n.Value(`SELECT (SELECT count(*) FROM call WHERE error <> '' OR attempts > 0)
 					+ (SELECT count(*) FROM inbox WHERE run = 2 AND (attempts > 0 OR ? AND consumed_step))`, slow == "step")
 				if traces != "0" {
 					t.Error("lost work has changed the database")
@@ -364,12 +364,12 @@ func TestRewindFencesAnEarlyStepAndItsCachedState(t *testing.T) {
 		n.stepTime.Store(int64(time.Millisecond))
 		n.begin("first", 1)
 
-		n.rewindWith(admin.Rewinding{Tenant: "d", Run: "first", To: 1})
-		n.rewind("r", 2)
+		n.RewindWith(admin.Rewinding{Tenant: "d", Run: "first", To: 1})
+		n.Rewind("r", 2)
 		advance(time.Second)
 
 		n.mustHavePerformed("first", 1)
-		if got := n.value("SELECT group_concat(CAST(args AS TEXT)) FROM call WHERE run = 2 AND undone = 0"); got != `"r 3","r 2","r 1"` {
+		if got := n.Value("SELECT group_concat(CAST(args AS TEXT)) FROM call WHERE run = 2 AND undone = 0"); got != `"r 3","r 2","r 1"` {
 			t.Errorf("the calls after the rewind are %s", got)
 		}
 	})
@@ -380,7 +380,7 @@ func TestNoStepCountsAsAloneBesideAnEarlyOne(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
 		n.stepTime.Store(int64(time.Second))
 		claims := func() string {
-			return n.value("SELECT group_concat(claim_alone, '') FROM run WHERE status = 'running'")
+			return n.Value("SELECT group_concat(claim_alone, '') FROM run WHERE status = 'running'")
 		}
 
 		n.pools["a"].quick.Store(false)
@@ -388,7 +388,7 @@ func TestNoStepCountsAsAloneBesideAnEarlyOne(t *testing.T) {
 		before, begin := claims(), time.Now()
 
 		n.pools["a"].quick.Store(true)
-		n.must(n.SubmitBatch(t.Context(), []Input{inputFor("second"), inputFor("third")}))
+		n.Must(n.SubmitBatch(t.Context(), []Input{inputFor("second"), inputFor("third")}))
 		n.begin("early", 0)
 		if after := claims(); before != "1" || after != "000" || time.Since(begin) > 0 {
 			t.Errorf("claim_alone of the committed claims was %s and then %s, want 1 and 000 without a hold", before, after)

@@ -57,14 +57,14 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 		}
 		return agent.Effects{State: []byte(`"` + state + s.Input.ID + `"`), Events: []agent.Event{{Type: "e"}}}, nil
 	}), noBackoff)
-	n.sendMany(runs*inputs, runs)
+	n.SendMany(runs*inputs, runs)
 	n.start(t)
-	testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+	testkit.Eventually(t, "all runs are idle", func() bool { return n.Value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 	if most.Load() != 64 {
 		t.Errorf("%d runs were in flight at once, want all 64 workers", most.Load())
 	}
 	for r := range runs {
-		n.mustBe(fmt.Sprint("r", r), "idle", `"01234567"`)
+		n.MustBe(fmt.Sprint("r", r), "idle", `"01234567"`)
 	}
 }
 
@@ -96,10 +96,10 @@ func moreRunsThanWorkersStarveNobody(t *testing.T) {
 		return e, nil
 	}), o)
 	for r := range 8 {
-		n.send("a", fmt.Sprint("r", r), "", "1")
+		n.Send("a", fmt.Sprint("r", r), "", "1")
 	}
 	n.start(t)
-	testkit.Eventually(t, "all runs are done", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'done'") == "8" })
+	testkit.Eventually(t, "all runs are done", func() bool { return n.Value("SELECT count(*) FROM run WHERE status = 'done'") == "8" })
 	if lead.Load() > 15 {
 		t.Errorf("a run was %d steps ahead of another", lead.Load())
 	}
@@ -114,7 +114,7 @@ func TestInputOfAnotherProcessIsFoundByThePoll(t *testing.T) {
 		if _, err := Submit(t.Context(), other, Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")}); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "the step commits", func() bool { return n.show("r").Step == 1 })
+		testkit.Eventually(t, "the step commits", func() bool { return n.Show("r").Step == 1 })
 	})
 }
 
@@ -137,9 +137,9 @@ func shutdownEndsSteps(t *testing.T) {
 		<-release
 		return scripted(ctx, s)
 	}), o)
-	n.send("a", "slow", "x", "{}")
-	n.send("a", "quick", "x", "{}")
-	n.send("a", "quick", "y", "{}")
+	n.Send("a", "slow", "x", "{}")
+	n.Send("a", "quick", "x", "{}")
+	n.Send("a", "quick", "y", "{}")
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
@@ -151,10 +151,10 @@ func shutdownEndsSteps(t *testing.T) {
 	if err := testkit.Receive(t, "Run returns", done); err != nil {
 		t.Errorf("Run: %v", err)
 	}
-	if d := n.show("quick"); d.Step != 1 || d.Status != "ready" || d.Pending != 1 {
+	if d := n.Show("quick"); d.Step != 1 || d.Status != "ready" || d.Pending != 1 {
 		t.Errorf("got %+v, want the step in flight committed and no further step started", d.RunInfo)
 	}
-	if d := n.show("slow"); d.Step != 0 || d.Status != "ready" || d.Attempts != 0 || d.LastError != "" {
+	if d := n.Show("slow"); d.Step != 0 || d.Status != "ready" || d.Attempts != 0 || d.LastError != "" {
 		t.Errorf("got %+v, want the slow step released without a failed attempt", d.RunInfo)
 	}
 	if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "stopped")); got != 1 {
@@ -163,8 +163,8 @@ func shutdownEndsSteps(t *testing.T) {
 	// The next process continues the work.
 	n.restart(t, singleAgent(scripted), noBackoff)
 	n.settle()
-	n.mustBe("slow", "idle", "1")
-	n.mustBe("quick", "idle", "2")
+	n.MustBe("slow", "idle", "1")
+	n.MustBe("quick", "idle", "2")
 }
 
 func TestNextProcessRetriesStepsInFlight(t *testing.T) {
@@ -174,8 +174,8 @@ func TestNextProcessRetriesStepsInFlight(t *testing.T) {
 	c, plan := n.claimAndPlan(t)
 	n.restart(t, singleAgent(scripted), noBackoff) // without releasing the claim
 	n.settle()
-	n.mustBe("r", "idle", "")
-	if got := strings.Join(n.stepInputs("r")[:3], " "); got != "first busy last" {
+	n.MustBe("r", "idle", "")
+	if got := strings.Join(n.StepInputs("r")[:3], " "); got != "first busy last" {
 		t.Errorf("steps consumed %s, want first busy last", got)
 	}
 	// A late commit from the previous process changes nothing.
@@ -201,18 +201,18 @@ func TestNextProcessRetriesStepsInFlight(t *testing.T) {
 func TestUnhostedRunWaitsForItsAgent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
-	n.send("b", "r", "x", "{}")
-	n.send("a", "other", "x", "{}")
+	n.Send("b", "r", "x", "{}")
+	n.Send("a", "other", "x", "{}")
 	n.restart(t, singleAgent(scripted), noBackoff)
 	n.settle()
-	n.mustBe("r", "unhosted", "null")
-	n.mustBe("other", "idle", "1")
-	n.send("b", "r", "y", "{}") // accepted, because the agent was hosted before
+	n.MustBe("r", "unhosted", "null")
+	n.MustBe("other", "idle", "1")
+	n.Send("b", "r", "y", "{}") // accepted, because the agent was hosted before
 	n.settle()
-	n.mustBe("r", "unhosted", "null")
+	n.MustBe("r", "unhosted", "null")
 	n.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
 	n.settle()
-	n.mustBe("r", "idle", "2")
+	n.MustBe("r", "idle", "2")
 }
 
 // An input can end while its step is in flight. The step then commits nothing, and the run continues.
@@ -221,16 +221,16 @@ func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
 	var n *node
 	n = newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.ID == "x" {
-			n.exec("UPDATE inbox SET ended_us = 1, outcome = 'withdrawn' WHERE input_id = 'x'")
+			n.Exec("UPDATE inbox SET ended_us = 1, outcome = 'withdrawn' WHERE input_id = 'x'")
 		}
 		return scripted(ctx, s)
 	}), noBackoff)
-	n.send("a", "r", "x", `{"events": [{"type": "late"}]}`)
-	n.send("a", "r", "y", `{}`)
+	n.Send("a", "r", "x", `{"events": [{"type": "late"}]}`)
+	n.Send("a", "r", "y", `{}`)
 	n.settle()
-	n.mustBe("r", "idle", "1")
-	if got := n.stepInputs("r"); len(got) != 1 || got[0] != "y" || len(n.exported("r")) != 1 {
-		t.Errorf("steps consumed %v and produced records %v, want only y and run.started", got, n.exported("r"))
+	n.MustBe("r", "idle", "1")
+	if got := n.StepInputs("r"); len(got) != 1 || got[0] != "y" || len(n.Exported("r")) != 1 {
+		t.Errorf("steps consumed %v and produced records %v, want only y and run.started", got, n.Exported("r"))
 	}
 }
 
@@ -249,11 +249,11 @@ func TestStepIsRetriedAfterAFailedCommit(t *testing.T) {
 			}
 			return nil
 		}
-		n.send("a", "r", "x", `{"events": [{"type": "e"}]}`)
+		n.Send("a", "r", "x", `{"events": [{"type": "e"}]}`)
 		n.start(t)
-		testkit.Eventually(t, "the step commits", func() bool { return n.show("r").Status == "idle" })
-		n.mustBe("r", "idle", "1")
-		if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 e" {
+		testkit.Eventually(t, "the step commits", func() bool { return n.Show("r").Status == "idle" })
+		n.MustBe("r", "idle", "1")
+		if got := strings.Join(n.Exported("r"), ", "); got != "1 postrider.run.started, 2 e" {
 			t.Errorf("records %s", got)
 		}
 		if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "error")); got != 2 {
@@ -275,8 +275,8 @@ func TestExecutorMetricsAreWellFormedAndAccurate(t *testing.T) {
 			return agent.Effects{}, errors.New("broken")
 		}), o)
 		reg.MustRegister(n.Executor)
-		n.send("a", "ok", "", `{"commands": [{"type": "t", "in": "1h"}]}`)
-		n.send("a", "bad", "", `{"commands": [{"type": "poison", "data": {}}, {"run": "ok", "type": "t", "id": "x", "data": {}}, {"run": "ok", "type": "t", "id": "x"}]}`)
+		n.Send("a", "ok", "", `{"commands": [{"type": "t", "in": "1h"}]}`)
+		n.Send("a", "bad", "", `{"commands": [{"type": "poison", "data": {}}, {"run": "ok", "type": "t", "id": "x", "data": {}}, {"run": "ok", "type": "t", "id": "x"}]}`)
 		n.settle()
 		problems, err := testutil.GatherAndLint(reg)
 		testkit.Must(t, err)

@@ -157,7 +157,7 @@ func (f *expiryFold) tick() {
 			seen[part], batch = true, append(batch, mqttInput("a", run, "in1", finish))
 		}
 	}
-	f.n.receive(batch...)
+	f.n.Deliver(batch...)
 	f.n.settle()
 	f.sync()
 }
@@ -174,7 +174,7 @@ func TestExpiryRetractsNothing(t *testing.T) {
 	f := newExpiryFold(t, n)
 	n.do("done", "in1", event(1, andFinish))
 	n.do("idle", "in1", event(2, ""))
-	n.rewind("idle", 1)
+	n.Rewind("idle", 1)
 	n.do("reused", "in1", event(3, andFinish))
 	n.do("removed", "in1", event(4, andFinish))
 	f.sync()
@@ -237,7 +237,7 @@ func TestHoleOfAnExpiredBranchRetractsNothing(t *testing.T) {
 	f := newExpiryFold(t, n)
 	n.do("r", "in1", event(1, ""))
 	f.sync()
-	child := n.rewind("r", 1).Branch
+	child := n.Rewind("r", 1).Branch
 	n.settle()
 	n.ship()
 	f.syncHeads()
@@ -262,7 +262,7 @@ func TestFoldForgetsOnlyExpiredRuns(t *testing.T) {
 	n.do("reused", "in1", event(2, andFinish))
 	n.do("rewound", "in1", event(3, ""))
 	f.sync()
-	n.rewind("rewound", 0)
+	n.Rewind("rewound", 0)
 	n.do("rewound", "in2", finish)
 	f.sync()
 	n.age(1)
@@ -281,7 +281,7 @@ func TestFoldForgetsOnlyExpiredRuns(t *testing.T) {
 	}
 
 	// A rewind still reaches the pruned events of a run that has not expired.
-	n.rewind("idle", 0)
+	n.Rewind("idle", 0)
 	f.sync()
 	f.mustHaveRetracted("idle")
 }
@@ -303,7 +303,7 @@ func TestFoldForgetsRunsBetweenManyThatStay(t *testing.T) {
 			batch = append(batch, mqttInput("a", run, "in1", finish))
 		}
 	}
-	n.receive(batch...)
+	n.Deliver(batch...)
 	n.settle()
 	f.sync()
 	n.age(1)
@@ -342,7 +342,7 @@ func TestFoldKeepsWhatASinkOrAConsumerNeeds(t *testing.T) {
 	beforeRewind, err := f.LastCursor(t.Context())
 	testkit.Must(f.t, err)
 	testkit.Must(f.t, f.SetSinkCursor(t.Context(), beforeRewind))
-	n.rewind("r", 0)
+	n.Rewind("r", 0)
 	n.settle()
 	n.ship()
 	f.taken = len(n.arrived) // the fold learns of the rewind from heads, so the retraction is the last entry of its feed

@@ -37,7 +37,7 @@ func newExpiringNode(t *testing.T) *expiringNode {
 
 // age lets some hours pass, and applies retention before and after. Everything that exists is then at least that old.
 func (n *expiringNode) age(hours int) {
-	n.t.Helper()
+	n.T.Helper()
 	n.o.KeepFinished, n.o.KeepIdle, n.o.KeepShipped, n.o.DedupWindow = n.policy.KeepFinished, n.policy.KeepIdle, n.policy.KeepShipped, n.policy.DedupWindow
 	for _, d := range []time.Duration{time.Minute, time.Duration(hours) * time.Hour} { // the first pass records the watermarks
 		n.clock.Advance(d)
@@ -46,30 +46,30 @@ func (n *expiringNode) age(hours int) {
 }
 
 func (n *expiringNode) do(run, id, effects string) {
-	n.t.Helper()
-	n.send("a", run, id, effects)
+	n.T.Helper()
+	n.Send("a", run, id, effects)
 	n.settle()
 }
 
 func (n *expiringNode) mustHaveRuns(want string) {
-	n.t.Helper()
-	if got := n.value("SELECT group_concat(name, ' ' ORDER BY name) FROM run WHERE name <> '~node'"); got != want {
-		n.t.Fatalf("the node has the runs %q, want %q", got, want)
+	n.T.Helper()
+	if got := n.Value("SELECT group_concat(name, ' ' ORDER BY name) FROM run WHERE name <> '~node'"); got != want {
+		n.T.Fatalf("the node has the runs %q, want %q", got, want)
 	}
 }
 
 func TestExpiredRunsLeaveNoRows(t *testing.T) {
 	t.Parallel()
 	n := newExpiringNode(t)
-	n.steps("long", 1, 40)
-	n.rewind("long", 7)
+	n.Steps("long", 1, 40)
+	n.Rewind("long", 7)
 	n.do("long", "end", finish)
 	n.do("failed", "in1", `{"next": "fail"}`)
 	n.do("removed", "in1", finish)
-	n.sendMany(3*16+1, 3*16+1) // several batches of idle runs
+	n.SendMany(3*16+1, 3*16+1) // several batches of idle runs
 	n.settle()
 	n.ship()
-	n.must(admin.RemoveRun(t.Context(), n.store, "d", "removed", ""))
+	n.Must(admin.RemoveRun(t.Context(), n.store, "d", "removed", ""))
 	n.age(1)
 	for table, rows := range dump(t, n.store, true) {
 		if rows != "" && !slices.Contains([]string{"age", "agent", "audit", "relay_lease", "rewinds", "size_sample", "sqlite_sequence"}, table) {
@@ -143,7 +143,7 @@ func TestActivityPostponesExpiry(t *testing.T) {
 	n.ship()
 	n.age(1)
 	n.do("stepped", "in2", "{}") // appends no record
-	n.rewind("rewound", 1)       // takes no step
+	n.Rewind("rewound", 1)       // takes no step
 	n.settle()
 	n.ship()
 	n.age(1)
@@ -194,11 +194,11 @@ func TestExpiryLeavesPendingWork(t *testing.T) {
 			n.ship()
 			for statement := range strings.SplitSeq(statements, ";") {
 				if statement != "" {
-					n.exec(statement)
+					n.Exec(statement)
 				}
 			}
 			n.age(1)
-			if kept := n.value("SELECT count(*) FROM run WHERE name = 'r'") == "1"; kept != (statements != "") {
+			if kept := n.Value("SELECT count(*) FROM run WHERE name = 'r'") == "1"; kept != (statements != "") {
 				t.Errorf("the run was kept: %v", kept)
 			}
 		})
@@ -212,7 +212,7 @@ func TestExpiryChecksAgainInItsTransaction(t *testing.T) {
 	n.do("other", "in1", "{}")
 	n.do("r", "in1", "{}")
 	n.ship()
-	n.exec(`CREATE TRIGGER arrive AFTER DELETE ON run WHEN old.name = 'other' BEGIN
+	n.Exec(`CREATE TRIGGER arrive AFTER DELETE ON run WHEN old.name = 'other' BEGIN
 		INSERT INTO inbox (run, tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
 		SELECT id, tenant, name, agent, 'in2', 't', 'cli', 1, 1, x'31' FROM run WHERE name = 'r'; END`)
 	n.age(1)
@@ -226,15 +226,15 @@ func TestInputIDsOutliveTheirRun(t *testing.T) {
 	n.do("r", "in1", finish)
 	n.ship()
 	n.age(1)
-	if !n.send("a", "r", "in1", finish).Duplicate {
+	if !n.Send("a", "r", "in1", finish).Duplicate {
 		t.Error("a repeated input of an expired run was accepted")
 	}
-	if _, err := n.trySend("a", "r", "in1", "{}"); !errors.Is(err, validate.ErrConflict) {
+	if _, err := n.TrySend("a", "r", "in1", "{}"); !errors.Is(err, validate.ErrConflict) {
 		t.Errorf("the same ID with other content: got %v, want a conflict", err)
 	}
 	n.mustHaveRuns("")
 	n.age(1)
-	if n.send("a", "r", "in1", finish).Duplicate {
+	if n.Send("a", "r", "in1", finish).Duplicate {
 		t.Error("the ID is still taken after its window")
 	}
 }
@@ -245,19 +245,19 @@ func TestGenerationsContinueAfterExpiry(t *testing.T) {
 	var last int64
 	for i, remove := range []bool{false, true, false} {
 		n.do("r", fmt.Sprint("in", i), "{}")
-		if d := n.show("r"); d.Gen <= last || string(d.State) != "1" {
+		if d := n.Show("r"); d.Gen <= last || string(d.State) != "1" {
 			t.Fatalf("run %d has generation %d after %d, and state %s", i, d.Gen, last, d.State)
 		}
-		n.rewind("r", 1)
+		n.Rewind("r", 1)
 		n.do("r", fmt.Sprint("end", i), finish)
 		n.ship()
-		if last = n.show("r").Gen; remove {
-			n.must(admin.RemoveRun(t.Context(), n.store, "d", "r", ""))
-			if n.age(0); n.value("SELECT count(*) FROM tombstone") != "1" {
+		if last = n.Show("r").Gen; remove {
+			n.Must(admin.RemoveRun(t.Context(), n.store, "d", "r", ""))
+			if n.age(0); n.Value("SELECT count(*) FROM tombstone") != "1" {
 				t.Fatal("the tombstone was deleted before its period ended")
 			}
 		}
-		if n.age(1); n.value("SELECT count(*) FROM tombstone") != "0" {
+		if n.age(1); n.Value("SELECT count(*) FROM tombstone") != "0" {
 			t.Fatal("the tombstone outlived its period")
 		}
 		n.mustHaveRuns("")
@@ -269,11 +269,11 @@ func TestBranchIDsAscend(t *testing.T) {
 	n := newExpiringNode(t)
 	n.do("r", "in1", "{}")
 	last := "0ZZZZZZZZZZZZZZZZZZZZZZZZZ" // opened while the clock was a thousand years ahead
-	n.exec("UPDATE branch SET ulid = ?", last)
+	n.Exec("UPDATE branch SET ulid = ?", last)
 	for i := range 6 {
 		run := fmt.Sprint("r", i)
 		n.do(run, "in1", "{}")
-		id := n.show(run).Branch
+		id := n.Show(run).Branch
 		if id <= last {
 			t.Fatalf("branch %s was opened after %s", id, last)
 		}
@@ -298,7 +298,7 @@ func TestUnfinishedWorkflowNeverExpires(t *testing.T) {
 	} {
 		n.do(run, "in1", `{"cancellable":true,"state":`+state+`}`)
 	}
-	n.must(admin.ForceCancel(t.Context(), n.store, "d", "forced", ""))
+	n.Must(admin.ForceCancel(t.Context(), n.store, "d", "forced", ""))
 	n.ship()
 	n.age(2)
 	n.mustHaveRuns("v1 v2 v9")
@@ -313,7 +313,7 @@ func TestExpiryReadsAWorkflowsStateOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, singleAgent(scripted), Options{KeepIdle: time.Hour, KeepShipped: time.Hour})
-		n.send("a", "r", "", startedChild)
+		n.Send("a", "r", "", startedChild)
 		n.settle()
 		(&commandLink{t: t, from: n}).ship()
 		search := func() {
@@ -325,7 +325,7 @@ func TestExpiryReadsAWorkflowsStateOnce(t *testing.T) {
 		}
 
 		search()
-		n.exec("UPDATE checkpoint SET codec = 1, base_id = NULL, state = CAST('1' AS BLOB)") // which a read would notice
+		n.Exec("UPDATE checkpoint SET codec = 1, base_id = NULL, state = CAST('1' AS BLOB)") // which a read would notice
 		search()
 		n.wantCount(1, "run")
 

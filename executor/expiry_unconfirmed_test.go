@@ -7,7 +7,7 @@ func TestHeadsKeptForALaggingFoldAreNoLossAtAnother(t *testing.T) {
 	t.Parallel()
 	n := newExpiringNode(t)
 	f := newExpiryFold(t, n)
-	n.exec(`INSERT INTO fold VALUES ('lagging', 1, 1, 0, 0, 0, '{"scope":{"":65535},"seqs":{}}')`)
+	n.Exec(`INSERT INTO fold VALUES ('lagging', 1, 1, 0, 0, 0, '{"scope":{"":65535},"seqs":{}}')`)
 	n.do("r", "in1", finish)
 	f.sync()
 
@@ -24,9 +24,9 @@ func TestHeadsKeptForALaggingFoldAreNoLossAtAnother(t *testing.T) {
 
 	for _, want := range []string{"1", "0"} {
 		n.age(1)
-		if got := n.value("SELECT count(*) FROM removed_branch"); got != want {
+		if got := n.Value("SELECT count(*) FROM removed_branch"); got != want {
 			t.Fatalf("the node keeps %s heads, want %s", got, want)
 		}
-		n.exec("DELETE FROM fold")
+		n.Exec("DELETE FROM fold")
 	}
 }

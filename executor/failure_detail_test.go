@@ -27,8 +27,8 @@ func failsWithDetail(fixed *bool) map[string]agent.Agent {
 func TestErrorDetailStaysUntilSuccess(t *testing.T) {
 	t.Parallel()
 	for code, repeat := range map[agent.Code]func(n *node){
-		agent.Retryable: func(n *node) { n.exec("UPDATE run SET wake_us = 1") },
-		agent.Terminal:  func(n *node) { n.requeue(1) },
+		agent.Retryable: func(n *node) { n.Exec("UPDATE run SET wake_us = 1") },
+		agent.Terminal:  func(n *node) { n.Requeue(1) },
 		agent.Pause: func(n *node) {
 			if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
 				t.Error(err)
@@ -41,21 +41,21 @@ func TestErrorDetailStaysUntilSuccess(t *testing.T) {
 			t.Helper()
 			n.settle()
 			in, err := query.ReadInput(t.Context(), n.store, 1)
-			if got := n.show("r").ErrorDetail; err != nil || got != want || in.ErrorDetail != want {
+			if got := n.Show("r").ErrorDetail; err != nil || got != want || in.ErrorDetail != want {
 				t.Errorf("%s: the run has the detail %q and its input %q, want %q; error %v", code, got, in.ErrorDetail, want, err)
 			}
 		}
 
-		n.send("a", "r", "", `"`+string(code)+`"`)
+		n.Send("a", "r", "", `"`+string(code)+`"`)
 		check("line 1\nline 2")
-		if got := n.value("SELECT group_concat(data) FROM outbox"); strings.Contains(got, "line") {
+		if got := n.Value("SELECT group_concat(data) FROM outbox"); strings.Contains(got, "line") {
 			t.Errorf("%s: the detail is published: %s", code, got)
 		}
 
 		fixed = true
 		repeat(n)
 		check("")
-		if left := n.value("SELECT count(error_detail) + (SELECT count(error_detail) FROM run) FROM inbox"); left != "0" {
+		if left := n.Value("SELECT count(error_detail) + (SELECT count(error_detail) FROM run) FROM inbox"); left != "0" {
 			t.Errorf("%s: %s details are still stored", code, left)
 		}
 	}
@@ -64,9 +64,9 @@ func TestErrorDetailStaysUntilSuccess(t *testing.T) {
 func TestPanicHasItsStackAsDetail(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(func(context.Context, agent.Step) (agent.Effects, error) { panic("boom") }), noBackoff)
-	n.send("a", "r", "", "{}")
+	n.Send("a", "r", "", "{}")
 	n.settle()
-	if d := n.show("r"); !strings.HasSuffix(d.LastError, "panic: boom") || !strings.Contains(d.ErrorDetail, "failure_detail_test.go:") {
+	if d := n.Show("r"); !strings.HasSuffix(d.LastError, "panic: boom") || !strings.Contains(d.ErrorDetail, "failure_detail_test.go:") {
 		t.Errorf("the error is %q, with the detail %q", d.LastError, d.ErrorDetail)
 	}
 }

@@ -48,13 +48,13 @@ func TestFailedAttemptIsRetried(t *testing.T) {
 				}
 				return how(s)
 			})), noBackoff)
-			n.send("a", "r", "x", "{}")
+			n.Send("a", "r", "x", "{}")
 			n.settle()
-			n.mustBe("r", "idle", "1")
+			n.MustBe("r", "idle", "1")
 			if len(ids) != 3 || ids[0] != ids[2] {
 				t.Errorf("got step IDs %v, want the same ID for 3 attempts", ids)
 			}
-			if d := n.show("r"); d.Attempts != 0 || d.LastError != "" {
+			if d := n.Show("r"); d.Attempts != 0 || d.LastError != "" {
 				t.Errorf("after success: %d attempts, last error %q", d.Attempts, d.LastError)
 			}
 		})
@@ -70,28 +70,28 @@ func TestExhaustedAttemptsPauseTheRunAndEmitAnEvent(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{"a": failing(100, func(s agent.Step) error {
 		return fmt.Errorf("attempt %d: \xff \"quoted\"\n", s.Attempt)
 	}), "b": agent.Func(scripted)}, o)
-	n.send("a", "r", "x", "{}")
-	n.send("a", "r", "y", "{}")
-	n.send("b", "healthy", "", "{}")
+	n.Send("a", "r", "x", "{}")
+	n.Send("a", "r", "y", "{}")
+	n.Send("b", "healthy", "", "{}")
 	n.settle()
-	n.mustBe("r", "paused", "null")
-	n.mustBe("healthy", "idle", "1")
-	d := n.show("r")
+	n.MustBe("r", "paused", "null")
+	n.MustBe("healthy", "idle", "1")
+	d := n.Show("r")
 	if d.Pending != 2 || d.Attempts != 3 || !strings.HasPrefix(d.LastError, "attempt 3: ") {
 		t.Errorf("run %+v", d.RunInfo)
 	}
-	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused" {
+	if got := strings.Join(n.Exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused" {
 		t.Errorf("records %s", got)
 	}
-	n.wantValue("SELECT CAST(data AS TEXT) FROM outbox WHERE type = 'postrider.run.paused'",
+	n.WantValue("SELECT CAST(data AS TEXT) FROM outbox WHERE type = 'postrider.run.paused'",
 		`{"reason":"3 failed attempts"}`)
-	n.wantValue("SELECT attempts FROM inbox WHERE input_id = 'x'", "3")
+	n.WantValue("SELECT attempts FROM inbox WHERE input_id = 'x'", "3")
 	if notifications.Load() == 0 {
 		t.Error("Notify was not called for the new record")
 	}
-	n.send("a", "r", "z", "{}") // a new input does not overtake the paused one
+	n.Send("a", "r", "z", "{}") // a new input does not overtake the paused one
 	n.settle()
-	n.mustBe("r", "paused", "null")
+	n.MustBe("r", "paused", "null")
 }
 
 func TestFailedInputBecomesADeadLetter(t *testing.T) {
@@ -118,14 +118,14 @@ func TestFailedInputBecomesADeadLetter(t *testing.T) {
 				}
 				return scripted(ctx, s)
 			}), o)
-			n.send("a", "r", "x", "{}")
-			n.send("a", "r", "y", "{}")
+			n.Send("a", "r", "x", "{}")
+			n.Send("a", "r", "y", "{}")
 			n.settle()
-			n.mustBe("r", "idle", "1")
+			n.MustBe("r", "idle", "1")
 			if asked != c.attempts {
 				t.Errorf("%d attempts, want %d", asked, c.attempts)
 			}
-			if got := n.value("SELECT reason FROM inbox WHERE outcome = 'dead' AND input_id = 'x' AND ended_us > 0"); !strings.Contains(got, "broken") {
+			if got := n.Value("SELECT reason FROM inbox WHERE outcome = 'dead' AND input_id = 'x' AND ended_us > 0"); !strings.Contains(got, "broken") {
 				t.Errorf("dead letter with reason %q", got)
 			}
 		})
@@ -139,15 +139,15 @@ func TestFailedInputBecomesADeadLetter(t *testing.T) {
 		}
 		return agent.Effects{}, errors.New("broken")
 	}), o)
-	n.send("a", "r", "x", "{}")
+	n.Send("a", "r", "x", "{}")
 	n.settle()
-	n.mustBe("r", "paused", "null")
+	n.MustBe("r", "paused", "null")
 }
 
 func TestBusyAgentIsRetriedWithoutUsingAttempts(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(failing(1, func(s agent.Step) error { return &agent.Error{Code: agent.Busy, RetryAfter: time.Hour} })), noBackoff)
-	n.send("a", "r", "x", "{}")
+	n.Send("a", "r", "x", "{}")
 	const hour = int64(time.Hour / time.Microsecond)
 	for range 20 {
 		before := n.store.SteadyUS()
@@ -155,10 +155,10 @@ func TestBusyAgentIsRetriedWithoutUsingAttempts(t *testing.T) {
 		after := n.store.SteadyUS()
 		var wake int64
 		testkit.Must(t, n.store.Get(t.Context(), "SELECT COALESCE(wake_us, 0) FROM run", nil, &wake))
-		if d := n.show("r"); d.Status != "waiting" || d.Attempts != 0 || wake < before+hour || wake > after+hour {
+		if d := n.Show("r"); d.Status != "waiting" || d.Attempts != 0 || wake < before+hour || wake > after+hour {
 			t.Fatalf("got run %+v with a retry after %s, want it waiting for 1h with no failed attempts", d.RunInfo, time.Duration(wake-before)*time.Microsecond)
 		}
-		n.exec("UPDATE run SET wake_us = 1")
+		n.Exec("UPDATE run SET wake_us = 1")
 	}
 }
 
@@ -193,10 +193,10 @@ func TestSlowStepIsCancelledAtItsDeadline(t *testing.T) {
 			<-ctx.Done()
 			return agent.Effects{State: []byte("1")}, nil // a reply after the deadline
 		}), o)
-		n.send("a", "r", "x", "{}")
+		n.Send("a", "r", "x", "{}")
 		n.settle()
-		n.mustBe("r", "paused", "null")
-		if d := n.show("r"); !strings.Contains(d.LastError, "deadline") {
+		n.MustBe("r", "paused", "null")
+		if d := n.Show("r"); !strings.Contains(d.LastError, "deadline") {
 			t.Errorf("last error %q", d.LastError)
 		}
 	})
@@ -255,9 +255,9 @@ func TestAttemptsSurviveRestarts(t *testing.T) {
 	})
 	o := Options{MaxAttempts: 3, BackoffMin: time.Hour, BackoffMax: time.Hour}
 	n := newNode(t, agents, o)
-	n.send("a", "r", "1", "{}")
+	n.Send("a", "r", "1", "{}")
 	for range 5 {
-		n.exec("UPDATE run SET wake_us = 0 WHERE status = 'waiting'")
+		n.Exec("UPDATE run SET wake_us = 0 WHERE status = 'waiting'")
 		n.settle()
 		n.restart(t, agents, o)
 	}
@@ -284,16 +284,16 @@ func TestExecutorSurvivesFailingAgents(t *testing.T) {
 	n.start(t)
 	for name := range n.agents {
 		for i := range 5 {
-			n.send(name, fmt.Sprint(name, i), "", "{}")
+			n.Send(name, fmt.Sprint(name, i), "", "{}")
 		}
 	}
 	n.Wake()
 	testkit.Eventually(t, "the healthy runs are idle and the failing runs are paused", func() bool {
-		return n.value("SELECT count(*) FROM run WHERE status = 'paused'") == "20" && n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "5"
+		return n.Value("SELECT count(*) FROM run WHERE status = 'paused'") == "20" && n.Value("SELECT count(*) FROM run WHERE status = 'idle'") == "5"
 	})
-	n.send("a", "later", "", "{}")
+	n.Send("a", "later", "", "{}")
 	n.Wake()
-	testkit.Eventually(t, "a later run takes its step", func() bool { return n.show("later").Step == 1 })
+	testkit.Eventually(t, "a later run takes its step", func() bool { return n.Show("later").Step == 1 })
 }
 
 // If these failures did not count as attempts, the step would be retried immediately and forever.
@@ -313,10 +313,10 @@ func TestBrokenGoAgentUsesUpItsAttempts(t *testing.T) {
 				}
 				return agent.Effects{}, fail()
 			}), Options{MaxAttempts: 2})
-			n.send("a", "r", "x", "{}")
+			n.Send("a", "r", "x", "{}")
 			n.start(t)
 			<-time.After(2 * time.Second)
-			if run := n.show("r"); run.Status != "paused" || calls.Load() != 2 || !strings.Contains(run.LastError, want) {
+			if run := n.Show("r"); run.Status != "paused" || calls.Load() != 2 || !strings.Contains(run.LastError, want) {
 				t.Errorf("%s: run is %s after %d calls, with error %q", want, run.Status, calls.Load(), run.LastError)
 			}
 		})

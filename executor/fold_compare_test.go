@@ -104,7 +104,7 @@ func TestCompareNamesEachDifference(t *testing.T) {
 		},
 	} {
 		f := j.openFold(t)
-		j.must(f.Apply(t.Context(), c.change(slices.Clone(j.arrived))))
+		j.Must(f.Apply(t.Context(), c.change(slices.Clone(j.arrived))))
 		if got := formatComparison(j.compare(f)); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
 		}
@@ -139,7 +139,7 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 
 	// A dead letter is replaced by a mark.
 	j.step("r2", 1)
-	j.exec("INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) SELECT live, 2, 'poison', 3, 0, 0 FROM run WHERE name = 'r2'")
+	j.Exec("INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) SELECT live, 2, 'poison', 3, 0, 0 FROM run WHERE name = 'r2'")
 	j.session()
 	j.drain(100)
 	dead := j.out[1]
@@ -151,14 +151,14 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	must("a dead letter", `["5 same" "1 marks" "3 withheld"]`)
 
 	// Retention has removed the first two records, and an operator has removed the other run.
-	j.exec("UPDATE branch SET gone_lsn = 2 WHERE gen = 1 AND run = (SELECT id FROM run WHERE name = 'r1')")
-	j.exec("DELETE FROM outbox WHERE lsn <= 2 AND branch = (SELECT id FROM branch WHERE gone_lsn = 2)")
+	j.Exec("UPDATE branch SET gone_lsn = 2 WHERE gen = 1 AND run = (SELECT id FROM run WHERE name = 'r1')")
+	j.Exec("DELETE FROM outbox WHERE lsn <= 2 AND branch = (SELECT id FROM branch WHERE gone_lsn = 2)")
 	must("after retention", `["3 same" "1 marks" "3 withheld" "2 removed"]`)
-	j.exec("INSERT INTO tombstone (tenant, name, gens, removed_us) SELECT tenant, name, gens, 0 FROM run WHERE name = 'r2'")
-	j.exec("UPDATE run SET live = 0 WHERE name = 'r2'")
-	j.exec("DELETE FROM branch WHERE run = (SELECT id FROM run WHERE name = 'r2')")
-	j.exec("DELETE FROM inbox WHERE run_name = 'r2'")
-	j.exec("DELETE FROM run WHERE name = 'r2'")
+	j.Exec("INSERT INTO tombstone (tenant, name, gens, removed_us) SELECT tenant, name, gens, 0 FROM run WHERE name = 'r2'")
+	j.Exec("UPDATE run SET live = 0 WHERE name = 'r2'")
+	j.Exec("DELETE FROM branch WHERE run = (SELECT id FROM run WHERE name = 'r2')")
+	j.Exec("DELETE FROM inbox WHERE run_name = 'r2'")
+	j.Exec("DELETE FROM run WHERE name = 'r2'")
 	must("a removed run", `["2 same" "3 withheld" "4 removed"]`)
 	delete(j.decided, "r2")
 	j.step("r3", 1)

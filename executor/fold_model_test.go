@@ -40,7 +40,7 @@ type pipeline struct {
 }
 
 func newPipeline(t *testing.T) *pipeline {
-	j := &pipeline{node: &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}, decided: map[string][][]int{}}
+	j := &pipeline{node: withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db")}), decided: map[string][][]int{}}
 	j.open(t, singleAgent(agent.Func(scripted)), noBackoff)
 	j.session()
 	return j
@@ -48,19 +48,19 @@ func newPipeline(t *testing.T) *pipeline {
 
 // session starts a relay session and forgets the previous session's records in flight.
 func (j *pipeline) session() {
-	j.t.Helper()
+	j.T.Helper()
 	var err error
 	if j.fence, err = outbox.New(j.store, "n1").Lease(context.Background(), "test"); err != nil {
-		j.t.Fatalf("lease: %v", err)
+		j.T.Fatalf("lease: %v", err)
 	}
 	j.cursor, j.out = new(outbox.Cursor), nil
 }
 
 func (j *pipeline) drain(limit int) (n int) {
-	j.t.Helper()
+	j.T.Helper()
 	items, err := outbox.New(j.store, "n1").Drain(context.Background(), "", j.cursor, limit)
 	if err != nil {
-		j.t.Fatalf("drain: %v", err)
+		j.T.Fatalf("drain: %v", err)
 	}
 	j.out = append(j.out, items...)
 	return len(items)
@@ -78,7 +78,7 @@ func (j *pipeline) arrive(items ...outbox.Item) {
 
 // ack delivers the first n records in flight and acknowledges them.
 func (j *pipeline) ack(n int) {
-	j.t.Helper()
+	j.T.Helper()
 	marks := map[int64]outbox.Shipped{}
 	for _, it := range j.out[:n] {
 		marks[it.Branch] = outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
@@ -86,7 +86,7 @@ func (j *pipeline) ack(n int) {
 	j.arrive(j.out[:n]...)
 	j.out = j.out[n:]
 	if err := outbox.New(j.store, "n1").Ack(context.Background(), j.fence, slices.Collect(maps.Values(marks))); err != nil {
-		j.t.Fatalf("ack: %v", err)
+		j.T.Fatalf("ack: %v", err)
 	}
 	for branch, s := range marks {
 		j.cursor.Settle(branch, s.LSN)
@@ -95,7 +95,7 @@ func (j *pipeline) ack(n int) {
 
 // ship delivers and acknowledges all pending records.
 func (j *pipeline) ship() {
-	j.t.Helper()
+	j.T.Helper()
 	for j.session(); j.drain(100) > 0; {
 		j.ack(len(j.out))
 	}
@@ -103,7 +103,7 @@ func (j *pipeline) ship() {
 
 // step takes a step that emits the given number of events. others adds messages or commands, which also use LSNs.
 func (j *pipeline) step(run string, events int, others ...string) {
-	j.t.Helper()
+	j.T.Helper()
 	var numbers []int
 	var list []string
 	for range events {
@@ -112,7 +112,7 @@ func (j *pipeline) step(run string, events int, others ...string) {
 		list = append(list, fmt.Sprintf(`{"type": "e", "data": %d}`, j.serial))
 	}
 	j.serial++
-	j.send("a", run, fmt.Sprint("in", j.serial), `{"events": [`+strings.Join(list, ", ")+`]`+strings.Join(others, "")+`}`)
+	j.Send("a", run, fmt.Sprint("in", j.serial), `{"events": [`+strings.Join(list, ", ")+`]`+strings.Join(others, "")+`}`)
 	j.settle()
 	j.decided[run] = append(slices.Clip(j.decided[run]), numbers)
 }
@@ -125,8 +125,8 @@ const (
 
 // rewindTo rewinds a run.
 func (j *pipeline) rewindTo(run string, to int) {
-	j.t.Helper()
-	j.rewind(run, int64(to))
+	j.T.Helper()
+	j.Rewind(run, int64(to))
 	j.decided[run] = j.decided[run][:to]
 }
 
@@ -142,7 +142,7 @@ func (j *pipeline) crash(t *testing.T, between func() error) {
 func (j *pipeline) takeBackup(t *testing.T) {
 	t.Helper()
 	j.saved++
-	j.must(sqlite.Backup(t.Context(), j.path, fmt.Sprint(j.path, j.saved), nil))
+	j.Must(sqlite.Backup(t.Context(), j.path, fmt.Sprint(j.path, j.saved), nil))
 	j.backup = maps.Clone(j.decided)
 }
 
@@ -155,18 +155,18 @@ func (j *pipeline) restore(t *testing.T) {
 
 // lineage returns a run's live lineage from the node's database, formatted as a fold shows it.
 func (j *pipeline) lineage(run string) string {
-	j.t.Helper()
+	j.T.Helper()
 	rows, err := j.store.Reader().Query(`WITH RECURSIVE line (branch, ulid, parent, fork, upto) AS (
 		SELECT b.id, b.ulid, b.parent, b.fork_lsn, b.head_lsn FROM run r JOIN branch b ON b.id = r.live WHERE r.name = ?
 		UNION ALL SELECT b.id, b.ulid, b.parent, b.fork_lsn, l.fork FROM line l JOIN branch b ON b.id = l.parent)
 		SELECT l.ulid, o.lsn, o.type, o.data, coalesce(o.subject, ''), o.occurred_us FROM line l JOIN outbox o ON o.branch = l.branch AND o.lsn <= l.upto AND o.kind = 1 ORDER BY o.lsn`, run)
-	testkit.Must(j.t, err)
+	testkit.Must(j.T, err)
 	defer rows.Close()
 	s := fold.Shown{Tenant: "d", Node: "n1", Run: run}
 	for rows.Next() {
 		var r fold.ShownRecord
 		var occurred int64
-		testkit.Must(j.t, rows.Scan(&r.Branch, &r.LSN, &r.Type, &r.Data, &r.Subject, &occurred))
+		testkit.Must(j.T, rows.Scan(&r.Branch, &r.LSN, &r.Type, &r.Data, &r.Subject, &occurred))
 		r.Time = time.UnixMicro(occurred)
 		s.Records = append(s.Records, r)
 		s.Branch, s.LSN = r.Branch, r.LSN
@@ -183,31 +183,31 @@ func (j *pipeline) openFold(t *testing.T) *fold.Fold {
 }
 
 func (j *pipeline) apply(f *fold.Fold, arrived []fold.Arrived) {
-	j.t.Helper()
+	j.T.Helper()
 	res, err := f.Apply(context.Background(), arrived)
 	if err != nil || res.Stored+res.Duplicates != len(arrived) {
-		j.t.Fatalf("apply %d records: %+v, %v", len(arrived), res, err)
+		j.T.Fatalf("apply %d records: %+v, %v", len(arrived), res, err)
 	}
 }
 
 func (j *pipeline) compare(f *fold.Fold) *fold.Comparison {
-	j.t.Helper()
+	j.T.Helper()
 	c, err := f.Compare(context.Background(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
 		return outbox.History(context.Background(), j.store, c)
 	})
-	testkit.Must(j.t, err)
+	testkit.Must(j.T, err)
 	return c
 }
 
 // mustAgree checks, after all records have arrived, that the fold shows each run's live lineage byte for byte as the node
 // has it. The lineage must match the expected history, and the fold must report nothing missing.
 func (j *pipeline) mustAgree(f *fold.Fold) {
-	j.t.Helper()
+	j.T.Helper()
 	for run, steps := range j.decided {
 		s, err := f.Show(context.Background(), "d", run, "n1")
-		testkit.Must(j.t, err)
+		testkit.Must(j.T, err)
 		if got, want := string(s.AppendJSON(nil)), j.lineage(run); got != want {
-			j.t.Fatalf("the fold shows\n%s\nthe node has\n%s", got, want)
+			j.T.Fatalf("the fold shows\n%s\nthe node has\n%s", got, want)
 		}
 		var has []string
 		for _, r := range s.Records {
@@ -216,33 +216,33 @@ func (j *pipeline) mustAgree(f *fold.Fold) {
 			}
 		}
 		if got, want := fmt.Sprint(has), fmt.Sprint(slices.Concat(steps...)); got != want {
-			j.t.Fatalf("the fold shows events %s for run %s, want %s", got, run, want)
+			j.T.Fatalf("the fold shows events %s for run %s, want %s", got, run, want)
 		}
 	}
 	if v, err := f.Verify(context.Background()); err != nil || !v.OK() {
-		j.t.Fatalf("verify: %+v, %v", v, err)
+		j.T.Fatalf("verify: %+v, %v", v, err)
 	}
 	if c := j.compare(f); c.Faults > 0 || c.Pending > 0 {
-		j.t.Fatalf("the fold differs from the node: %+v", c)
+		j.T.Fatalf("the fold differs from the node: %+v", c)
 	}
 }
 
 // dumpFold returns everything that a fold reports about the runs, except the number of duplicates.
 func (j *pipeline) dumpFold(f *fold.Fold) string {
-	j.t.Helper()
+	j.T.Helper()
 	v, err := f.Verify(context.Background())
-	testkit.Must(j.t, err)
+	testkit.Must(j.T, err)
 	v.Duplicates = 0
 	text := fmt.Sprintf("%+v", v)
 	names, err := f.RunNames(context.Background(), "d", "", 1000)
 	for _, run := range names {
 		all, other := f.Branches(context.Background(), "d", run, "n1")
 		if other != nil {
-			j.t.Fatalf("%v", other)
+			j.T.Fatalf("%v", other)
 		}
 		text += "\n" + string(all.AppendJSON(nil))
 	}
-	testkit.Must(j.t, err)
+	testkit.Must(j.T, err)
 	return text
 }
 
@@ -252,7 +252,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t1 *rapid.T) {
 		j := newPipeline(t)
-		j.node.t = t1
+		j.node.T = t1
 		f := j.openFold(t) // receives records as they arrive
 		defer func() {
 			if err := f.Close(); err != nil {
@@ -280,7 +280,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 			"rewind": func(t *rapid.T) {
 				name := run(t)
 				if steps, ok := j.decided[name]; ok {
-					oldest, _ := strconv.Atoi(j.value("SELECT oldest FROM run WHERE name = ?", name))
+					oldest, _ := strconv.Atoi(j.Value("SELECT oldest FROM run WHERE name = ?", name))
 					j.rewindTo(name, some(t, "to", oldest, len(steps)))
 				}
 			},
@@ -288,7 +288,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 			"roll back": func(t2 *rapid.T) {
 				if snapshot != nil {
 					j.rollBack(t, snapshot, rapid.Bool().Draw(t2, "new files"))
-					j.exec("UPDATE meta SET outdated = 'the broker is ahead'")
+					j.Exec("UPDATE meta SET outdated = 'the broker is ahead'")
 					step(t2)
 				}
 			},

@@ -27,7 +27,7 @@ func (n *slowNode) armTimers(count, period int) {
 		timers[i] = fmt.Sprintf(`{"type": "t", "id": "t%d", "in": "1s", "data": %s}`, i, data)
 	}
 
-	n.send("a", "r", "arm", `{"commands": [`+strings.Join(timers, ",")+`]}`)
+	n.Send("a", "r", "arm", `{"commands": [`+strings.Join(timers, ",")+`]}`)
 	n.settle()
 	n.elapsed.Add(int64(time.Minute))
 }
@@ -44,7 +44,7 @@ func TestRunWhoseStepsAreAlwaysDiscardedRarelyComputesAhead(t *testing.T) {
 		n.armTimers(200, 2)
 		n.settle()
 
-		n.mustBe("r", "idle", "101")
+		n.MustBe("r", "idle", "101")
 		if invocations.Load() > 110 {
 			t.Errorf("%d invocations for 101 steps", invocations.Load())
 		}
@@ -60,7 +60,7 @@ func TestRunWhoseStepsAreDiscardedGivesUpItsWorker(t *testing.T) {
 		w.pool.saturated.Store(true)
 		n.work(t.Context(), 1, w)
 
-		if d := n.show("r"); d.Status != "ready" || d.Step > maxGroupSteps {
+		if d := n.Show("r"); d.Status != "ready" || d.Step > maxGroupSteps {
 			t.Errorf("the run is %s after %d steps, although others wait for its worker", d.Status, d.Step)
 		}
 	})
@@ -84,8 +84,8 @@ func TestDroppedInputThatWasComputedAheadLeavesNoTrace(t *testing.T) {
 		n.queue(times(80, "{}")...)
 		n.settle()
 
-		n.mustBe("r", "idle", "79")
-		if inputs := n.stepInputs("r"); slices.Contains(inputs, "70") || n.discarded() == 0 {
+		n.MustBe("r", "idle", "79")
+		if inputs := n.StepInputs("r"); slices.Contains(inputs, "70") || n.discarded() == 0 {
 			t.Errorf("steps consumed %v, and %d were discarded", inputs, n.discarded())
 		}
 	})
@@ -118,7 +118,7 @@ func TestFailingStatementsInAGroupUseNoAttempt(t *testing.T) {
 		}
 		n.settle()
 
-		mustEqual(t, "pure", map[string]string{"checkpoint": n.value(steps)}, map[string]string{"checkpoint": ordinary.value(steps)})
-		n.wantValue("SELECT sum(attempts) FROM inbox", "0")
+		mustEqual(t, "pure", map[string]string{"checkpoint": n.Value(steps)}, map[string]string{"checkpoint": ordinary.Value(steps)})
+		n.WantValue("SELECT sum(attempts) FROM inbox", "0")
 	})
 }

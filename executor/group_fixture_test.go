@@ -35,7 +35,7 @@ type slowNode struct {
 }
 
 func newSlowNode(t *testing.T, agents map[string]agent.Agent, o Options) *slowNode {
-	n := &slowNode{node: &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}}
+	n := &slowNode{node: withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db")})}
 	start := time.Now()
 	n.clocks = sqlite.Clocks{
 		Boot:   "boot",
@@ -83,9 +83,9 @@ func (n *slowNode) takeGroups() []int {
 }
 
 func (n *slowNode) mustHaveGroups(want ...int) {
-	n.t.Helper()
+	n.T.Helper()
 	if got := n.takeGroups(); !slices.Equal(got, want) {
-		n.t.Errorf("steps per transaction: %v, want %v", got, want)
+		n.T.Errorf("steps per transaction: %v, want %v", got, want)
 	}
 }
 
@@ -93,12 +93,12 @@ func (n *slowNode) discarded() int { return int(testutil.ToFloat64(n.m.discarded
 
 // queue stores one input for run r with each of the data. The IDs count from 1.
 func (n *slowNode) queue(data ...string) {
-	n.t.Helper()
+	n.T.Helper()
 	batch := make([]ingress.Inbound, len(data))
 	for i := range data {
 		batch[i] = mqttInput("a", "r", fmt.Sprint(i+1), data[i])
 	}
-	n.receive(batch...)
+	n.Deliver(batch...)
 }
 
 func times(count int, data string) []string { return slices.Repeat([]string{data}, count) }

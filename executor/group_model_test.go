@@ -151,7 +151,7 @@ func newPlayer(t *testing.T, pure bool) *player {
 }
 
 func (p *player) claimToken(offset int) string {
-	return p.value("SELECT claim + ? FROM run WHERE name = 'r'", offset)
+	return p.Value("SELECT claim + ? FROM run WHERE name = 'r'", offset)
 }
 
 // interfere runs in each invocation of the agent.
@@ -171,7 +171,7 @@ func (p *player) interfere() {
 // act performs the round's action if the run is in flight, and reports whether it did.
 func (p *player) act() bool {
 	<-time.After(time.Microsecond) // until the worker waits for this step
-	if p.show("r").Status != "running" {
+	if p.Show("r").Status != "running" {
 		return false
 	}
 
@@ -182,7 +182,7 @@ func (p *player) act() bool {
 	case "cancel":
 		_, err = admin.Cancel(ctx, p.store, "d", "r", "")
 	case "rewind":
-		_, err = admin.Rewind(ctx, p.store, "d", "r", p.show("r").Step*3/4, "")
+		_, err = admin.Rewind(ctx, p.store, "d", "r", p.Show("r").Step*3/4, "")
 	default:
 		return false
 	}
@@ -198,7 +198,7 @@ func (p *player) deliver(inputs []string) {
 		batch = append(batch, in)
 	}
 	if len(batch) > 0 {
-		p.receive(batch...)
+		p.Deliver(batch...)
 	}
 }
 
@@ -209,9 +209,9 @@ func (p *player) play(r *round) {
 	p.deliver(r.Late)
 	p.settle()
 
-	if p.show("r").Status == "paused" {
+	if p.Show("r").Status == "paused" {
 		if _, err := admin.Resume(context.Background(), p.store, "d", "r", ""); err != nil {
-			p.t.Fatalf("resume: %v", err)
+			p.T.Fatalf("resume: %v", err)
 		}
 		p.settle()
 	}
@@ -221,9 +221,9 @@ var generatedID = regexp.MustCompile(`\b[0-9A-Z]{26}\b`)
 
 // history returns all tables, without generated IDs and the column that says whether a crash could be blamed on a claim.
 func (p *player) history() map[string]string {
-	p.exec("UPDATE run SET claim_alone = 0")
+	p.Exec("UPDATE run SET claim_alone = 0")
 
-	tables := dump(p.t, p.store, true)
+	tables := dump(p.T, p.store, true)
 	for name, rows := range tables {
 		tables[name] = generatedID.ReplaceAllString(rows, "<id>")
 	}
@@ -250,7 +250,7 @@ func TestPureHistoryEqualsOrdinaryHistory(t *testing.T) {
 
 			grouped += len(ordinary.takeGroups()) - len(pure.takeGroups())
 			discarded += pure.discarded()
-			deltas += strings.Count(pure.value("SELECT group_concat(codec) FROM checkpoint WHERE step > 128"), "2")
+			deltas += strings.Count(pure.Value("SELECT group_concat(codec) FROM checkpoint WHERE step > 128"), "2")
 		})
 	}
 
@@ -273,7 +273,7 @@ func TestPureRunStoresALargeStateAsTheSameDifferences(t *testing.T) {
 			n := newSlowNode(t, agents, o)
 			n.queue(times(140, "{}")...)
 			n.settle()
-			stored = append(stored, map[string]string{"checkpoint": n.value(
+			stored = append(stored, map[string]string{"checkpoint": n.Value(
 				"SELECT group_concat(concat_ws(' ', step, codec, base_id, length(state)), char(10)) FROM checkpoint")})
 		}
 		mustEqual(t, "pure", stored[0], stored[1])

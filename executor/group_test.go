@@ -40,14 +40,14 @@ func TestOnlyPureStepsShareACommit(t *testing.T) {
 		n.queue(times(150, "{}")...)
 		n.settle()
 		n.mustHaveGroups(64, 64, 22)
-		n.mustBe("r", "idle", "150")
+		n.MustBe("r", "idle", "150")
 		if n.Committed() != 150 || n.discarded() != 0 {
 			t.Errorf("%d steps are counted as committed and %d as discarded, want 150 and 0", n.Committed(), n.discarded())
 		}
 
 		// A step in the middle of a group has its own checkpoint.
-		n.rewindWith(admin.Rewinding{Run: "r", To: 100})
-		if d := n.show("r"); string(d.State) != "100" {
+		n.RewindWith(admin.Rewinding{Run: "r", To: 100})
+		if d := n.Show("r"); string(d.State) != "100" {
 			t.Errorf("state after a rewind to step 100: %s", d.State)
 		}
 	})
@@ -64,7 +64,7 @@ func TestStepsThatContinueShareACommitUpToTheirLimit(t *testing.T) {
 		n.settle()
 
 		n.mustHaveGroups(64, 6)
-		n.mustBe("r", "paused", "")
+		n.MustBe("r", "paused", "")
 		if n.discarded() != 0 {
 			t.Errorf("%d steps were computed beyond the pause", n.discarded())
 		}
@@ -78,7 +78,7 @@ func TestAgentThatStopsBeingPureSeesOnlyCommittedStates(t *testing.T) {
 		var pure atomic.Bool
 		pure.Store(true)
 		n = newSlowNode(t, map[string]agent.Agent{"a": selfDeclared{func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-			if step := n.show("r").Step; !pure.Load() && step != s.Number-1 {
+			if step := n.Show("r").Step; !pure.Load() && step != s.Number-1 {
 				t.Errorf("step %d was computed while step %d was the last committed one", s.Number, step)
 			}
 			if s.Number == maxAheadSteps+2 {
@@ -90,7 +90,7 @@ func TestAgentThatStopsBeingPureSeesOnlyCommittedStates(t *testing.T) {
 		n.queue(times(135, "{}")...)
 		n.settle()
 
-		n.mustBe("r", "idle", "135")
+		n.MustBe("r", "idle", "135")
 		if groups := n.takeGroups(); groups[0] != maxGroupSteps || groups[len(groups)-1] != 1 {
 			t.Errorf("steps per transaction: %v, want a group before the reload and single steps after it", groups)
 		}
@@ -106,15 +106,15 @@ func TestNothingOfAGroupIsVisibleBeforeItsCommit(t *testing.T) {
 		n.queue(times(10, `{"events": [{"type": "e"}], "messages": [{"topic": "lamp", "text": "on"}]}`)...)
 
 		n.onStep = func() {
-			if records := n.exported("r"); notified.Load() != 0 || n.Committed() != 0 || len(records) != 1 {
+			if records := n.Exported("r"); notified.Load() != 0 || n.Committed() != 0 || len(records) != 1 {
 				t.Errorf("before the commit: %d notifications, %d steps, records %v", notified.Load(), n.Committed(), records)
 			}
 		}
 		n.settle()
 
 		n.mustHaveGroups(10)
-		if notified.Load() == 0 || len(n.exported("r")) != 21 {
-			t.Errorf("after the commit: %d notifications, records %v", notified.Load(), n.exported("r"))
+		if notified.Load() == 0 || len(n.Exported("r")) != 21 {
+			t.Errorf("after the commit: %d notifications, records %v", notified.Load(), n.Exported("r"))
 		}
 	})
 }
@@ -134,12 +134,12 @@ func TestSlowStepDoesNotDelayItsPredecessors(t *testing.T) {
 		begin := time.Now()
 		n.start(t)
 		advance(time.Microsecond)
-		if d := n.show("r"); d.Step != 3 {
+		if d := n.Show("r"); d.Step != 3 {
 			t.Errorf("%d steps are committed after %s, want the 3 before the slow one", d.Step, time.Since(begin))
 		}
 
 		close(release)
-		testkit.Eventually(t, "all steps are committed", func() bool { return n.show("r").Step == 6 })
+		testkit.Eventually(t, "all steps are committed", func() bool { return n.Show("r").Step == 6 })
 		if invocations.Load() != 6 {
 			t.Errorf("%d invocations, want one for each step", invocations.Load())
 		}
@@ -168,8 +168,8 @@ func TestFailingStepKeepsItsPredecessorsAndAloneUsesAnAttempt(t *testing.T) {
 			n.queue(`{"calls": [{"tool": "pay"}]}`, "{}", "{}", "{}", "{}")
 			n.settle()
 
-			n.mustBe("r", "paused", "3")
-			attempts := n.value("SELECT group_concat(attempts, ' ') FROM (SELECT attempts FROM inbox ORDER BY id)")
+			n.MustBe("r", "paused", "3")
+			attempts := n.Value("SELECT group_concat(attempts, ' ') FROM (SELECT attempts FROM inbox ORDER BY id)")
 			if attempts != "0 0 0 1 0" || strings.Join(seen, " ") != "1 2 3 4" {
 				t.Errorf("attempts per input: %s; invoked for %v", attempts, seen)
 			}
@@ -180,17 +180,17 @@ func TestFailingStepKeepsItsPredecessorsAndAloneUsesAnAttempt(t *testing.T) {
 func TestStepsAfterACancelledTimerAreDiscarded(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		n := newSlowNode(t, singleAgent(scripted), pureA)
-		n.send("a", "r", "arm", `{"commands": [{"type": "t", "id": "watchdog", "in": "1s", "data": {"state": 1000}}]}`)
+		n.Send("a", "r", "arm", `{"commands": [{"type": "t", "id": "watchdog", "in": "1s", "data": {"state": 1000}}]}`)
 		n.settle()
 		n.queue("{}", `{"cancel": ["watchdog"]}`)
 		n.elapsed.Add(int64(time.Minute))
-		n.send("a", "r", "late", "{}")
+		n.Send("a", "r", "late", "{}")
 		n.takeGroups()
 		n.settle()
 
 		n.mustHaveGroups(2, 1)
-		n.mustBe("r", "idle", "4")
-		if got := strings.Join(n.stepInputs("r"), " "); got != "arm 1 2 late" || n.discarded() != 2 {
+		n.MustBe("r", "idle", "4")
+		if got := strings.Join(n.StepInputs("r"), " "); got != "arm 1 2 late" || n.discarded() != 2 {
 			t.Errorf("steps consumed %s, and %d were discarded; want arm 1 2 late, and 2", got, n.discarded())
 		}
 	})
@@ -237,9 +237,9 @@ func TestOperatorDiscardsTheStepsThatAreComputedAhead(t *testing.T) {
 			n.queue(times(100, "{}")...)
 			n.settle()
 
-			n.mustBe("r", c.status, c.state)
+			n.MustBe("r", c.status, c.state)
 			fenced := int(testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")))
-			if fenced != 1 || n.discarded() < 35 || n.value("SELECT sum(attempts) FROM inbox") != "0" {
+			if fenced != 1 || n.discarded() < 35 || n.Value("SELECT sum(attempts) FROM inbox") != "0" {
 				t.Errorf("%d steps were fenced and %d discarded; want 1 and at least 35, without a failed attempt", fenced, n.discarded())
 			}
 		})
@@ -258,16 +258,16 @@ func TestDiscardedStepIsCancelledAfterAGracePeriod(t *testing.T) {
 			}
 			return scripted(ctx, s)
 		}), pureA)
-		n.send("a", "r", "arm", `{"commands": [{"type": "t", "id": "watchdog", "in": "1s", "data": {}}]}`)
+		n.Send("a", "r", "arm", `{"commands": [{"type": "t", "id": "watchdog", "in": "1s", "data": {}}]}`)
 		n.settle()
 		n.queue(`{"cancel": ["watchdog"]}`)
 		n.elapsed.Add(int64(time.Minute))
-		n.send("a", "r", "late", "{}")
+		n.Send("a", "r", "late", "{}")
 		n.settle()
 
-		n.mustBe("r", "idle", "3")
-		if waited.Round(time.Millisecond) != discardGrace || n.value("SELECT sum(attempts) FROM inbox") != "0" {
-			t.Errorf("cancelled after %s, with %s failed attempts", waited, n.value("SELECT sum(attempts) FROM inbox"))
+		n.MustBe("r", "idle", "3")
+		if waited.Round(time.Millisecond) != discardGrace || n.Value("SELECT sum(attempts) FROM inbox") != "0" {
+			t.Errorf("cancelled after %s, with %s failed attempts", waited, n.Value("SELECT sum(attempts) FROM inbox"))
 		}
 	})
 }
@@ -284,14 +284,14 @@ func TestPauseCancelsAStepThatIsComputedAhead(t *testing.T) {
 		}), pureA)
 		n.queue(times(5, "{}")...)
 		n.start(t)
-		testkit.Eventually(t, "two steps are committed", func() bool { return n.show("r").Step == 2 })
+		testkit.Eventually(t, "two steps are committed", func() bool { return n.Show("r").Step == 2 })
 
-		n.must(admin.Pause(t.Context(), n.store, "d", "r", ""))
+		n.Must(admin.Pause(t.Context(), n.store, "d", "r", ""))
 		if err := testkit.Receive(t, "the step is cancelled", cancelled); !errors.Is(err, errRewound) {
 			t.Errorf("cause: %v", err)
 		}
 		synctest.Wait()
-		n.mustBe("r", "paused", "2")
+		n.MustBe("r", "paused", "2")
 	})
 }
 
@@ -308,7 +308,7 @@ func TestShutdownCommitsTheStepsThatAreComputed(t *testing.T) {
 		n.queue(times(300, "{}")...)
 		n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)})
 
-		n.mustBe("r", "ready", "100")
+		n.MustBe("r", "ready", "100")
 		if invocations.Load() != 100 {
 			t.Errorf("%d invocations, want none after the start of the shutdown", invocations.Load())
 		}
@@ -347,7 +347,7 @@ func TestRunsShareTheLimitsOfATransaction(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		const runs = 8
 		n := newSlowNode(t, singleAgent(adder), pureA)
-		n.sendMany(runs*100, runs)
+		n.SendMany(runs*100, runs)
 		n.consumeAll(t)
 
 		// A transaction can be larger while the runs are starting.
@@ -364,11 +364,11 @@ func TestBusyPureRunsTakeTurnsAtAWorker(t *testing.T) {
 		o.Workers = 1
 		n := newSlowNode(t, singleAgent(adder), o)
 		n.stepCost = time.Microsecond // a run that yields goes to the end of the queue
-		n.sendMany(2*400, 2)
+		n.SendMany(2*400, 2)
 		n.consumeAll(t)
 
 		// While the other run waits, a turn has one group.
-		lead := n.value(`SELECT max(abs(lead)) FROM (
+		lead := n.Value(`SELECT max(abs(lead)) FROM (
 			SELECT sum(iif(branch = 1, 1, -1)) OVER (ORDER BY id) AS lead FROM checkpoint WHERE step > 0)`)
 		var steps int
 		fmt.Sscan(lead, &steps)
@@ -398,7 +398,7 @@ func TestStepIsNotCommittedBeforeItsOwnTime(t *testing.T) {
 		n.settle()
 
 		n.mustHaveGroups(1, 2)
-		if early := n.value("SELECT count(*) FROM checkpoint WHERE committed_us < started_us"); early != "0" {
+		if early := n.Value("SELECT count(*) FROM checkpoint WHERE committed_us < started_us"); early != "0" {
 			t.Errorf("%s steps were committed before they started", early)
 		}
 	})
@@ -435,12 +435,12 @@ func TestCrashInAGroupIsBlamedOnlyOnItsCause(t *testing.T) {
 			crashed.Store(false)
 			n.restart(t, agents, o)
 			n.takeGroups()
-			for !crashed.Load() && n.show("r").Status != "idle" {
+			for !crashed.Load() && n.Show("r").Status != "idle" {
 				n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)})
 			}
 		}
 
-		dead := n.value("SELECT group_concat(input_id) FROM inbox WHERE attempts > 0 OR outcome = 'dead'")
+		dead := n.Value("SELECT group_concat(input_id) FROM inbox WHERE attempts > 0 OR outcome = 'dead'")
 		if crashes != 2 || dead != poison {
 			t.Errorf("%d crashes, blamed on input %s; want 2, and input %s", crashes, dead, poison)
 		}
@@ -495,7 +495,7 @@ func TestRestoredStepDoesNotWriteItsGroupedClaim(t *testing.T) {
 
 	same := make(chan bool)
 	go func() { same <- sameStep(&committed, c) }()
-	n.must(n.applyRestore(t.Context(), attemptWith(c, nil), &agent.Effects{}))
+	n.Must(n.applyRestore(t.Context(), attemptWith(c, nil), &agent.Effects{}))
 	if !<-same {
 		t.Error("the claim has changed")
 	}

@@ -26,7 +26,7 @@ type idleNode struct {
 }
 
 func newIdleNode(t *testing.T, o Options) *idleNode {
-	n := &idleNode{node: &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}}
+	n := &idleNode{node: withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db")})}
 	store := testkit.OpenStore(t, n.path, "n1", sqlite.Options{Clocks: n.clock.Clocks(), BeforeRead: n.reads.Count})
 	store.Reader().SetConnMaxLifetime(0)
 	n.other = testkit.OpenStore(t, n.path, "n1", sqlite.Options{Clocks: n.clock.Clocks()})
@@ -52,21 +52,21 @@ func startCalls(t *testing.T, calls *runner.Runner) {
 
 // sendFromOutside stores an input through the other process.
 func (n *idleNode) sendFromOutside(in Input) {
-	n.t.Helper()
+	n.T.Helper()
 	in.Tenant, in.Type, in.Data, in.Source = "d", "t", []byte("{}"), "cli"
 	if _, err := Submit(context.Background(), n.other, in); err != nil {
-		n.t.Fatalf("send: %v", err)
+		n.T.Fatalf("send: %v", err)
 	}
 }
 
 // wantAt checks that a query's result changes from 0 to 1 within the millisecond before d.
 func (n *idleNode) wantAt(d time.Duration, query string) {
-	n.t.Helper()
+	n.T.Helper()
 	advance(d - time.Millisecond)
-	before := n.value(query)
+	before := n.Value(query)
 	advance(time.Millisecond)
-	if after := n.value(query); before != "0" || after != "1" {
-		n.t.Errorf("%s: got %s just before %s and then %s, want 0 and 1", query, before, d, after)
+	if after := n.Value(query); before != "0" || after != "1" {
+		n.T.Errorf("%s: got %s just before %s and then %s, want 0 and 1", query, before, d, after)
 	}
 }
 
@@ -116,9 +116,9 @@ func TestShortRetentionPeriodsCauseNoIdleCommits(t *testing.T) {
 		n := newIdleNode(t, Options{KeepShipped: time.Minute, KeepFor: time.Minute, KeepFinished: time.Minute, DedupWindow: time.Minute})
 		n.sendFromOutside(Input{Agent: "a", Run: "r"})
 		advance(5 * time.Minute)
-		before := n.value("SELECT commit_seq FROM meta")
-		if advance(10 * time.Minute); n.value("SELECT commit_seq FROM meta") != before {
-			t.Errorf("the commit sequence number went from %s to %s", before, n.value("SELECT commit_seq FROM meta"))
+		before := n.Value("SELECT commit_seq FROM meta")
+		if advance(10 * time.Minute); n.Value("SELECT commit_seq FROM meta") != before {
+			t.Errorf("the commit sequence number went from %s to %s", before, n.Value("SELECT commit_seq FROM meta"))
 		}
 	})
 }
@@ -132,7 +132,7 @@ func TestIdleExecutorWakesOnTime(t *testing.T) {
 			n.wantAt(poll, consumedQuery)
 		},
 		"input from this process without Wake": func(n *idleNode) {
-			n.send("a", "r", "1", "{}")
+			n.Send("a", "r", "1", "{}")
 			n.wantAt(poll, consumedQuery)
 		},
 		"input for another node": func(n *idleNode) {

@@ -38,21 +38,21 @@ func (l *attributeLog) step(_ context.Context, s agent.Step) (_ agent.Effects, e
 }
 
 func (n *node) sendEvent(agentName string, delay time.Duration) Submitted {
-	n.t.Helper()
+	n.T.Helper()
 	out, err := Submit(context.Background(), n.store, Input{Tenant: "d", Agent: agentName, Run: "r", ID: "i", Type: "t", Data: []byte("{}"),
 		In: delay, Attributes: someAttributes})
 	if err != nil {
-		n.t.Fatalf("send: %v", err)
+		n.T.Fatalf("send: %v", err)
 	}
 	return out
 }
 
 // deliver passes a command to node n2 in its wire format.
 func (n *node) deliver(r *record.Record) {
-	n.t.Helper()
+	n.T.Helper()
 	decoder := ingress.Ingress{Node: "n2"}
-	if got := n.receive(decoder.Decode(decoder.Topics.Of(r), r.AppendCloudEvent(nil), false)...); len(got) != 1 || got[0] != record.Stored {
-		n.t.Fatalf("the command's outcome is %v", got)
+	if got := n.Deliver(decoder.Decode(decoder.Topics.Of(r), r.AppendCloudEvent(nil), false)...); len(got) != 1 || got[0] != record.Stored {
+		n.T.Fatalf("the command's outcome is %v", got)
 	}
 	n.settle()
 }
@@ -63,19 +63,19 @@ func TestAttributesSurviveEveryRedelivery(t *testing.T) {
 	n := newNode(t, singleAgent(log.step), noBackoff)
 	row := n.sendEvent("a", time.Hour).Row
 	n.settle()
-	n.want("before the input is due", log.seen, nil)
-	n.exec("UPDATE inbox SET due_us = 1")
-	n.exec("UPDATE run SET wake_us = 1")
+	n.Want("before the input is due", log.seen, nil)
+	n.Exec("UPDATE inbox SET due_us = 1")
+	n.Exec("UPDATE run SET wake_us = 1")
 	backup := filepath.Join(t.TempDir(), "backup.db")
-	n.must(sqlite.Backup(t.Context(), n.path, backup, nil))
+	n.Must(sqlite.Backup(t.Context(), n.path, backup, nil))
 	n.settle() // a retry, and then a dead letter
-	n.requeue(row)
+	n.Requeue(row)
 	n.settle()
-	n.rewindWith(admin.Rewinding{Tenant: "d", Run: "r", To: 0, AllInputs: true})
+	n.RewindWith(admin.Rewinding{Tenant: "d", Run: "r", To: 0, AllInputs: true})
 	n.settle()
 	n.restore(t, backup, singleAgent(log.step), noBackoff)
 	n.settle()
-	n.want("attributes", log.seen, slices.Repeat([]string{asReceived}, 5))
+	n.Want("attributes", log.seen, slices.Repeat([]string{asReceived}, 5))
 }
 
 func TestAttributesAreHandedOver(t *testing.T) {
@@ -85,7 +85,7 @@ func TestAttributesAreHandedOver(t *testing.T) {
 		sender, receiver := newNode(t, map[string]agent.Agent{}, routed(c.route)), newNode(t, singleAgent(log.step), noBackoff)
 		sender.sendEvent(c.agent, 0)
 		sender.settle()
-		for _, it := range sender.pending() {
+		for _, it := range sender.Pending() {
 			if it.Kind == record.Command {
 				receiver.deliver(&it.Record)
 			}
@@ -95,7 +95,7 @@ func TestAttributesAreHandedOver(t *testing.T) {
 			return nil
 		})
 		testkit.Must(t, err)
-		receiver.want(c.agent+" with route "+c.route, log.seen, []string{asReceived})
+		receiver.Want(c.agent+" with route "+c.route, log.seen, []string{asReceived})
 	}
 }
 
@@ -104,23 +104,23 @@ func TestHandedOverAttributesSurviveARestore(t *testing.T) {
 	t.Parallel()
 	var log attributeLog
 	j, receiver := newPipeline(t), newNode(t, singleAgent(log.step), noBackoff)
-	j.send("a@n2", "r", "first", "{}") // the first record of a branch is never moved
+	j.Send("a@n2", "r", "first", "{}") // the first record of a branch is never moved
 	j.sendEvent("a@n2", 0)
 	j.settle()
 	if out := j.restoreFrom(t, j.path); out.NewKeys == 0 {
 		t.Error("no record was moved")
 	}
 	j.takeBackup(t) // verifies every checksum
-	j.want("outcomes", j.deliverCommands(receiver), []string{"t stored", "t stored"})
-	j.want("attributes", log.seen, []string{"  ", asReceived})
+	j.Want("outcomes", j.deliverCommands(receiver), []string{"t stored", "t stored"})
+	j.Want("attributes", log.seen, []string{"  ", asReceived})
 }
 
 func TestMalformedAttributesFromANodeMakeADeadLetter(t *testing.T) {
 	t.Parallel()
 	n, in := newNode(t, singleAgent(scripted), noBackoff), fromNode("n2", 1, 1, "a", "r", "i", "{}", 1)
 	in.Attributes = `{"extensions":1}`
-	n.receive(in)
-	n.want("inbox", n.inbox(), []string{"i dead nowhere: attributes: are malformed: extensions is not an object"})
+	n.Deliver(in)
+	n.Want("inbox", n.Inbox(), []string{"i dead nowhere: attributes: are malformed: extensions is not an object"})
 }
 
 // The text of the message fits into a record, but the text and the JSON together do not.
@@ -128,22 +128,22 @@ func TestPaddedMessageIsHandedOverAsText(t *testing.T) {
 	t.Parallel()
 	n, number := newNode(t, map[string]agent.Agent{}, routed("b=n2")), strings.Repeat("1", 200<<10)
 	decoder := ingress.Ingress{Node: "n1", Rules: []ingress.Rule{{Filter: "x", Agent: "b", Run: "r"}}}
-	n.receive(append(decoder.Decode("x", []byte(number+"\x00"), false), decoder.Decode("x", []byte("1\x00"), false)...)...)
+	n.Deliver(append(decoder.Decode("x", []byte(number+"\x00"), false), decoder.Decode("x", []byte("1\x00"), false)...)...)
 	n.settle()
 	var data []string
-	for _, it := range n.pending() {
+	for _, it := range n.Pending() {
 		if it.Kind == record.Command {
 			data = append(data, strings.ReplaceAll(string(it.Data), number, "…"))
 		}
 	}
-	n.want("commands", data, []string{`{"topic":"x","text":"…\u0000","retained":false}`, `{"topic":"x","text":"1\u0000","json":1,"retained":false}`})
+	n.Want("commands", data, []string{`{"topic":"x","text":"…\u0000","retained":false}`, `{"topic":"x","text":"1\u0000","json":1,"retained":false}`})
 }
 
 // Only a CloudEvent may be repeated in another encoding, and only with the same type.
 func TestRepeatInAnotherEncoding(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "i", `{"s":"<"}`)
+	n.Send("a", "r", "i", `{"s":"<"}`)
 	for _, c := range []struct {
 		typ              string
 		event, duplicate bool
@@ -160,10 +160,10 @@ func TestRequeuedMisnamedEventHasItsAttributes(t *testing.T) {
 	t.Parallel()
 	var log attributeLog
 	n := newNode(t, singleAgent(log.step), noBackoff)
-	n.receive(ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche",
+	n.Deliver(ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche",
 		Data:  []byte(`{"specversion":"1.0","id":"1","source":"/s","type":"hot","subject":"s","time":"now","n":1}`),
 		Fault: `run z-{1} of the topic "z-Küche" has a character other than A-Z, a-z, 0-9, _ and -`})
-	n.must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
+	n.Must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
 	n.settle()
-	n.want("attributes", log.seen, []string{`s now {"n":1}`})
+	n.Want("attributes", log.seen, []string{`s now {"n":1}`})
 }

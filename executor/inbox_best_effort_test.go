@@ -18,12 +18,12 @@ import (
 func TestForwarderSendsOnlyBestEffortInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
-	n.send("b", "r", "x", `{"n":9007199254740993}`)
-	n.send("c", "r", "y", "{}")
-	n.send("b@n3", "r", "z", "{}") // an explicit node bypasses the best-effort route
-	n.send("a", "s", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "own"}]}`)
+	n.Send("b", "r", "x", `{"n":9007199254740993}`)
+	n.Send("c", "r", "y", "{}")
+	n.Send("b@n3", "r", "z", "{}") // an explicit node bypasses the best-effort route
+	n.Send("a", "s", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "own"}]}`)
 	n.settle()
-	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1", "~node 2: b@n3 r z {} hops 1"})
+	n.Want("commands", n.Commands(), []string{"~node 1: c@n2 r y {} hops 1", "~node 2: b@n3 r z {} hops 1"})
 	f := NewForwarder(n.store, sqlite.Node{Name: "n1", Epoch: 5})
 	var sent []string
 	send := func(_ context.Context, r *record.Record) error {
@@ -36,7 +36,7 @@ func TestForwarderSendsOnlyBestEffortInputs(t *testing.T) {
 	if k, err := f.Forward(t.Context(), send); k != 2 || err != nil {
 		t.Errorf("Forward: %d, %v", k, err)
 	}
-	n.want("sent", sent, []string{`~node 1: b@n2 r x {"n":9007199254740993}`, "~node 2: b@n2 r2 pr:n1/d/s/own {}"})
+	n.Want("sent", sent, []string{`~node 1: b@n2 r x {"n":9007199254740993}`, "~node 2: b@n2 r2 pr:n1/d/s/own {}"})
 	if k, err := f.Forward(t.Context(), send); k != 0 || err != nil {
 		t.Errorf("Forward once more: %d, %v", k, err)
 	}
@@ -47,11 +47,11 @@ func TestBestEffortBacklogDoesNotBlockRouter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
 	for i := range inbox.RouteBatchSize + 1 {
-		n.send("b", "r", fmt.Sprint("b", i), "{}")
+		n.Send("b", "r", fmt.Sprint("b", i), "{}")
 	}
-	n.send("c", "r", "y", "{}")
-	n.must(n.router.RouteBatch(t.Context()))
-	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1"})
+	n.Send("c", "r", "y", "{}")
+	n.Must(n.router.RouteBatch(t.Context()))
+	n.Want("commands", n.Commands(), []string{"~node 1: c@n2 r y {} hops 1"})
 }
 
 // If an agent is hosted here again while its input is in flight on a best-effort route, the local agent gets the input too.
@@ -59,7 +59,7 @@ func TestBestEffortBacklogDoesNotBlockRouter(t *testing.T) {
 func TestBestEffortMayDuplicateButNeverLoses(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
-	n.send("a", "r", "x", "{}")
+	n.Send("a", "r", "x", "{}")
 	sent := 0
 	_, err := NewForwarder(n.store, sqlite.Node{Name: "n1"}).Forward(t.Context(), func(context.Context, *record.Record) error {
 		sent++
@@ -70,7 +70,7 @@ func TestBestEffortMayDuplicateButNeverLoses(t *testing.T) {
 		t.Errorf("sent %d, %v", sent, err)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 }
 
 // A best-effort input that could not be sent is not overtaken by later inputs of its run. Other runs continue.
@@ -78,8 +78,8 @@ func TestFailedBestEffortInputIsNotOvertaken(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
 	for i := range 3 {
-		n.send("b", "r", fmt.Sprint("x", i), "{}")
-		n.send("b", "s", fmt.Sprint("y", i), "{}")
+		n.Send("b", "r", fmt.Sprint("x", i), "{}")
+		n.Send("b", "s", fmt.Sprint("y", i), "{}")
 	}
 	f := NewForwarder(n.store, sqlite.Node{Name: "n1", Epoch: 1})
 	var sent []string
@@ -99,12 +99,12 @@ func TestFailedBestEffortInputIsNotOvertaken(t *testing.T) {
 		}
 	}
 	forward()
-	n.send("b", "r", "x3", "{}")
+	n.Send("b", "r", "x3", "{}")
 	forward()
-	n.want("sent while x0 awaits its retry", sent, []string{"y0", "y1", "y2"})
-	n.exec("UPDATE inbox SET next_us = 1")
+	n.Want("sent while x0 awaits its retry", sent, []string{"y0", "y1", "y2"})
+	n.Exec("UPDATE inbox SET next_us = 1")
 	forward()
-	n.want("sent after the retry", sent, []string{"y0", "y1", "y2", "x0", "x1", "x2", "x3"})
+	n.Want("sent after the retry", sent, []string{"y0", "y1", "y2", "x0", "x1", "x2", "x3"})
 }
 
 // If a run is paused before its first step, new inputs from any sender queue behind the paused input. After a resume, all
@@ -115,19 +115,19 @@ func TestNewInputsQueueBehindAPausedInput(t *testing.T) {
 	o.MaxAttempts = 1
 	failing := func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, errors.New("no") }
 	n := newNode(t, map[string]agent.Agent{"b": agent.Func(failing)}, o)
-	n.send("b", "r", "first", "{}")
+	n.Send("b", "r", "first", "{}")
 	n.settle()
-	n.mustBe("r", "paused", "null")
+	n.MustBe("r", "paused", "null")
 	n.restart(t, singleAgent(scripted), o)
-	n.send("b", "r", "second", "{}")
-	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "third"}]}`)
+	n.Send("b", "r", "second", "{}")
+	n.Send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "third"}]}`)
 	n.settle()
-	n.receive(mqttInput("b", "r", "fourth", "{}"))
+	n.Deliver(mqttInput("b", "r", "fourth", "{}"))
 	n.settle()
 	if got := n.sentCommandIDs(); got != "" {
 		t.Errorf("sent commands %s, want none while the run is paused", got)
 	}
-	n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
+	n.Must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 	n.settle()
 	if got := n.sentCommandIDs(); got != "first second pr:n1/d/s/third fourth" {
 		t.Errorf("sent commands %s, want all four in order of arrival", got)
@@ -139,7 +139,7 @@ func TestFailedBatchIsRetriedFirst(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
 	for i := range inbox.RouteBatchSize + 1 {
-		n.send("b", fmt.Sprint("r", i), fmt.Sprint("x", i), "{}")
+		n.Send("b", fmt.Sprint("r", i), fmt.Sprint("x", i), "{}")
 	}
 	fault := errors.New("fault")
 	n.before = func(string) error { return fault }
@@ -147,7 +147,7 @@ func TestFailedBatchIsRetriedFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.before = nil
-	n.must(n.router.RouteBatch(t.Context()))
+	n.Must(n.router.RouteBatch(t.Context()))
 	if got := n.sentCommandIDs(); !strings.HasPrefix(got, "x0 x1 ") {
 		t.Errorf("sent commands %s, want x0 and x1 first", got)
 	}

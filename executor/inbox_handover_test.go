@@ -13,7 +13,6 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/internal/errcode"
 	"postrider/internal/record"
-	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -29,53 +28,6 @@ func routed(routes ...string) Options {
 		o.Routes[name] = Route{Node: to, BestEffort: best}
 	}
 	return o
-}
-
-// commands lists the pending commands as they would be published.
-func (n *node) commands() (list []string) {
-	n.t.Helper()
-	for _, it := range n.pending() {
-		if it.Kind == record.Command {
-			list = append(list, fmt.Sprintf("%s %d: %s@%s %s %s %s hops %d", it.Key.Run, it.LSN, it.ToAgent, it.ToNode, it.ToRun, it.InputID, it.Data, it.Hops))
-		}
-	}
-	return list
-}
-
-func (n *node) pending() []outbox.Item {
-	n.t.Helper()
-	items, err := outbox.New(n.store, n.node).Drain(context.Background(), "", new(outbox.Cursor), 1000)
-	testkit.Must(n.t, err)
-	return items
-}
-
-// inbox lists all inputs with their ID, their state, and whether they have a run here.
-func (n *node) inbox() []string {
-	n.t.Helper()
-	return n.column(`SELECT i.input_id || ' ' || COALESCE(i.outcome, iif(i.consumed_branch IS NULL, iif(i.cancelled_branch IS NULL, 'pending', 'cancelled'), 'consumed'))
-		|| iif(i.run IS NULL, ' nowhere', ' here') || COALESCE(': ' || i.reason, '') FROM inbox i ORDER BY id`)
-}
-
-func (n *node) want(what string, got, want []string) {
-	n.t.Helper()
-	if !slices.Equal(got, want) {
-		n.t.Errorf("%s:\n\t%s\nwant\n\t%s", what, strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
-	}
-}
-
-// fromNode returns a command that this node receives from another node.
-func fromNode(node string, branch int, lsn int64, agentName, run, id, data string, hops int64) ingress.Inbound {
-	return ingress.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "/" + node + "/d/~node/x", Data: []byte(data), Hops: hops,
-		FromNode: node, From: record.BranchKey{Tenant: "d", Run: record.NodeRun, Branch: fmt.Sprintf("%026d", branch)}, LSN: lsn}
-}
-
-func (n *node) receive(in ...ingress.Inbound) []record.Outcome {
-	n.t.Helper()
-	out, err := Receive(context.Background(), n.store, in)
-	if err != nil {
-		n.t.Fatalf("receive: %v", err)
-	}
-	return out
 }
 
 func TestInputRouting(t *testing.T) {
@@ -108,7 +60,7 @@ func TestInputRouting(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
 			if c.steps || c.waiting {
-				n.send("a", "r", "first", "{}")
+				n.Send("a", "r", "first", "{}")
 			}
 			if c.steps {
 				n.settle()
@@ -118,12 +70,12 @@ func TestInputRouting(t *testing.T) {
 				now[a] = agent.Func(scripted)
 			}
 			n.restart(t, now, routed(c.routes...))
-			if _, err := n.trySend(c.to, "r", "x", "{}"); !errors.Is(err, c.err) {
+			if _, err := n.TrySend(c.to, "r", "x", "{}"); !errors.Is(err, c.err) {
 				t.Fatalf("send: %v, want %v", err, c.err)
 			}
 			n.settle()
-			n.want("commands", n.commands(), c.want)
-			n.want("inbox", n.inbox(), c.inbox)
+			n.Want("commands", n.Commands(), c.want)
+			n.Want("inbox", n.Inbox(), c.inbox)
 		})
 	}
 }
@@ -132,15 +84,15 @@ func TestInputRouting(t *testing.T) {
 func TestUnhostedRunsWaitForTheirAgent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 1)
+	n.Steps("r", 1, 1)
 	n.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, routed("a=n2"))
-	n.send("a", "r", "x", "{}")
+	n.Send("a", "r", "x", "{}")
 	n.settle()
-	n.mustBe("r", "unhosted", "1")
+	n.MustBe("r", "unhosted", "1")
 	n.restart(t, singleAgent(scripted), routed("a=n2"))
 	n.settle()
-	n.mustBe("r", "idle", "2")
-	n.want("commands", n.commands(), nil)
+	n.MustBe("r", "idle", "2")
+	n.Want("commands", n.Commands(), nil)
 }
 
 // An input keeps its ID on every path. If it was handed over and returns because its agent is hosted here again, it is
@@ -149,35 +101,35 @@ func TestReturnedHandOverIsProcessedOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.restart(t, map[string]agent.Agent{}, routed("a=n2"))
-	n.send("a", "r", "x", "{}")
+	n.Send("a", "r", "x", "{}")
 	n.settle()
-	n.want("commands", n.commands(), []string{"~node 1: a@n2 r x {} hops 1"})
-	if out := n.send("a", "r", "x", "{}"); !out.Duplicate {
+	n.Want("commands", n.Commands(), []string{"~node 1: a@n2 r x {} hops 1"})
+	if out := n.Send("a", "r", "x", "{}"); !out.Duplicate {
 		t.Error("the ID of a handed-over input was not reported as a duplicate")
 	}
 	n.restart(t, singleAgent(scripted), routed("a=n2"))
-	if out := n.receive(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2)); out[0] != record.Stored {
+	if out := n.Deliver(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2)); out[0] != record.Stored {
 		t.Errorf("got outcome %s, want stored", out[0])
 	}
 	// Duplicates: the same record, another record from that node, and the original sender's copy.
-	if out := n.receive(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2), fromNode("n2", 1, 2, "a", "r", "x", "{}", 2), fromNode("n3", 1, 1, "a", "r", "x", "{}", 0)); !slices.Equal(out,
+	if out := n.Deliver(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2), fromNode("n2", 1, 2, "a", "r", "x", "{}", 2), fromNode("n3", 1, 1, "a", "r", "x", "{}", 0)); !slices.Equal(out,
 		[]record.Outcome{record.Duplicate, record.Duplicate, record.Duplicate}) {
 		t.Errorf("got outcomes %s, want 3 duplicates", out)
 	}
-	if out := n.send("a", "r", "x", "{}"); !out.Duplicate {
+	if out := n.Send("a", "r", "x", "{}"); !out.Duplicate {
 		t.Error("the ID of the returned input was not reported as a duplicate")
 	}
 	n.settle()
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 }
 
 func TestHopsAreBounded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2"))
-	n.receive(fromNode("n2", 1, 1, "a", "r", "seven", "{}", 7), fromNode("n2", 1, 2, "a", "r", "eight", "{}", 8), fromNode("n2", 1, 3, "a", "r", "nine", "{}", 9))
+	n.Deliver(fromNode("n2", 1, 1, "a", "r", "seven", "{}", 7), fromNode("n2", 1, 2, "a", "r", "eight", "{}", 8), fromNode("n2", 1, 3, "a", "r", "nine", "{}", 9))
 	n.settle()
-	n.want("commands", n.commands(), []string{"~node 1: a@n2 r seven {} hops 8"})
-	n.want("inbox", n.inbox(), []string{"seven handed-over nowhere: to node n2",
+	n.Want("commands", n.Commands(), []string{"~node 1: a@n2 r seven {} hops 8"})
+	n.Want("inbox", n.Inbox(), []string{"seven handed-over nowhere: to node n2",
 		"eight dead nowhere: was handed over 8 times; the nodes' routes form a loop", "nine dead nowhere: hops: 9 is not in 0 to 8"})
 }
 
@@ -188,17 +140,17 @@ func TestUndeliverableHandOverIsADeadLetter(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, o)
 	late := fromNode("n3", 1, 1, "a", "r", "late", "{}", 1)
 	late.Expires = time.Now().Add(-time.Minute).UnixMicro()
-	n.receive(late)
+	n.Deliver(late)
 	large := `"` + strings.Repeat("x", 99) + `"`
 	var field *FieldError
-	if _, err := n.trySend("a", "r", "large", large); !errors.As(err, &field) || field.Field != "data" || !strings.Contains(err.Error(), "at most 100 can be sent to another node "+errcode.MaxRecord.Advice()) {
+	if _, err := n.TrySend("a", "r", "large", large); !errors.As(err, &field) || field.Field != "data" || !strings.Contains(err.Error(), "at most 100 can be sent to another node "+errcode.MaxRecord.Advice()) {
 		t.Errorf("oversized input: got %v, want a FieldError for data", err)
 	}
-	n.receive(mqttInput("a", "r", "large", large))
-	n.send("a", "r", "fits", `"`+strings.Repeat("x", 98)+`"`)
-	n.exec("UPDATE inbox SET data = CAST(? AS BLOB) WHERE input_id = 'fits'", large) // as if it was stored under a higher limit
+	n.Deliver(mqttInput("a", "r", "large", large))
+	n.Send("a", "r", "fits", `"`+strings.Repeat("x", 98)+`"`)
+	n.Exec("UPDATE inbox SET data = CAST(? AS BLOB) WHERE input_id = 'fits'", large) // as if it was stored under a higher limit
 	n.settle()
-	n.want("inbox", n.inbox(), []string{"late dead nowhere: expired before it was handed over", "large dead nowhere: invalid data: has 101 bytes; at most 100 can be sent to another node " + errcode.MaxRecord.Advice(),
+	n.Want("inbox", n.Inbox(), []string{"late dead nowhere: expired before it was handed over", "large dead nowhere: invalid data: has 101 bytes; at most 100 can be sent to another node " + errcode.MaxRecord.Advice(),
 		"fits dead nowhere: has 101 bytes; at most 100 can be sent to another node " + errcode.MaxRecord.Advice()})
 }
 
@@ -208,7 +160,7 @@ func TestFaultInAHandOverDoesNotLoseTheInput(t *testing.T) {
 	fault := errors.New("fault")
 	for k := 1; ; k++ {
 		n := newNode(t, map[string]agent.Agent{}, routed("a=n2"))
-		n.send("a", "r", "x", "{}")
+		n.Send("a", "r", "x", "{}")
 		i := 0
 		n.before = func(string) error {
 			if i++; i == k {
@@ -227,9 +179,9 @@ func TestFaultInAHandOverDoesNotLoseTheInput(t *testing.T) {
 		if !errors.Is(err, fault) {
 			t.Fatal(err)
 		}
-		n.want(fmt.Sprint("fault at ", k), append(n.inbox(), n.commands()...), []string{"x pending nowhere"})
+		n.Want(fmt.Sprint("fault at ", k), append(n.Inbox(), n.Commands()...), []string{"x pending nowhere"})
 		n.settle()
-		n.want(fmt.Sprint("after a fault at ", k), n.commands(), []string{"~node 1: a@n2 r x {} hops 1"})
+		n.Want(fmt.Sprint("after a fault at ", k), n.Commands(), []string{"~node 1: a@n2 r x {} hops 1"})
 	}
 }
 
@@ -237,26 +189,26 @@ func TestFaultInAHandOverDoesNotLoseTheInput(t *testing.T) {
 func TestRemoteTimersWaitLocally(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
-	n.send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r", "type": "t", "in": "1h", "id": "one"}, {"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "two"},
+	n.Send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r", "type": "t", "in": "1h", "id": "one"}, {"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "two"},
 		{"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "three"}, {"agent": "b", "run": "now", "type": "t", "id": "four"}, {"agent": "c@n3", "run": "now", "type": "t", "id": "five"}]}`)
 	n.settle()
-	n.want("commands sent immediately", n.commands(), []string{"r 2: c@n3 now pr:n1/d/r/five null hops 1", "r 3: b@n2 now pr:n1/d/r/four null hops 1"})
-	n.send("a", "r", "stop", `{"cancel": ["two"]}`)
+	n.Want("commands sent immediately", n.Commands(), []string{"r 2: c@n3 now pr:n1/d/r/five null hops 1", "r 3: b@n2 now pr:n1/d/r/four null hops 1"})
+	n.Send("a", "r", "stop", `{"cancel": ["two"]}`)
 	n.settle()
-	n.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
+	n.Exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
 	n.settle()
-	n.want("commands sent when due", n.commands()[2:], []string{"~node 1: b@n2 r pr:n1/d/r/one null hops 1", "~node 2: c@n3 r pr:n1/d/r/three null hops 1"})
+	n.Want("commands sent when due", n.Commands()[2:], []string{"~node 1: b@n2 r pr:n1/d/r/one null hops 1", "~node 2: c@n3 r pr:n1/d/r/three null hops 1"})
 }
 
 func TestCommandsToUnknownAgentsAreRejected(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n1"))
 	for _, to := range []string{"b", "c", "c@n1"} {
-		n.send("a", "r-"+to[:1], to, `{"commands": [{"agent": "`+to+`", "run": "r", "type": "t"}]}`)
+		n.Send("a", "r-"+to[:1], to, `{"commands": [{"agent": "`+to+`", "run": "r", "type": "t"}]}`)
 	}
 	n.settle()
 	for _, run := range []string{"r-b", "r-c"} {
-		if d := n.show(run); d.Status != "paused" && d.Dead != 1 || !strings.Contains(d.LastError, "is not hosted here and has no route or @node") {
+		if d := n.Show(run); d.Status != "paused" && d.Dead != 1 || !strings.Contains(d.LastError, "is not hosted here and has no route or @node") {
 			t.Errorf("run %s is %s: %s", run, d.Status, d.LastError)
 		}
 	}
@@ -268,26 +220,26 @@ func TestRewindWithholdsHandedOverCommands(t *testing.T) {
 	for _, shipped := range []bool{false, true} {
 		t.Run(fmt.Sprint("shipped ", shipped), func(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
-			n.send("a", "r", "one", "{}")
-			n.send("a", "r", "two", `{"commands": [{"agent": "b@n2", "run": "far", "type": "t", "in": "1h", "id": "c"}]}`)
+			n.Send("a", "r", "one", "{}")
+			n.Send("a", "r", "two", `{"commands": [{"agent": "b@n2", "run": "far", "type": "t", "in": "1h", "id": "c"}]}`)
 			n.settle()
-			n.send("b@n2", "far", "other", "{}")
-			n.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
+			n.Send("b@n2", "far", "other", "{}")
+			n.Exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
 			n.settle()
-			own := n.value("SELECT ulid FROM branch b JOIN run r ON r.live = b.id WHERE r.name = '~node'")
+			own := n.Value("SELECT ulid FROM branch b JOIN run r ON r.live = b.id WHERE r.name = '~node'")
 			want := []string{"~node 1: b@n2 far pr:n1/d/r/c null hops 1", "~node 2: b@n2 far other {} hops 1"}
-			n.want("handed over", n.commands(), want)
+			n.Want("handed over", n.Commands(), want)
 			if shipped {
-				n.ship(own, 1)
+				n.Ship(own, 1)
 			}
-			out := n.rewind("r", 1)
+			out := n.Rewind("r", 1)
 			box := outbox.New(n.store, "n1")
 			s, err := box.Stats(t.Context(), "")
 			testkit.Must(t, err)
 			list, _, err := box.List(t.Context(), outbox.Filter{Run: record.NodeRun, States: []string{"withheld"}, Limit: 10})
 			testkit.Must(t, err)
 			withheld := 0
-			for _, it := range n.pending() {
+			for _, it := range n.Pending() {
 				if it.Key.Branch == own && it.Withheld {
 					withheld++
 				}
@@ -299,15 +251,15 @@ func TestRewindWithholdsHandedOverCommands(t *testing.T) {
 				t.Errorf("withheld records: Rewind reports %d, Stats %d, List %d, Drain %d; want %d", out.Withheld, s.Withheld, len(list), withheld, expect)
 			}
 			// The new branch can reuse the command's ID.
-			n.send("a", "r", "three", `{"commands": [{"agent": "b@n2", "run": "far", "type": "t", "in": "1h", "id": "c"}]}`)
+			n.Send("a", "r", "three", `{"commands": [{"agent": "b@n2", "run": "far", "type": "t", "in": "1h", "id": "c"}]}`)
 			n.settle()
-			n.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL AND ended_us IS NULL")
+			n.Exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL AND ended_us IS NULL")
 			n.settle()
-			if all := n.commands(); all[len(all)-1] != "~node 3: b@n2 far pr:n1/d/r/c null hops 1" {
+			if all := n.Commands(); all[len(all)-1] != "~node 3: b@n2 far pr:n1/d/r/c null hops 1" {
 				t.Errorf("commands: %s", all)
 			}
 			// The record stays withheld after the relay has skipped it.
-			n.ship(own, 3)
+			n.Ship(own, 3)
 			if again, err := box.Stats(t.Context(), ""); err != nil || again.Withheld != s.Withheld {
 				t.Errorf("after shipping %+v, %v", again, err)
 			}
@@ -322,12 +274,12 @@ func TestRewindWithholdsHandedOverCommands(t *testing.T) {
 func TestSentInputIsMarkedHandedOverWhenTheSessionEnds(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
-	n.send("b", "r", "x", "{}")
+	n.Send("b", "r", "x", "{}")
 	ctx, cancel := context.WithCancel(t.Context())
 	if _, err := NewForwarder(n.store, sqlite.Node{Name: "n1"}).Forward(ctx, func(context.Context, *record.Record) error { cancel(); return nil }); err != nil && !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	n.want("inbox", n.inbox(), []string{"x handed-over nowhere: to node n2"})
+	n.Want("inbox", n.Inbox(), []string{"x handed-over nowhere: to node n2"})
 }
 
 // An input whose agent is neither hosted nor routed waits without blocking other inputs.
@@ -335,15 +287,15 @@ func TestUnroutableInputsWait(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2", "c=n2"))
 	for i := range inbox.RouteBatchSize + 1 {
-		n.send("b", "r", fmt.Sprint("b", i), "{}")
+		n.Send("b", "r", fmt.Sprint("b", i), "{}")
 	}
-	n.send("c", "r", "c", "{}")
+	n.Send("c", "r", "c", "{}")
 	n.restart(t, map[string]agent.Agent{}, routed("c=n2"))
 	n.settle()
-	n.want("commands", n.commands(), []string{"~node 1: c@n2 r c {} hops 1"})
+	n.Want("commands", n.Commands(), []string{"~node 1: c@n2 r c {} hops 1"})
 	n.restart(t, map[string]agent.Agent{}, routed("b=n2"))
 	n.settle()
-	if got := len(n.commands()); got != inbox.RouteBatchSize+2 {
+	if got := len(n.Commands()); got != inbox.RouteBatchSize+2 {
 		t.Errorf("got %d commands after the route was restored, want %d", got, inbox.RouteBatchSize+2)
 	}
 }
@@ -362,9 +314,9 @@ func TestRunningExecutorRoutesInputs(t *testing.T) {
 	}
 	n := newNode(t, map[string]agent.Agent{}, o)
 	n.start(t)
-	n.send("b", "r", "x", "{}")
+	n.Send("b", "r", "x", "{}")
 	testkit.Receive(t, "the relay is woken", notified)
-	n.want("commands", n.commands(), []string{"~node 1: b@n2 r x {} hops 1"})
+	n.Want("commands", n.Commands(), []string{"~node 1: b@n2 r x {} hops 1"})
 }
 
 // replaceExecutor gives the node a new executor with other agents, while work of the previous one is still in progress.
@@ -372,12 +324,12 @@ func (n *node) replaceExecutor(t *testing.T, agents map[string]agent.Agent) {
 	t.Helper()
 	n.Executor = New(n.store, "n1", agents, noBackoff)
 	testkit.Must(t, n.recoverClaims(t.Context()))
-	n.must(n.router.RouteBatch(t.Context()))
+	n.Must(n.router.RouteBatch(t.Context()))
 }
 
 // sentCommandIDs lists the inputs that left for other nodes, in order.
 func (n *node) sentCommandIDs() string {
-	return n.value("SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM outbox WHERE kind = 2 ORDER BY id)")
+	return n.Value("SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM outbox WHERE kind = 2 ORDER BY id)")
 }
 
 // An agent that is hosted again gets the inputs that waited for it before any new ones.
@@ -385,31 +337,31 @@ func TestInputsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
 	for i := range 3 {
-		n.send("a", "r", fmt.Sprint("x", i), "{}")
+		n.Send("a", "r", fmt.Sprint("x", i), "{}")
 	}
-	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "q", ID: "timer", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}))
+	n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "q", ID: "timer", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}))
 	n.restart(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "late", "{}")
-	n.send("a", "q", "now", "{}") // not blocked by an input that is due later
-	if got := n.value("SELECT group_concat(name) FROM run"); got != "q" {
+	n.Send("a", "r", "late", "{}")
+	n.Send("a", "q", "now", "{}") // not blocked by an input that is due later
+	if got := n.Value("SELECT group_concat(name) FROM run"); got != "q" {
 		t.Errorf("before the unassigned inputs are routed: got runs %s, want only q", got)
 	}
-	n.send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "later", "data": {}}]}`)
-	if out := n.send("a", "r", "late", "{}"); !out.Duplicate {
+	n.Send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "later", "data": {}}]}`)
+	if out := n.Send("a", "r", "late", "{}"); !out.Duplicate {
 		t.Error("the ID of an unassigned input was not reported as a duplicate")
 	}
 	n.settle()
-	n.want("inputs consumed by run r", n.stepInputs("r"), []string{"x0", "x1", "x2", "late", "pr:n1/d/s/later"})
-	n.want("inputs consumed by run q", n.stepInputs("q"), []string{"now"})
+	n.Want("inputs consumed by run r", n.StepInputs("r"), []string{"x0", "x1", "x2", "late", "pr:n1/d/s/later"})
+	n.Want("inputs consumed by run q", n.StepInputs("q"), []string{"now"})
 }
 
 // A command of a step does not overtake inputs that are about to leave for the same run.
 func TestCommandsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
-	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "second"}]}`)
-	n.send("b", "r", "first", "{}")
-	n.exec("UPDATE inbox SET due_us = 1 WHERE input_id = 'first'") // due before the command
+	n.Send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "second"}]}`)
+	n.Send("b", "r", "first", "{}")
+	n.Exec("UPDATE inbox SET due_us = 1 WHERE input_id = 'first'") // due before the command
 	c := n.claimWith("s", n.claimInfo())
 	testkit.Must(t, n.store.Write(t.Context(), n.committing(c, n.plan(c), false)))
 	n.settle()
@@ -422,26 +374,26 @@ func TestCommandsDoNotOvertakeUnassignedInputs(t *testing.T) {
 func TestRouterScanIsBounded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
-	n.send("b", "r", "x", "{}")
-	n.exec(`WITH RECURSIVE k (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM k WHERE n < ?) INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
+	n.Send("b", "r", "x", "{}")
+	n.Exec(`WITH RECURSIVE k (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM k WHERE n < ?) INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
 		SELECT tenant, run_name || n, agent, input_id || n, type, source, arrived_us, due_us, data FROM inbox, k`, inbox.MaxScanRows)
-	n.send("c", "r", "y", "{}")
+	n.Send("c", "r", "y", "{}")
 	scans := 0
 	for ; n.sentCommandIDs() == ""; scans++ {
 		if scans == 10 {
 			t.Fatal("10 scans did not reach the input behind the backlog")
 		}
-		n.must(n.router.RouteBatch(t.Context()))
+		n.Must(n.router.RouteBatch(t.Context()))
 	}
 	if scans != 2 {
 		t.Errorf("reached the input after %d scans, want 2", scans)
 	}
-	n.send("c", "r", "z", "{}")
+	n.Send("c", "r", "z", "{}")
 	for scans = 0; n.sentCommandIDs() == "y"; scans++ {
 		if scans == 10 {
 			t.Fatal("10 more scans did not find the new input")
 		}
-		n.must(n.router.RouteBatch(t.Context()))
+		n.Must(n.router.RouteBatch(t.Context()))
 	}
 }
 
@@ -449,15 +401,15 @@ func TestRouterScanIsBounded(t *testing.T) {
 func TestRejectedHandOverDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
-	n.exec("CREATE TRIGGER refuse BEFORE INSERT ON outbox WHEN NEW.input_id = 'bad' BEGIN SELECT RAISE(ABORT, 'no'); END")
+	n.Exec("CREATE TRIGGER refuse BEFORE INSERT ON outbox WHEN NEW.input_id = 'bad' BEGIN SELECT RAISE(ABORT, 'no'); END")
 	for _, id := range []string{"1", "bad", "3"} {
-		n.send("b", "r"+id, id, "{}")
+		n.Send("b", "r"+id, id, "{}")
 	}
 	n.settle()
 	if got := n.sentCommandIDs(); got != "1 3" {
 		t.Errorf("sent commands %s, want 1 3", got)
 	}
-	if got := n.value("SELECT outcome || ' ' || reason FROM inbox WHERE input_id = 'bad'"); !strings.HasPrefix(got, "dead cannot be routed: ") {
+	if got := n.Value("SELECT outcome || ' ' || reason FROM inbox WHERE input_id = 'bad'"); !strings.HasPrefix(got, "dead cannot be routed: ") {
 		t.Errorf("got outcome %s, want a dead letter that cannot be routed", got)
 	}
 }
@@ -466,18 +418,18 @@ func TestRejectedHandOverDoesNotBlockOthers(t *testing.T) {
 func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("b@n2", "r", "k", "{}")
-	if _, err := n.trySend("b@n3", "r", "k", "{}"); !errors.Is(err, ErrConflict) {
+	n.Send("b@n2", "r", "k", "{}")
+	if _, err := n.TrySend("b@n3", "r", "k", "{}"); !errors.Is(err, ErrConflict) {
 		t.Errorf("same ID for another node: got %v, want ErrConflict", err)
 	}
-	if out := n.send("b@n2", "r", "k", "{}"); !out.Duplicate {
+	if out := n.Send("b@n2", "r", "k", "{}"); !out.Duplicate {
 		t.Error("the same ID for the same node was not reported as a duplicate")
 	}
-	n.send("a@n1", "s", "k", "{}")
-	if out := n.send("a", "s", "k", "{}"); !out.Duplicate {
+	n.Send("a@n1", "s", "k", "{}")
+	if out := n.Send("a", "s", "k", "{}"); !out.Duplicate {
 		t.Error("the same ID for a@n1 and for a was not reported as a duplicate")
 	}
-	if _, err := n.trySend("a@n2", "s", "k", "{}"); !errors.Is(err, ErrConflict) {
+	if _, err := n.TrySend("a@n2", "s", "k", "{}"); !errors.Is(err, ErrConflict) {
 		t.Errorf("same ID for this node and then for another: got %v, want ErrConflict", err)
 	}
 }
@@ -486,11 +438,11 @@ func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 func TestCommandIDsDeduplicateAfterAnAgentMoves(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
-	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}]}`)
+	n.Send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}]}`)
 	n.settle()
-	n.exec("UPDATE run SET name = 'other' WHERE name = 'r'") // so that its run has no step here
+	n.Exec("UPDATE run SET name = 'other' WHERE name = 'r'") // so that its run has no step here
 	n.restart(t, singleAgent(scripted), routed("b=n2"))
-	n.send("a", "s", "2", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}, {"agent": "b", "run": "r", "type": "t", "id": "l"}]}`)
+	n.Send("a", "s", "2", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}, {"agent": "b", "run": "r", "type": "t", "id": "l"}]}`)
 	n.settle()
 	if got := n.sentCommandIDs(); got != "pr:n1/d/s/l" {
 		t.Errorf("sent commands %s, want pr:n1/d/s/l", got)

@@ -18,16 +18,11 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// mqttInput returns an input from an MQTT client that is not a node.
-func mqttInput(agentName, run, id, data string) ingress.Inbound {
-	return ingress.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "mqtt:x", Data: []byte(data)}
-}
-
 func TestReceivedInputsCountOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "over", "end", `{"next": "done"}`)
-	n.send("a", "r", "mine", "{}")
+	n.Send("a", "over", "end", `{"next": "done"}`)
+	n.Send("a", "r", "mine", "{}")
 	n.settle()
 	long := strings.Repeat("x", 513)
 	for _, c := range []struct {
@@ -57,14 +52,14 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 		{"no run", mqttInput("a", "", "", `{}`), record.Stored},
 		{"ID of an earlier invalid input", mqttInput("a", "r", "g", `{}`), record.Stored},
 	} {
-		if out := n.receive(c.in); out[0] != c.want {
+		if out := n.Deliver(c.in); out[0] != c.want {
 			t.Errorf("%s: %s, want %s", c.what, out[0], c.want)
 		}
 	}
 	n.settle()
-	n.mustBe("r", "idle", "6")
-	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead' AND reason <> ''"); got != "9" {
-		t.Errorf("%s dead letters, want 9: %s", got, n.inbox())
+	n.MustBe("r", "idle", "6")
+	if got := n.Value("SELECT count(*) FROM inbox WHERE outcome = 'dead' AND reason <> ''"); got != "9" {
+		t.Errorf("%s dead letters, want 9: %s", got, n.Inbox())
 	}
 }
 
@@ -72,9 +67,9 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 func TestRemoteRecordsAreDeduplicatedAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.receive(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1))
-	n.exec("DELETE FROM seen")
-	if out := n.receive(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1)); out[0] != record.Duplicate {
+	n.Deliver(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1))
+	n.Exec("DELETE FROM seen")
+	if out := n.Deliver(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1)); out[0] != record.Duplicate {
 		t.Errorf("got outcome %s, want duplicate", out[0])
 	}
 }
@@ -83,15 +78,15 @@ func TestRemoteRecordsAreDeduplicatedAfterTheWindow(t *testing.T) {
 func TestRejectedInputDoesNotBlockItsBatch(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.exec("CREATE TRIGGER refuse BEFORE INSERT ON inbox WHEN NEW.type = 'bad' AND NEW.outcome IS NULL BEGIN SELECT RAISE(ABORT, 'no'); END")
+	n.Exec("CREATE TRIGGER refuse BEFORE INSERT ON inbox WHEN NEW.type = 'bad' AND NEW.outcome IS NULL BEGIN SELECT RAISE(ABORT, 'no'); END")
 	bad := mqttInput("a", "r", "2", "{}")
 	bad.Type = "bad"
-	if out := n.receive(mqttInput("a", "r", "1", "{}"), bad, mqttInput("a", "r", "3", "{}")); !slices.Equal(out, []record.Outcome{record.Stored, record.DeadInput, record.Stored}) {
+	if out := n.Deliver(mqttInput("a", "r", "1", "{}"), bad, mqttInput("a", "r", "3", "{}")); !slices.Equal(out, []record.Outcome{record.Stored, record.DeadInput, record.Stored}) {
 		t.Errorf("got outcomes %s, want stored, dead, stored", out)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "2")
-	if got := n.inbox(); len(got) != 3 || !strings.Contains(strings.Join(got, " "), "2 dead nowhere: cannot be stored: ") {
+	n.MustBe("r", "idle", "2")
+	if got := n.Inbox(); len(got) != 3 || !strings.Contains(strings.Join(got, " "), "2 dead nowhere: cannot be stored: ") {
 		t.Errorf("inbox: %s", got)
 	}
 }
@@ -106,14 +101,14 @@ func TestReceivedBytesAreKept(t *testing.T) {
 	}), noBackoff)
 	for i, data := range []string{"9007199254740993", "[0.10, -0.0, 1E400]", `"\ud800"`, `{"a":1,"a":2}`, " {\t} \n", strings.Repeat("[", 9999) + strings.Repeat("]", 9999)} {
 		got = "nothing"
-		n.receive(mqttInput("a", "r", fmt.Sprint(i), data))
+		n.Deliver(mqttInput("a", "r", fmt.Sprint(i), data))
 		n.settle()
 		if got != data {
 			t.Errorf("sent %.40q, but the agent got %.40q", data, got)
 		}
 	}
 	for _, data := range []string{"", " ", "NaN", "{} {}", strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), `"` + strings.Repeat("x", validate.MaxInput) + `"`} {
-		if out := n.receive(mqttInput("a", "r", "bad", data)); out[0] != record.DeadInput {
+		if out := n.Deliver(mqttInput("a", "r", "bad", data)); out[0] != record.DeadInput {
 			t.Errorf("%.40q: got outcome %s, want dead", data, out[0])
 		}
 	}
@@ -147,7 +142,7 @@ func TestFaultInReceiveLeavesNothing(t *testing.T) {
 		}
 		mustEqual(t, fmt.Sprint("fault at ", k), dump(t, n.store, false), before)
 	}
-	n.want("outcomes of receiving the batch again", strings.Fields(fmt.Sprint(n.receive(in...))), []string{"[duplicate", "duplicate", "dead", "dead]"})
+	n.Want("outcomes of receiving the batch again", strings.Fields(fmt.Sprint(n.Deliver(in...))), []string{"[duplicate", "duplicate", "dead", "dead]"})
 }
 
 // An input that expired in transit is not delivered to an agent.
@@ -156,9 +151,9 @@ func TestReceivedInputsExpire(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	late, soon := mqttInput("a", "r", "late", "{}"), mqttInput("a", "r", "soon", "{}")
 	late.Expires, soon.Expires = time.Now().Add(-time.Minute).UnixMicro(), time.Now().Add(time.Hour).UnixMicro()
-	n.receive(late, soon)
+	n.Deliver(late, soon)
 	n.settle()
-	n.want("inbox", n.inbox(), []string{"late dead here: expired before its step", "soon consumed here"})
+	n.Want("inbox", n.Inbox(), []string{"late dead here: expired before its step", "soon consumed here"})
 }
 
 // Twenty concurrent inputs with the same ID, over different paths, are stored once.
@@ -201,7 +196,7 @@ func TestConcurrentSubmitAndReceiveStoreAnIDOnce(t *testing.T) {
 	}
 	wg.Wait()
 	n.settle()
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 	if stored != 1 {
 		t.Errorf("%d of 20 inputs were reported as stored, want 1", stored)
 	}
@@ -211,9 +206,9 @@ func TestSeenIDsExpireAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 3*inbox.ExpireBatchSize + 50
-	n.sendMany(many, 7)
+	n.SendMany(many, 7)
 	n.consumeAll(t)
-	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r0", ID: "waits", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}))
+	n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r0", ID: "waits", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}))
 	count := func() (k int) {
 		testkit.Must(t, n.store.Reader().QueryRow("SELECT count(*) FROM seen").Scan(&k))
 		return k
@@ -235,14 +230,14 @@ func TestSeenIDsExpireAfterTheWindow(t *testing.T) {
 	if got := count(); got != many+1 {
 		t.Errorf("got %d IDs within the window, want %d", got, many+1)
 	}
-	n.exec("UPDATE seen SET at_us = at_us - 3601000000")
+	n.Exec("UPDATE seen SET at_us = at_us - 3601000000")
 	if rounds := purge(); rounds < many/inbox.ExpireBatchSize {
 		t.Errorf("%d IDs expired in only %d batches", many, rounds)
 	}
-	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "waits" {
+	if got := n.Value("SELECT group_concat(input_id) FROM seen"); got != "waits" {
 		t.Errorf("got remaining IDs %s, want only the pending input's", got)
 	}
-	if out := n.send("a", "r1", "0", "{}"); out.Duplicate {
+	if out := n.Send("a", "r1", "0", "{}"); out.Duplicate {
 		t.Error("an expired ID is still reported as a duplicate")
 	}
 }
@@ -252,21 +247,21 @@ func TestPendingInputsKeepTheirIDsAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const runs, perRun = 3, inbox.ExpireBatchSize + 10
-	n.sendMany(runs*perRun, runs)
-	n.exec("UPDATE inbox SET ended_us = 1, outcome = 'dropped', reason = 'test' WHERE run_name = 'r1'")
-	n.exec("UPDATE seen SET at_us = input - 3600000000000") // expired, and in order of arrival
+	n.SendMany(runs*perRun, runs)
+	n.Exec("UPDATE inbox SET ended_us = 1, outcome = 'dropped', reason = 'test' WHERE run_name = 'r1'")
+	n.Exec("UPDATE seen SET at_us = input - 3600000000000") // expired, and in order of arrival
 	for more := true; more; {
 		var err error
 		if more, err = inbox.ExpireIDs(t.Context(), n.store, time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}
-	got := n.value("SELECT group_concat(ids, ', ') FROM (SELECT run_name || ' ' || count(*) AS ids FROM seen GROUP BY run_name)")
+	got := n.Value("SELECT group_concat(ids, ', ') FROM (SELECT run_name || ' ' || count(*) AS ids FROM seen GROUP BY run_name)")
 	if want := fmt.Sprintf("r0 %d, r2 %d", perRun, perRun); got != want {
 		t.Errorf("IDs left per run: %q, want %q", got, want)
 	}
-	n.sendMany(runs*perRun, runs)
-	if got, want := n.value("SELECT count(*) FROM inbox"), fmt.Sprint((runs+1)*perRun); got != want {
+	n.SendMany(runs*perRun, runs)
+	if got, want := n.Value("SELECT count(*) FROM inbox"), fmt.Sprint((runs+1)*perRun); got != want {
 		t.Errorf("%s inputs after sending all again, want %s: only the dropped ones are new", got, want)
 	}
 }
@@ -293,14 +288,14 @@ func TestTraceContextIsPropagated(t *testing.T) {
 	}), noBackoff)
 	n.settle()
 	var got []string
-	for _, it := range n.pending() {
+	for _, it := range n.Pending() {
 		got = append(got, fmt.Sprintf("%s %d %s%s: %s, %s, %v", it.Key.Run, it.LSN, it.Type, it.ToAgent, it.Correlation, it.Causation, it.Trace == trace))
 	}
 	slices.Sort(got)
-	n.want("records", got, []string{
+	n.Want("records", got, []string{
 		"next 1 postrider.run.started: in, pr:n1/d/r/c, true", "next 2 later: in, pr:n1/d/r/c, true",
 		"r 1 postrider.run.started: in, in, true", "r 2 e: in, in, true", "r 3 tb: in, in, true"})
-	if got := n.value("SELECT correlation || ' ' || causation || ' ' || trace FROM inbox WHERE run_name = 'next'"); got != "in in "+trace {
+	if got := n.Value("SELECT correlation || ' ' || causation || ' ' || trace FROM inbox WHERE run_name = 'next'"); got != "in in "+trace {
 		t.Errorf("the command's input has correlation, causation and trace %s, want those of the first input", got)
 	}
 }
@@ -309,18 +304,18 @@ func TestTraceContextIsPropagated(t *testing.T) {
 func TestRedeliveredConflictIsOneDeadLetter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.receive(mqttInput("a", "r", "x", "1"))
+	n.Deliver(mqttInput("a", "r", "x", "1"))
 	for range 3 {
 		for _, data := range []string{"2", "3"} {
-			if out := n.receive(mqttInput("a", "r", "x", data)); out[0] != record.Conflict {
+			if out := n.Deliver(mqttInput("a", "r", "x", data)); out[0] != record.Conflict {
 				t.Errorf("data %s: got outcome %s, want conflict", data, out[0])
 			}
 		}
 	}
-	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "2" {
+	if got := n.Value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "2" {
 		t.Errorf("got %s dead letters, want 2 (one per distinct content)", got)
 	}
-	if out := n.receive(mqttInput("a", "r", "x", "1")); out[0] != record.Duplicate {
+	if out := n.Deliver(mqttInput("a", "r", "x", "1")); out[0] != record.Duplicate {
 		t.Errorf("original content: got outcome %s, want duplicate", out[0])
 	}
 }
@@ -329,10 +324,10 @@ func TestRedeliveredConflictIsOneDeadLetter(t *testing.T) {
 func TestIDsExpireWhileRoutingFails(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "old", "{}")
+	n.Send("a", "r", "old", "{}")
 	n.settle()
-	n.exec("UPDATE seen SET at_us = 1")
-	n.send("b@n2", "r2", "k", "{}")
+	n.Exec("UPDATE seen SET at_us = 1")
+	n.Send("b@n2", "r2", "k", "{}")
 	fault := errors.New("fault")
 	n.before = func(q string) error {
 		if strings.HasPrefix(q, "INSERT INTO outbox") {
@@ -345,7 +340,7 @@ func TestIDsExpireWhileRoutingFails(t *testing.T) {
 	if n.maintain(t.Context()); log.Count("err=") != 1 || log.Count(fault.Error()) != 1 {
 		t.Errorf("want one hand-over error in the log:\n%s", &log)
 	}
-	n.wantValue("SELECT group_concat(input_id) FROM seen", "k")
+	n.WantValue("SELECT group_concat(input_id) FROM seen", "k")
 }
 
 // An ID from schema 1 has no reference to its input. It is still freed by a rewind, and kept while its input is pending.
@@ -353,15 +348,15 @@ func TestInputIDsFromSchema1(t *testing.T) {
 	t.Parallel()
 	const step = `{"commands": [{"type": "t", "in": "1h", "id": "k", "data": {}}]}`
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "1", step)
+	n.Send("a", "r", "1", step)
 	n.settle()
-	n.exec("UPDATE seen SET input = NULL, at_us = 1")
-	n.must(inbox.ExpireIDs(t.Context(), n.store, time.Hour))
-	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "pr:n1/d/r/k" {
+	n.Exec("UPDATE seen SET input = NULL, at_us = 1")
+	n.Must(inbox.ExpireIDs(t.Context(), n.store, time.Hour))
+	if got := n.Value("SELECT group_concat(input_id) FROM seen"); got != "pr:n1/d/r/k" {
 		t.Errorf("got remaining IDs %s, want only the timer's", got)
 	}
-	n.rewind("r", 0)
-	n.send("a", "r", "2", step)
+	n.Rewind("r", 0)
+	n.Send("a", "r", "2", step)
 	n.settle()
-	n.wantValue("SELECT count(*) FROM inbox WHERE command_id = 'k'", "1")
+	n.WantValue("SELECT count(*) FROM inbox WHERE command_id = 'k'", "1")
 }

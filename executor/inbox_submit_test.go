@@ -13,22 +13,22 @@ import (
 func TestInputIDCountsOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
-	if first := n.send("a", "r", "x", `{"a": 1}`); first.Duplicate {
+	if first := n.Send("a", "r", "x", `{"a": 1}`); first.Duplicate {
 		t.Error("the first input was reported as a duplicate")
 	}
 	before := dump(t, n.store, false)
-	if again := n.send("a", "r", "x", `{"a": 1}`); !again.Duplicate || again.ID != "x" || again.Run != "r" || again.Tenant != "d" {
+	if again := n.Send("a", "r", "x", `{"a": 1}`); !again.Duplicate || again.ID != "x" || again.Run != "r" || again.Tenant != "d" {
 		t.Errorf("repeated input: got %+v, want a duplicate of x", again)
 	}
 	for name, send := range map[string]func() error{
-		"other data": func() error { _, err := n.trySend("a", "r", "x", `{"a":1}`); return err },
+		"other data": func() error { _, err := n.TrySend("a", "r", "x", `{"a":1}`); return err },
 		"other type": func() error {
 			_, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "x", Type: "u", Data: []byte(`{"a": 1}`), Source: "cli"})
 			return err
 		},
-		"other agent":                func() error { _, err := n.trySend("b", "r", "x", `{"a": 1}`); return err },
-		"another agent's run":        func() error { _, err := n.trySend("b", "r", "y", `{"a": 1}`); return err },
-		"another agent's run, no ID": func() error { _, err := n.trySend("b", "r", "", `{"a": 1}`); return err },
+		"other agent":                func() error { _, err := n.TrySend("b", "r", "x", `{"a": 1}`); return err },
+		"another agent's run":        func() error { _, err := n.TrySend("b", "r", "y", `{"a": 1}`); return err },
+		"another agent's run, no ID": func() error { _, err := n.TrySend("b", "r", "", `{"a": 1}`); return err },
 	} {
 		if err := send(); !errors.Is(err, ErrConflict) {
 			t.Errorf("%s: %v, want ErrConflict", name, err)
@@ -37,14 +37,14 @@ func TestInputIDCountsOnce(t *testing.T) {
 	mustEqual(t, "after duplicates and conflicts", dump(t, n.store, false), before)
 
 	// The same ID in another run is a different input. Inputs without an ID are always distinct.
-	if out := n.send("a", "r2", "x", `{}`); out.Duplicate {
+	if out := n.Send("a", "r2", "x", `{}`); out.Duplicate {
 		t.Error("ID x in another run was reported as a duplicate")
 	}
-	if one, two := n.send("a", "", "", "{}"), n.send("a", "", "", "{}"); one.ID == two.ID || one.Run == two.Run || one.Run == "" {
+	if one, two := n.Send("a", "", "", "{}"), n.Send("a", "", "", "{}"); one.ID == two.ID || one.Run == two.Run || one.Run == "" {
 		t.Errorf("got %+v and %+v, want distinct generated IDs and runs", one, two)
 	}
 	n.settle()
-	if out := n.send("a", "r", "x", `{"a": 1}`); !out.Duplicate {
+	if out := n.Send("a", "r", "x", `{"a": 1}`); !out.Duplicate {
 		t.Error("the ID of a consumed input was not reported as a duplicate")
 	}
 }
@@ -73,7 +73,7 @@ func TestConcurrentSendsOfOneIDAreOneInput(t *testing.T) {
 			first++
 		}
 	}
-	if got := n.value("SELECT count(*) FROM inbox"); first != 1 || got != "1" {
+	if got := n.Value("SELECT count(*) FROM inbox"); first != 1 || got != "1" {
 		t.Errorf("%d inputs were reported as new and %s were stored, want 1 and 1", first, got)
 	}
 }
@@ -81,18 +81,18 @@ func TestConcurrentSendsOfOneIDAreOneInput(t *testing.T) {
 func TestDoneRunRejectsInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "done", "x", `{"next": "done"}`)
-	n.send("a", "failed", "x", `{"next": "fail"}`)
+	n.Send("a", "done", "x", `{"next": "done"}`)
+	n.Send("a", "failed", "x", `{"next": "fail"}`)
 	n.settle()
 	before := dump(t, n.store, false)
 	for _, run := range []string{"done", "failed"} {
-		if _, err := n.trySend("a", run, "y", `{}`); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), run) {
+		if _, err := n.TrySend("a", run, "y", `{}`); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), run) {
 			t.Errorf("run %s: %v, want ErrConflict", run, err)
 		}
 	}
 	mustEqual(t, "after the conflict", dump(t, n.store, false), before)
-	n.rewind("done", 0)
-	if out, err := n.trySend("a", "done", "y", `{}`); err != nil || out.Duplicate {
+	n.Rewind("done", 0)
+	if out, err := n.TrySend("a", "done", "y", `{}`); err != nil || out.Duplicate {
 		t.Errorf("resending a rejected ID after a rewind: got %+v, %v; want it stored", out, err)
 	}
 }
@@ -138,13 +138,13 @@ func TestInputsComeInOrderOfDueTimeThenArrival(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for _, id := range []string{"1", "2", "3"} {
-		n.send("a", "r", id, "{}")
+		n.Send("a", "r", id, "{}")
 	}
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "early", Type: "t", Data: []byte("{}"), AtUS: 1}); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
-	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2 3 early" { // max(arrival, due)
+	if got := strings.Join(n.StepInputs("r"), " "); got != "1 2 3 early" { // max(arrival, due)
 		t.Errorf("steps consumed %s, want 1 2 3 early", got)
 	}
 }
@@ -158,14 +158,14 @@ func TestIDWithoutARunIsRefused(t *testing.T) {
 	if !errors.Is(err, ErrInvalid) {
 		t.Errorf("got %v, want ErrInvalid", err)
 	}
-	n.wantValue("SELECT count(*) FROM run", "0")
+	n.WantValue("SELECT count(*) FROM run", "0")
 }
 
 func TestInputForAnOpenRunQueuesBehindAnUnassignedOne(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})
-	n.send("a", "r", "first", "{}")
-	n.exec("UPDATE inbox SET run = NULL")
-	n.send("a", "r", "second", "{}")
-	n.wantValue("SELECT count(run) FROM inbox", "0")
+	n.Send("a", "r", "first", "{}")
+	n.Exec("UPDATE inbox SET run = NULL")
+	n.Send("a", "r", "second", "{}")
+	n.WantValue("SELECT count(run) FROM inbox", "0")
 }

@@ -81,7 +81,7 @@ func (b backgroundWork) StepOrDefer(ctx context.Context, s agent.Step) (agent.Ef
 
 func startGateway(t *testing.T) *gateway {
 	g := &gateway{test: t, crashed: make(chan struct{}, 1), done: map[string]time.Time{}}
-	g.node = &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
+	g.node = withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db")})
 	g.run()
 	t.Cleanup(func() { g.kill() })
 	return g
@@ -153,7 +153,7 @@ func TestTimersAndDevicesDoNotWaitForAnIsolatedRetry(t *testing.T) {
 		g.give("valves", "other", "press", "{}")
 		advance(10 * time.Second)
 
-		g.wantValue("SELECT status FROM run WHERE name = 'slow'", "running")
+		g.WantValue("SELECT status FROM run WHERE name = 'slow'", "running")
 		g.mustBeOnTime("other press", pressed)
 		for _, step := range []string{"valve close", "lamp off", "queued fire"} {
 			g.mustBeOnTime(step, due)
@@ -172,11 +172,11 @@ func TestHealthReportsTheRunsThatIsolationHoldsUp(t *testing.T) {
 		}
 
 		g.give("a", "new", "order", "{}")
-		if advance(5 * time.Second); !strings.Contains(g.Stalls(), "due runs waiting: 1") || g.show("new").Step != 0 {
-			t.Errorf("while a run waits, at step %d: %q", g.show("new").Step, g.Stalls())
+		if advance(5 * time.Second); !strings.Contains(g.Stalls(), "due runs waiting: 1") || g.Show("new").Step != 0 {
+			t.Errorf("while a run waits, at step %d: %q", g.Show("new").Step, g.Stalls())
 		}
-		if advance(45 * time.Second); g.Stalls() != "" || g.show("new").Step != 1 {
-			t.Errorf("afterwards, at step %d: %q", g.show("new").Step, g.Stalls())
+		if advance(45 * time.Second); g.Stalls() != "" || g.Show("new").Step != 1 {
+			t.Errorf("afterwards, at step %d: %q", g.Show("new").Step, g.Stalls())
 		}
 	})
 }
@@ -192,11 +192,11 @@ func TestCrashBesideAnIsolatedRetryCountsAgainstNobody(t *testing.T) {
 				g.give(c.agent, "other", "set", timer(c.timer, "10s"))
 				g.give("a", "slow", "sleep-50s", "{}")
 				g.killAndRestart()
-				g.wantValue("SELECT sum(attempts) FROM run", "1")
+				g.WantValue("SELECT sum(attempts) FROM run", "1")
 
 				advance(12 * time.Second)
 				g.killAndRestart()
-				g.wantValue("SELECT sum(attempts) FROM run", "1")
+				g.WantValue("SELECT sum(attempts) FROM run", "1")
 			})
 		})
 	}
@@ -216,7 +216,7 @@ func TestTimersOfOtherAgentsAreOnTimeAfterASecondCrash(t *testing.T) {
 				g.give("a", "slow", "sleep-50s", "{}")
 				g.killAndRestart()
 				advance(12 * time.Second)
-				g.wantValue("SELECT count(*) FROM run WHERE status = 'running'", "2")
+				g.WantValue("SELECT count(*) FROM run WHERE status = 'running'", "2")
 				g.killAndRestart()
 
 				advance(20 * time.Second)
@@ -242,10 +242,10 @@ func TestCrashingInputIsFoundAmongTimersThatTakeTurns(t *testing.T) {
 			g.killAndRestart()
 		}
 
-		g.wantValue("SELECT attempts FROM run WHERE name = 'poison'", "1")
+		g.WantValue("SELECT attempts FROM run WHERE name = 'poison'", "1")
 		testkit.Receive(t, "a crash", g.crashed)
 		g.killAndRestart()
-		g.wantValue("SELECT attempts FROM run WHERE name = 'poison'", "2")
+		g.WantValue("SELECT attempts FROM run WHERE name = 'poison'", "2")
 	})
 }
 
@@ -271,7 +271,7 @@ func TestCrashingInputIsFoundAmongBusyTimers(t *testing.T) {
 					g.give("a", "poison", "set", timer("crash-5s", c.delay))
 				}
 
-				for crashes := 0; g.show("poison").Status != "paused"; crashes++ {
+				for crashes := 0; g.Show("poison").Status != "paused"; crashes++ {
 					if crashes == 3*g.o.MaxAttempts {
 						t.Fatalf("after %d crashes, the run is %s", crashes, g.stepStatus("poison"))
 					}
@@ -281,7 +281,7 @@ func TestCrashingInputIsFoundAmongBusyTimers(t *testing.T) {
 						t.Fatal("the input was not retried")
 					}
 					g.killAndRestart()
-					g.wantValue("SELECT count(*) FROM run WHERE name <> 'poison' AND attempts > 0", "0")
+					g.WantValue("SELECT count(*) FROM run WHERE name <> 'poison' AND attempts > 0", "0")
 				}
 			})
 		})

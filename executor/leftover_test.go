@@ -31,16 +31,16 @@ func TestInputAcceptedDuringTheLastStepIsReported(t *testing.T) {
 			}
 		}
 		endWhileSending := func(run string) {
-			n.send("a", run, "end", `{"next": "done"}`)
+			n.Send("a", run, "end", `{"next": "done"}`)
 			advance(500 * time.Millisecond)
-			n.mustBe(run, "running", "")
-			n.send("a", run, "late", "{}")
+			n.MustBe(run, "running", "")
+			n.Send("a", run, "late", "{}")
 		}
 
-		n.send("a", "timers", "1", `{"commands": [{"type": "t", "in": "5s"}, {"type": "t", "in": "1h"}]}`)
-		n.send("a", "timers", "2", `{"next": "done"}`)
+		n.Send("a", "timers", "1", `{"commands": [{"type": "t", "in": "5s"}, {"type": "t", "in": "1h"}]}`)
+		n.Send("a", "timers", "2", `{"next": "done"}`)
 		advance(10 * time.Second)
-		n.mustBe("timers", "done", "")
+		n.MustBe("timers", "done", "")
 		check(0, 0)
 
 		endWhileSending("r")
@@ -53,14 +53,14 @@ func TestInputAcceptedDuringTheLastStepIsReported(t *testing.T) {
 		endWhileSending("r2") // is logged when the minute is over, and only once
 		advance(time.Minute)
 		check(2, 2)
-		n.send("a", "other", "1", "{}")
+		n.Send("a", "other", "1", "{}")
 		advance(5 * time.Minute)
 		check(2, 2)
 
-		n.rewind("r", 0)
+		n.Rewind("r", 0)
 		advance(5 * time.Second)
 		check(1, 2)
-		if got := n.stepInputs("r"); !slices.Equal(got, []string{"late"}) {
+		if got := n.StepInputs("r"); !slices.Equal(got, []string{"late"}) {
 			t.Errorf("after a rewind, the run has consumed %v", got)
 		}
 	})
@@ -72,15 +72,15 @@ func TestForcedCancelReportsInputsButNotTimersOrResults(t *testing.T) {
 		var log testkit.Log
 		n := newNode(t, singleAgent(scripted), Options{Logger: log.Logger()})
 		n.start(t)
-		n.send("a", "r", "1", `{"commands": [{"type": "t", "in": "1h"}]}`)
+		n.Send("a", "r", "1", `{"commands": [{"type": "t", "in": "1h"}]}`)
 		advance(time.Second)
 
 		n.stop(admin.Pause, "r")
-		n.send("a", "r", "result", "{}")
-		n.exec("UPDATE inbox SET source = 'call', created_branch = 1, created_step = 1 WHERE input_id = 'result'")
+		n.Send("a", "r", "result", "{}")
+		n.Exec("UPDATE inbox SET source = 'call', created_branch = 1, created_step = 1 WHERE input_id = 'result'")
 		for _, in := range []Input{{In: time.Second}, {Source: "call"}, {Source: "timer"}} { // a delay and two imitations
 			in.Tenant, in.Agent, in.Run, in.Type, in.Data = "d", "a", "r", "t", []byte("{}")
-			n.must(n.Submit(t.Context(), in))
+			n.Must(n.Submit(t.Context(), in))
 		}
 		n.stop(admin.ForceCancel, "r")
 		advance(5 * time.Second)

@@ -34,7 +34,7 @@ func nodeOnDisk(t *testing.T, a agent.Func, o Options) (n *node, left *atomic.In
 	left = &atomic.Int64{}
 	left.Store(512 * mib)
 	store := testkit.NewStore(t, sqlite.Options{Disk: func(string) (float64, float64, error) { return float64(left.Load()), 1024 * mib, nil }})
-	n = &node{t: t, path: store.Path(), Executor: New(store, "n1", singleAgent(a), o)}
+	n = withFixture(t, &node{path: store.Path(), Executor: New(store, "n1", singleAgent(a), o)})
 	testkit.Must(t, n.recoverClaims(t.Context()))
 	return n, left
 }
@@ -45,7 +45,7 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, left := limitedNode(t, Limits{MinFree: 64 * mib})
-		send := func() error { _, err := n.trySend("a", "r", "", "1"); return err }
+		send := func() error { _, err := n.TrySend("a", "r", "", "1"); return err }
 		receive := func() error {
 			_, err := Receive(t.Context(), n.store, []ingress.Inbound{{Tenant: "default", Agent: "a", Run: "r", Type: "message", Data: []byte("1"), Source: "mqtt:t"}})
 			return err
@@ -65,23 +65,23 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 				}
 			}
 		}
-		if got := n.value("SELECT count(*) FROM inbox"); got != "8" {
+		if got := n.Value("SELECT count(*) FROM inbox"); got != "8" {
 			t.Errorf("got %s stored inputs, want the 8 that were accepted", got)
 		}
 		begin := func() {
 			t.Helper()
 			var wg sync.WaitGroup
-			n.must(n.schedule(t.Context(), t.Context(), &wg))
+			n.Must(n.schedule(t.Context(), t.Context(), &wg))
 			wg.Wait()
 		}
 		steps := "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL"
 		left.Store(15 * mib)
-		if begin(); n.value(steps) != "0" {
+		if begin(); n.Value(steps) != "0" {
 			t.Error("a step started although the disk is nearly full")
 		}
 		left.Store(17 * mib)
-		if begin(); n.value(steps) != "8" {
-			t.Errorf("got %s steps after space was freed, want 8", n.value(steps))
+		if begin(); n.Value(steps) != "8" {
+			t.Errorf("got %s steps after space was freed, want 8", n.Value(steps))
 		}
 	})
 }
@@ -121,7 +121,7 @@ func TestBacklogRefusesInputs(t *testing.T) {
 	if err := send("t3", 0); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "12 records are pending") {
 		t.Errorf("a node over its limit: %v", err)
 	}
-	n.exec("UPDATE branch SET shipped = exportable")
+	n.Exec("UPDATE branch SET shipped = exportable")
 	if err := send("t1", 5); err != nil {
 		t.Errorf("input after the backlog was shipped: %v", err)
 	}
@@ -134,7 +134,7 @@ func TestTenantLimitIsReported(t *testing.T) {
 	n, _ := limitedNode(t, Limits{MaxBacklog: 4, MaxTenantBacklog: 2})
 	var log testkit.Log
 	n.log = log.Logger()
-	n.send("a", "r", "", "1")
+	n.Send("a", "r", "", "1")
 	n.settle()
 	n.watchLimits(t.Context())
 	for _, want := range []string{
@@ -169,7 +169,7 @@ func TestStalledReaderBoundsTheWAL(t *testing.T) {
 			<-time.After(time.Second) // simulated time
 			near, _ := Intake(t.Context(), n.store, "")
 			shown = shown || strings.Contains(near, "WAL")
-			_, err := n.trySend("a", "r", "", `"`+strings.Repeat("x", mib/8)+`"`)
+			_, err := n.TrySend("a", "r", "", `"`+strings.Repeat("x", mib/8)+`"`)
 			return err
 		}
 		for range 9 {

@@ -19,7 +19,7 @@ func TestCommitErrorsAreThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log testkit.Log
 		n := newNode(t, singleAgent(adder), Options{Logger: log.Logger()})
-		n.send("a", "r", "", "1")
+		n.Send("a", "r", "", "1")
 		for range 3 {
 			n.before = func(string) error { n.before = nil; return sqlite.ErrFull }
 			n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)})
@@ -37,7 +37,7 @@ func TestMaintenanceErrorsDoNotHideEachOther(t *testing.T) {
 		o := routed("b=n2")
 		o.Logger, o.DedupWindow, o.Poll = log.Logger(), time.Second, time.Second
 		n := newNode(t, nil, o)
-		n.send("b", "r", "x", "{}")
+		n.Send("b", "r", "x", "{}")
 		faults := map[string]string{"INSERT INTO outbox": "hand-over fault", "INTO age": "retention fault", "UPDATE seen": "purge fault"}
 		n.before = func(statement string) error {
 			for text, fault := range faults {
@@ -70,7 +70,7 @@ func newLoggingNode(t *testing.T, log *testkit.Log, agents map[string]agent.Agen
 func TestEveryNewDeadLetterIsLogged(t *testing.T) {
 	t.Parallel()
 	send := func(data string) func(*node) {
-		return func(n *node) { n.send("a", "r", "", data) }
+		return func(n *node) { n.Send("a", "r", "", data) }
 	}
 	for reason, cause := range map[string]func(*node){
 		"agent says terminal":               send(`{"unknown": 1}`),
@@ -78,7 +78,7 @@ func TestEveryNewDeadLetterIsLogged(t *testing.T) {
 		"expired before it was handed over": send(`{"commands": [{"agent": "a@n2", "run": "r", "type": "t", "in": "2s", "expires_in": "1s"}]}`),
 		"the run ended with the step":       send(`{"commands": [{"type": "t"}], "next": "done"}`),
 		"not a CloudEvent": func(n *node) {
-			n.must(Receive(context.Background(), n.store, []ingress.Inbound{{Run: "r", Data: []byte("secret"), Fault: "not a CloudEvent"}}))
+			n.Must(Receive(context.Background(), n.store, []ingress.Inbound{{Run: "r", Data: []byte("secret"), Fault: "not a CloudEvent"}}))
 		},
 	} {
 		runInBubble(t, reason, func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestEveryNewDeadLetterIsLogged(t *testing.T) {
 			n.settle()
 			advance(2 * time.Second)
 			n.settle()
-			row := n.value("SELECT id FROM inbox WHERE outcome = 'dead'")
+			row := n.Value("SELECT id FROM inbox WHERE outcome = 'dead'")
 			_, line, _ := strings.Cut(log.String(), "input stored as a dead letter")
 			line, _, _ = strings.Cut(line, "\n")
 			if !strings.Contains(line, " n="+row+" ") || !strings.Contains(line, " run=r ") || !strings.Contains(line, reason) || strings.Contains(line, "secret") {

@@ -50,14 +50,14 @@ func TestRunThatCommandsItselfIsReportedOnce(t *testing.T) {
 			var log testkit.Log
 			n := newNode(t, singleAgent(countdown(c.command)), Options{MaxContinue: 5, Logger: log.Logger()})
 			for i, data := range c.inputs {
-				n.send("a", "r", fmt.Sprint(i), data)
+				n.Send("a", "r", fmt.Sprint(i), data)
 			}
 			n.settle()
 
 			if log.Count(loopWarning) != c.warnings || log.Count("run=r ") != c.warnings {
 				t.Errorf("want %d warnings that name the run:\n%s", c.warnings, &log)
 			}
-			if status := n.show("r").Status; status != "idle" || n.loops.size.Load() != 0 {
+			if status := n.Show("r").Status; status != "idle" || n.loops.size.Load() != 0 {
 				t.Errorf("the run is %s, and %d runs are still watched", status, n.loops.size.Load())
 			}
 		})
@@ -68,8 +68,8 @@ func TestLoopIsReportedIfTheRunYieldsItsWorker(t *testing.T) {
 	t.Parallel()
 	var log testkit.Log
 	n := newNode(t, singleAgent(countdown(agent.Command{})), Options{MaxContinue: 5, Logger: log.Logger()})
-	sent := n.send("a", "r", "1", "9")
-	run := n.runID(sent.Run)
+	sent := n.Send("a", "r", "1", "9")
+	run := n.RunID(sent.Run)
 
 	for step := 1; step <= 9; step++ {
 		n.work(t.Context(), run, &worker{pool: newPool(nil, 1, 1), isolated: true})
@@ -91,7 +91,7 @@ func TestLoopThroughContinueIsReported(t *testing.T) {
 		}
 		return agent.Effects{Commands: []agent.Command{{Type: "again"}}}, nil
 	}), Options{MaxContinue: 5, Logger: log.Logger()})
-	n.send("a", "r", "1", "0")
+	n.Send("a", "r", "1", "0")
 	n.settle()
 
 	if log.Count(loopWarning) != 1 {
@@ -114,11 +114,11 @@ func TestTimersAreNoLoop(t *testing.T) {
 		runInBubble(t, name, func(t *testing.T) {
 			var log testkit.Log
 			n := newNode(t, singleAgent(a), Options{MaxContinue: 5, Logger: log.Logger()})
-			n.send("a", "r", "1", "20")
+			n.Send("a", "r", "1", "20")
 			n.start(t)
 			advance(30 * time.Second)
 
-			if steps := len(n.stepInputs("r")); steps != 21 || log.Count(loopWarning) != 0 {
+			if steps := len(n.StepInputs("r")); steps != 21 || log.Count(loopWarning) != 0 {
 				t.Errorf("%d steps, want 21 without a warning:\n%s", steps, &log)
 			}
 			if watched := n.loops.size.Load(); watched != 0 {
@@ -171,7 +171,7 @@ func TestTimerThatIsAlwaysDueIsReportedOnce(t *testing.T) {
 				return e, err
 			}), Options{Logger: log.Logger()})
 			for i, data := range c.inputs {
-				n.send("a", "r", fmt.Sprint(i), data)
+				n.Send("a", "r", fmt.Sprint(i), data)
 			}
 			n.start(t)
 			advance(time.Second)

@@ -38,29 +38,29 @@ func TestRunCountsFollowEveryChangeOfStatus(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	for run, effects := range map[string]string{"idle": "{}", "timer": `{"commands": [{"type": "t", "in": "1h"}]}`, "paused": `{"pause": "why not"}`,
 		"done": `{"next": "done"}`, "done-2": `{"next": "done"}`, "failed": `{"next": "fail"}`, "failed-2": `{"next": "fail"}`} {
-		n.send("a", run, "1", effects)
+		n.Send("a", run, "1", effects)
 	}
-	n.send("b", "elsewhere", "1", "{}") // creates the run ~node, which is not counted
+	n.Send("b", "elsewhere", "1", "{}") // creates the run ~node, which is not counted
 	n.checkRunCounts(t)
 	n.settle()
 	if got := n.checkRunCounts(t); !maps.Equal(got, map[string]int64{"idle": 1, "waiting": 1, "paused": 1, "done": 2, "failed": 2}) {
 		t.Fatalf("runs by status: %v", got)
 	}
-	n.ackPending(100, nil)
+	n.AckPending(100, nil)
 	for _, kind := range []string{"done", "failed"} {
-		n.must(admin.RemoveRun(t.Context(), n.store, "d", kind+"-2", ""))
+		n.Must(admin.RemoveRun(t.Context(), n.store, "d", kind+"-2", ""))
 		n.checkRunCounts(t)
-		n.send("a", kind+"-2", "2", "{}")
+		n.Send("a", kind+"-2", "2", "{}")
 		n.checkRunCounts(t)
-		n.must(admin.Reopen(t.Context(), n.store, "d", kind, ""))
+		n.Must(admin.Reopen(t.Context(), n.store, "d", kind, ""))
 		n.checkRunCounts(t)
-		n.send("a", kind, "2", "{}")
+		n.Send("a", kind, "2", "{}")
 		n.settle()
-		n.rewind(kind, 1) // finishes the run again
+		n.Rewind(kind, 1) // finishes the run again
 		if got := n.checkRunCounts(t); got[kind] != 1 {
 			t.Errorf("after the rewind of %s: %v", kind, got)
 		}
-		n.rewind(kind, 0)
+		n.Rewind(kind, 0)
 		n.checkRunCounts(t)
 	}
 }

@@ -249,7 +249,7 @@ func (m *model) rewind(r *mRun, to int, given bool, injected string) {
 func (m *model) check(t *rapid.T) {
 	m.n.checkRunCounts(t)
 	for _, r := range m.runs {
-		d := m.n.show(r.name)
+		d := m.n.Show(r.name)
 		steps := r.steps()
 		want := "null"
 		if len(steps) > 0 {
@@ -262,14 +262,14 @@ func (m *model) check(t *rapid.T) {
 		if d.Attempts != r.attempts {
 			t.Fatalf("run %s: %d attempts, want %d", r.name, d.Attempts, r.attempts)
 		}
-		has := m.n.stepInputs(r.name)
+		has := m.n.StepInputs(r.name)
 		if !slices.EqualFunc(has, steps, func(id string, s mStep) bool { return strings.HasSuffix(id, s.input) }) {
 			t.Fatalf("run %s: steps consumed %v, want %v", r.name, has, steps)
 		}
-		if got := len(m.n.exported(r.name)); got != int(r.live.lsn) {
+		if got := len(m.n.Exported(r.name)); got != int(r.live.lsn) {
 			t.Fatalf("run %s: %d records on the live lineage, want %d", r.name, got, r.live.lsn)
 		}
-		pending := strings.Split(m.n.value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox JOIN run r ON r.id = run WHERE r.name = ?
+		pending := strings.Split(m.n.Value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox JOIN run r ON r.id = run WHERE r.name = ?
 			AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL ORDER BY due_us, inbox.id)`, r.name), " ")
 		if pending[0] == "" {
 			pending = nil
@@ -283,7 +283,7 @@ func (m *model) check(t *rapid.T) {
 		}
 		for i, b := range d.Branches {
 			l := r.lines[i]
-			export := m.n.value("SELECT exportable FROM branch WHERE ulid = ?", b.Branch)
+			export := m.n.Value("SELECT exportable FROM branch WHERE ulid = ?", b.Branch)
 			if export != fmt.Sprint(l.exported) || b.Shipped != l.marked || b.LSN != l.lsn || b.ForkLSN != l.forkLSN || int(b.ForkStep) != l.fork || b.Live != (l == r.live) {
 				t.Fatalf("run %s, branch %d: %+v, exportable %s; want %+v", r.name, i+1, b, export, l)
 			}
@@ -340,19 +340,19 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 	n.stopping.Store(true) // one step at a time
 	cases := 0
 	rapid.Check(t, func(t1 *rapid.T) {
-		n.t = t1
+		n.T = t1
 		// All cases share one database, and each has its own runs.
 		cases++
 		m := &model{n: n, seen: map[string]bool{}, prefix: fmt.Sprintf("c%d-", cases)}
-		n.exec("UPDATE branch SET shipped = max(shipped, exportable), shipped_bytes = max(shipped_bytes, export_bytes)")
-		n.exec("UPDATE run SET status = 'failed' WHERE status <> 'failed'")
-		n.exec("UPDATE meta SET done_runs = 0, failed_runs = (SELECT count(*) FROM run)")
+		n.Exec("UPDATE branch SET shipped = max(shipped, exportable), shipped_bytes = max(shipped_bytes, export_bytes)")
+		n.Exec("UPDATE run SET status = 'failed' WHERE status <> 'failed'")
+		n.Exec("UPDATE meta SET done_runs = 0, failed_runs = (SELECT count(*) FROM run)")
 		for i := range 3 {
 			r := &mRun{name: fmt.Sprintf("%sr%d", m.prefix, i)}
 			r.live = &mBranch{run: r, lsn: 1, exported: 1}
 			r.lines = []*mBranch{r.live}
 			m.runs = append(m.runs, r)
-			n.send("a", r.name, "first", "{}")
+			n.Send("a", r.name, "first", "{}")
 			m.inputs = append(m.inputs, &mInput{run: r, id: "first"})
 		}
 		run := func(t *rapid.T) *mRun { return m.runs[rapid.IntRange(0, 2).Draw(t, "run")] }
@@ -377,11 +377,11 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				s.Cancel = rapid.SliceOfN(rapid.SampledFrom([]string{`"c0"`, `"c1"`, `"c2"`}), 0, 2).Draw(t, "cancel")
 				m.next++
 				in := &mInput{run: r, id: fmt.Sprint("i", m.next), script: s}
-				if out := n.send("a", r.name, in.id, s.json(m)); out.Duplicate {
+				if out := n.Send("a", r.name, in.id, s.json(m)); out.Duplicate {
 					t.Fatalf("new input %s was reported as a duplicate", in.id)
 				}
 				m.inputs = append(m.inputs, in)
-				if out := n.send("a", r.name, in.id, s.json(m)); !out.Duplicate {
+				if out := n.Send("a", r.name, in.id, s.json(m)); !out.Duplicate {
 					t.Fatalf("repeated input %s was not reported as a duplicate", in.id)
 				}
 			},
@@ -394,8 +394,8 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				alone := false // the flag of the last claim in flight
 				for _, r := range m.runs[:rapid.IntRange(1, 3).Draw(t, "in flight")] {
 					h := claimInfo{alone: rapid.Bool().Draw(t, "alone"), boot: boot}
-					id := n.runID(r.name)
-					n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+					id := n.RunID(r.name)
+					n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 						_, err := n.claimAs(ctx, tx, id, h)
 						return err
 					})
@@ -420,7 +420,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				}
 				dry := how
 				dry.DryRun = true
-				would, did := n.rewindWith(dry), n.rewindWith(how)
+				would, did := n.RewindWith(dry), n.RewindWith(how)
 				m.rewind(r, to, how.AllInputs, did.Injected)
 				did.Branch, did.DryRun, did.Injected = "", true, ""
 				if !reflect.DeepEqual(would, did) {

@@ -55,21 +55,21 @@ func (l *commandLink) lease() (*outbox.Outbox, int64) {
 
 // command makes a run send one command to run v. extra has further JSON members, each after a comma.
 func (l *commandLink) command(run, typ, extra string) {
-	l.from.send("a", run, "", fmt.Sprintf(`{"commands":[{"agent":"valve","run":"v","type":%q%s}]}`, typ, extra))
+	l.from.Send("a", run, "", fmt.Sprintf(`{"commands":[{"agent":"valve","run":"v","type":%q%s}]}`, typ, extra))
 	l.from.settle()
 }
 
 // handOver is like command, but the command queues behind an input of type t, so both leave through ~node.
 func (l *commandLink) handOver(run, typ string) {
-	l.from.send("valve", "v", "", "{}")
-	l.from.send("a", run, "", fmt.Sprintf(`{"commands":[{"agent":"valve","run":"v","type":%q}]}`, typ))
+	l.from.Send("valve", "v", "", "{}")
+	l.from.Send("a", run, "", fmt.Sprintf(`{"commands":[{"agent":"valve","run":"v","type":%q}]}`, typ))
 	l.from.workOn(run)
 	l.from.settle()
 }
 
 // row selects the row of a table that has the given type.
 func (l *commandLink) row(n *node, table, typ string) admin.Selection {
-	return admin.Selection{Rows: []int64{n.number("SELECT id FROM "+table+" WHERE type = ?", typ)}}
+	return admin.Selection{Rows: []int64{n.Number("SELECT id FROM "+table+" WHERE type = ?", typ)}}
 }
 
 // transmissions are commands on their way to the receiver.
@@ -90,7 +90,7 @@ func (l *commandLink) inFlight() (list transmissions) {
 }
 
 func (l *commandLink) drain() (list transmissions, acks []outbox.Shipped) {
-	for _, it := range l.from.pending() {
+	for _, it := range l.from.Pending() {
 		s := outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
 		switch {
 		case it.Kind != record.Command || it.Withheld:
@@ -135,7 +135,7 @@ func (l *commandLink) arrive(list transmissions) {
 	for _, r := range list {
 		in = append(in, decoder.Decode(record.Named(decoder.Topics.Of(&r), "n1"), r.AppendCloudEvent(nil), false)...)
 	}
-	l.receipt(in, l.to.receive(in...))
+	l.receipt(in, l.to.Deliver(in...))
 }
 
 // deliver is like arrive, and lets the receiver consume and confirm what it can.
@@ -214,7 +214,7 @@ func (l *commandLink) backUp(n *node) (restore func()) {
 // rekey restores the sender in place, which gives its pending records new keys.
 func (l *commandLink) rekey() (newKeys int64) {
 	n := l.from
-	epoch := n.number("SELECT epoch FROM meta")
+	epoch := n.Number("SELECT epoch FROM meta")
 	testkit.Must(l.t, n.store.Close())
 
 	out, err := sqlite.Restore(l.t.Context(), n.path, n.path, RenewRestored, sqlite.RestoreOptions{
@@ -229,7 +229,7 @@ func (l *commandLink) crashReceiver() { l.to.restart(l.t, l.to.agents, l.to.o) }
 
 // consumed returns the types of the consumed commands, in order and separated by spaces.
 func (l *commandLink) consumed() string {
-	return l.to.value(`SELECT group_concat(type, ' ' ORDER BY consumed_step) FROM inbox
+	return l.to.Value(`SELECT group_concat(type, ' ' ORDER BY consumed_step) FROM inbox
 		WHERE consumed_step IS NOT NULL AND type <> 't'`)
 }
 
@@ -242,7 +242,7 @@ func (l *commandLink) wantConsumed(want string) {
 
 func (l *commandLink) wantRows(n *node, from string, want int64) {
 	l.t.Helper()
-	if got := n.number("SELECT count(*) FROM " + from); got != want {
+	if got := n.Number("SELECT count(*) FROM " + from); got != want {
 		l.t.Fatalf("%s has %d rows, want %d", from, got, want)
 	}
 }

@@ -49,9 +49,9 @@ func (l *commandLink) deliverEarly(list transmissions) {
 
 func (l *commandLink) bury(typ string) {
 	id := l.row(l.from, "outbox", typ).Rows[0]
-	branch := l.from.number("SELECT branch FROM outbox WHERE id = ?", id)
-	lsn := l.from.number("SELECT lsn FROM outbox WHERE id = ?", id)
-	l.from.write(func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, branch, lsn, id, false) })
+	branch := l.from.Number("SELECT branch FROM outbox WHERE id = ?", id)
+	lsn := l.from.Number("SELECT lsn FROM outbox WHERE id = ?", id)
+	l.from.Write(func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, branch, lsn, id, false) })
 }
 
 type operatorAction func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error)
@@ -105,7 +105,7 @@ func TestCommandsKeepTheirOrder(t *testing.T) {
 
 	onLink(t, "rewind", func(l *commandLink) {
 		l.send("A", "undone")
-		l.from.rewind("s", 1)
+		l.from.Rewind("s", 1)
 		l.send("B")
 		l.deliver(l.ship().only("B", "A"))
 		l.wantConsumed("A B")
@@ -166,7 +166,7 @@ func TestVanishedPredecessorDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	for name, vanish := range map[string]func(l *commandLink){
 		"expired":         func(*commandLink) { <-time.After(6 * time.Second) },
-		"withheld":        func(l *commandLink) { l.from.rewind("s", 0) },
+		"withheld":        func(l *commandLink) { l.from.Rewind("s", 0) },
 		"dead-lettered":   func(l *commandLink) { l.bury("A") },
 		"sender replaced": (*commandLink).replaceSender,
 		"dropped": func(l *commandLink) {
@@ -187,7 +187,7 @@ func TestVanishedPredecessorDoesNotBlock(t *testing.T) {
 
 	onLink(t, "withheld hand-over", func(l *commandLink) {
 		l.handOver("s", "A")
-		l.from.rewind("s", 0)
+		l.from.Rewind("s", 0)
 		l.send("B")
 		l.deliver(l.ship())
 		l.wantConsumed("B")

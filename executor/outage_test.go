@@ -36,8 +36,8 @@ func (s *service) Step(ctx context.Context, step agent.Step) (agent.Effects, err
 }
 
 func (n *node) countRuns(status string) string {
-	n.t.Helper()
-	return n.value("SELECT count(*) FROM run WHERE agent = 'a' AND status = ?", status)
+	n.T.Helper()
+	return n.Value("SELECT count(*) FROM run WHERE agent = 'a' AND status = ?", status)
 }
 
 func TestOutageHoldsRunsWithoutUsingAttempts(t *testing.T) {
@@ -55,26 +55,26 @@ func TestOutageHoldsRunsWithoutUsingAttempts(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		n.sendMany(200, 200)
+		n.SendMany(200, 200)
 		n.start(t)
 		advance(10 * time.Second)
 		before := s.calls.Load()
-		n.send("other", "o", "", "{}")
+		n.Send("other", "o", "", "{}")
 		advance(100 * time.Second)
 		if probes := s.calls.Load() - before; probes < 19 || probes > 21 {
 			t.Errorf("%d probes in 100 s, want one every 5 s", probes)
 		}
-		if run := n.show("r0"); run.Status != "waiting" || run.Attempts != 0 || run.LastError != "service unavailable: refused" {
+		if run := n.Show("r0"); run.Status != "waiting" || run.Attempts != 0 || run.LastError != "service unavailable: refused" {
 			t.Errorf("run: %+v", run.RunInfo)
 		}
-		if got := n.Outages(); got != "agent a: service unavailable: refused" || n.show("o").Step != 1 {
-			t.Errorf("outages: %q; the other agent's run is at step %d", got, n.show("o").Step)
+		if got := n.Outages(); got != "agent a: service unavailable: refused" || n.Show("o").Step != 1 {
+			t.Errorf("outages: %q; the other agent's run is at step %d", got, n.Show("o").Step)
 		}
 		checkMetric("1")
 
 		s.down.Store(false)
 		advance(outageBackoff.Max + n.o.Poll)
-		if consumed := n.value("SELECT count(consumed_step) FROM inbox WHERE agent = 'a'"); consumed != "200" || n.Outages() != "" {
+		if consumed := n.Value("SELECT count(consumed_step) FROM inbox WHERE agent = 'a'"); consumed != "200" || n.Outages() != "" {
 			t.Errorf("%s inputs were consumed, want 200; outages: %q", consumed, n.Outages())
 		}
 		checkMetric("0")
@@ -91,10 +91,10 @@ func TestOutageHonorsRetryAfterUpToALimit(t *testing.T) {
 			s := &service{retryAfter: retryAfter}
 			s.down.Store(true)
 			n := newNode(t, map[string]agent.Agent{"a": s}, Options{Poll: time.Second})
-			n.send("a", "r1", "", "{}")
+			n.Send("a", "r1", "", "{}")
 			n.start(t)
 			s.down.Store(false)
-			n.send("a", "r2", "", "{}")
+			n.Send("a", "r2", "", "{}")
 			if advance(want - time.Second); s.calls.Load() != 1 {
 				t.Errorf("%d calls before the delay of %v has passed, want 1", s.calls.Load(), want)
 			}
@@ -109,10 +109,10 @@ func TestOneInputCannotKeepAnOutageGoing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, map[string]agent.Agent{"a": &service{}}, Options{})
-		n.send("a", "never", "", "{}")
+		n.Send("a", "never", "", "{}")
 		n.start(t)
 		advance(20 * time.Second)
-		n.sendMany(20, 20)
+		n.SendMany(20, 20)
 		if advance(2 * outageBackoff.Max); n.countRuns("idle") != "20" {
 			t.Errorf("%s runs are idle, want 20", n.countRuns("idle"))
 		}
@@ -125,7 +125,7 @@ func TestSlowProbeDoesNotHoldTheOtherRuns(t *testing.T) {
 		s := &service{stepTime: time.Minute}
 		s.down.Store(true)
 		n := newNode(t, map[string]agent.Agent{"a": s}, Options{})
-		n.sendMany(10, 10)
+		n.SendMany(10, 10)
 		n.start(t)
 		s.down.Store(false)
 		if advance(probeTimeout / 2); n.countRuns("running") != "1" {
@@ -143,9 +143,9 @@ func TestStepThatWasInFlightDoesNotEndAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &service{stepTime: time.Second, retryAfter: time.Minute}
 		n := newNode(t, map[string]agent.Agent{"a": s}, Options{})
-		n.sendMany(5, 1)
+		n.SendMany(5, 1)
 		n.start(t)
-		n.send("a", "never", "", "{}")
+		n.Send("a", "never", "", "{}")
 		if advance(10 * time.Second); s.calls.Load() != 2 || n.Outages() == "" {
 			t.Errorf("%d calls, want 2; outages: %q", s.calls.Load(), n.Outages())
 		}
@@ -179,12 +179,12 @@ func TestOutageDoesNotHoldIsolatedRetries(t *testing.T) {
 		s := &service{retryAfter: time.Minute}
 		s.down.Store(true)
 		n := newNode(t, map[string]agent.Agent{"a": s, "other": agent.Func(scripted)}, Options{})
-		n.sendMany(3, 3)
-		n.exec("UPDATE run SET status = 'running', wake_us = NULL, claim_alone = 0, claim_boot = ? WHERE agent = 'a'", n.boot)
-		n.send("other", "o", "", "{}")
+		n.SendMany(3, 3)
+		n.Exec("UPDATE run SET status = 'running', wake_us = NULL, claim_alone = 0, claim_boot = ? WHERE agent = 'a'", n.boot)
+		n.Send("other", "o", "", "{}")
 		n.start(t)
-		if advance(time.Second); s.calls.Load() != 3 || n.show("o").Step != 1 {
-			t.Errorf("%d isolated retries, want 3; the other agent's run is at step %d", s.calls.Load(), n.show("o").Step)
+		if advance(time.Second); s.calls.Load() != 3 || n.Show("o").Step != 1 {
+			t.Errorf("%d isolated retries, want 3; the other agent's run is at step %d", s.calls.Load(), n.Show("o").Step)
 		}
 	})
 }

@@ -20,20 +20,20 @@ func TestPauseCodeKeepsTheInput(t *testing.T) {
 		}
 		return adder(ctx, s)
 	}), o)
-	n.send("a", "r", "first", "{}")
-	n.send("a", "r", "second", "{}")
+	n.Send("a", "r", "first", "{}")
+	n.Send("a", "r", "second", "{}")
 	n.settle()
 
-	if d := n.show("r"); d.Status != "paused" || d.Pending != 2 || d.Dead != 0 || len(requests) != 1 {
+	if d := n.Show("r"); d.Status != "paused" || d.Pending != 2 || d.Dead != 0 || len(requests) != 1 {
 		t.Fatalf("after %d requests, the run is %+v", len(requests), d)
 	}
-	n.wantValue("SELECT data FROM outbox WHERE type = 'postrider.run.paused'", `{"reason":"why"}`)
+	n.WantValue("SELECT data FROM outbox WHERE type = 'postrider.run.paused'", `{"reason":"why"}`)
 
 	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "2")
+	n.MustBe("r", "idle", "2")
 	if requests[1].ID() != requests[0].ID() {
 		t.Errorf("step %s follows the paused step %s", requests[1].ID(), requests[0].ID())
 	}
@@ -51,16 +51,16 @@ func TestCheckpointReproducesTheRequest(t *testing.T) {
 	check := func() {
 		t.Helper()
 		n.settle()
-		got := n.value(`SELECT format('%d %s %d %s', (started_us + now_delta_us) * 1000, iif(cancelled, 'true', 'false'),
+		got := n.Value(`SELECT format('%d %s %d %s', (started_us + now_delta_us) * 1000, iif(cancelled, 'true', 'false'),
 			COALESCE(attempt, 1), last_error) FROM checkpoint ORDER BY id DESC`)
 		if want := fmt.Sprint(last.Now.UnixNano(), last.Cancelled, last.Attempt, " ", last.LastError); got != want {
 			t.Errorf("step %d is stored as %q, want %q", last.Number, got, want)
 		}
 	}
 
-	n.send("a", "r", "plain", "{}")
+	n.Send("a", "r", "plain", "{}")
 	check()
-	n.send("a", "r", "retried", "{}")
+	n.Send("a", "r", "retried", "{}")
 	check()
 	n.stop(admin.Cancel, "r")
 	check()

@@ -16,10 +16,10 @@ func TestPauseAfterASuccessfulStepIsLogged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(returns(replies...)), Options{MaxContinue: 3})
-			n.send("a", "r", "", "1")
+			n.Send("a", "r", "", "1")
 			n.settle()
 
-			n.mustBe("r", "paused", "")
+			n.MustBe("r", "paused", "")
 			if got := n.store.Warnings("run paused after a step; it waits to be resumed"); got != 1 {
 				t.Errorf("logged %d warnings, want 1", got)
 			}

@@ -35,38 +35,38 @@ const (
 
 // workflowSteps lets run r take a step to a state with these members.
 func (n *node) workflowSteps(members string) {
-	n.t.Helper()
-	n.send("a", "r", "", `{"state":{"postrider_journal":4,`+members+`,"journal":[]}}`)
+	n.T.Helper()
+	n.Send("a", "r", "", `{"state":{"postrider_journal":4,`+members+`,"journal":[]}}`)
 	n.settle()
 }
 
 // answerBadly sends run r an answer that it refuses.
 func (n *node) answerBadly(ask string) {
-	n.t.Helper()
-	n.send("b", "peer", "", `{"commands":[{"agent":"a","run":"r","type":"reply","reply_to":"ask:`+ask+`","data":7}]}`)
+	n.T.Helper()
+	n.Send("b", "peer", "", `{"commands":[{"agent":"a","run":"r","type":"reply","reply_to":"ask:`+ask+`","data":7}]}`)
 	n.settle()
 }
 
 // wantPending checks the start of run r's pending failure wherever the node shows it, and that the events agree.
 func (n *node) wantPending(want string) {
-	n.t.Helper()
+	n.T.Helper()
 	page, err := query.FindRuns(context.Background(), n.store, query.RunFilter{PendingFailure: true, Limit: 10})
-	testkit.Must(n.t, err)
+	testkit.Must(n.T, err)
 	stuck, err := query.CountStuck(context.Background(), n.store)
-	testkit.Must(n.t, err)
+	testkit.Must(n.T, err)
 
 	reported := false
-	for _, event := range n.exported("r") {
+	for _, event := range n.Exported("r") {
 		if strings.Contains(event, "postrider.run.fail") || strings.HasSuffix(event, "postrider.run.done") {
 			reported = strings.HasSuffix(event, "failure_pending")
 		}
 	}
 
-	got, count := n.show("r").PendingFailure, min(len(want), 1)
+	got, count := n.Show("r").PendingFailure, min(len(want), 1)
 	if !strings.HasPrefix(got, want) || (got == "") != (want == "") || len(page.Runs) != count ||
 		stuck.PendingFailures != int64(count) || reported != (want != "") {
-		n.t.Fatalf("want %q; shown %q, listed %d, counted %d, events %q",
-			want, got, len(page.Runs), stuck.PendingFailures, n.exported("r"))
+		n.T.Fatalf("want %q; shown %q, listed %d, counted %d, events %q",
+			want, got, len(page.Runs), stuck.PendingFailures, n.Exported("r"))
 	}
 }
 
@@ -88,7 +88,7 @@ func TestPendingFailureIsReportedOnceAndEndsWithItsWait(t *testing.T) {
 	n.workflowSteps(awaitsAddress)
 	n.wantPending("")
 	want := []string{"1 postrider.run.started", "2 postrider.run.failure_pending", "3 postrider.run.failure_cleared"}
-	if got := n.exported("r"); !slices.Equal(got, want) {
+	if got := n.Exported("r"); !slices.Equal(got, want) {
 		t.Errorf("events %q, want %q", got, want)
 	}
 }
@@ -98,25 +98,25 @@ func TestPendingFailureFollowsOperators(t *testing.T) {
 	n, ctx := newNode(t, workflowAndPeer(), noBackoff), t.Context()
 	n.workflowSteps(awaitsAddress)
 	n.workflowSteps(declined)
-	n.send("a", "r", "", `{"next":"fail"}`)
+	n.Send("a", "r", "", `{"next":"fail"}`)
 	n.settle()
 	n.wantPending("")
 
-	n.rewind("r", 2)
+	n.Rewind("r", 2)
 	n.wantPending("call charge")
-	n.must(admin.ForceCancel(ctx, n.store, "d", "r", ""))
+	n.Must(admin.ForceCancel(ctx, n.store, "d", "r", ""))
 	n.wantPending("")
-	n.must(admin.Reopen(ctx, n.store, "d", "r", ""))
+	n.Must(admin.Reopen(ctx, n.store, "d", "r", ""))
 	n.wantPending("call charge")
 
 	// A fold of 0.5.0 takes a run's status from its last event.
-	n.must(admin.Pause(ctx, n.store, "d", "r", ""))
-	n.rewind("r", 2)
-	if events := n.exported("r"); !strings.HasSuffix(events[len(events)-1], "postrider.run.paused") {
+	n.Must(admin.Pause(ctx, n.store, "d", "r", ""))
+	n.Rewind("r", 2)
+	if events := n.Exported("r"); !strings.HasSuffix(events[len(events)-1], "postrider.run.paused") {
 		t.Errorf("the pause is not last: %q", events)
 	}
 
-	n.rewind("r", 1)
+	n.Rewind("r", 1)
 	n.wantPending("")
 }
 
@@ -126,9 +126,9 @@ func TestRemovedRunLeavesNoWaits(t *testing.T) {
 	n.workflowSteps(declined + `,"undo":["` + strings.Repeat("x", 20_000) + `"]`)
 	n.wantCount(2, "setup WHERE process GLOB '* [0-9]*'")
 
-	run, live := n.runID("r"), n.number("SELECT live FROM run WHERE name = 'r'")
+	run, live := n.RunID("r"), n.Number("SELECT live FROM run WHERE name = 'r'")
 
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error { return retention.DeleteRun(ctx, tx, run, live, 0) })
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error { return retention.DeleteRun(ctx, tx, run, live, 0) })
 	n.wantCount(0, "setup WHERE process GLOB '* [0-9]*'")
 }
 
@@ -148,14 +148,14 @@ func TestRefusedAnswerIsPendingWhileItsAskIsOpen(t *testing.T) {
 	n.workflowSteps(awaitsAddress)
 	n.wantPending("")
 
-	n.rewind("r", 3)
+	n.Rewind("r", 3)
 	n.wantPending("ask b quote: the answer was refused")
 
-	n.exec("DELETE FROM inbox WHERE outcome = 'dead'") // as retention does
+	n.Exec("DELETE FROM inbox WHERE outcome = 'dead'") // as retention does
 	n.workflowSteps(asksForQuote)
 	n.wantPending("ask b quote: the answer was refused")
 	n.workflowSteps(awaitsAddress)
-	n.rewind("r", 3)
+	n.Rewind("r", 3)
 	n.wantPending("")
 }
 
@@ -183,7 +183,7 @@ func TestListSaysWhatARunWaitsFor(t *testing.T) {
 		{"c", `{}`, "retry"},
 	}
 	for i, c := range cases {
-		n.send(c.agent, fmt.Sprint("r", i), "", c.effects)
+		n.Send(c.agent, fmt.Sprint("r", i), "", c.effects)
 	}
 	n.settle()
 
@@ -196,14 +196,14 @@ func TestListSaysWhatARunWaitsFor(t *testing.T) {
 	}
 
 	// Without its row, as after an upgrade, a large state is not read even if it is stored in a few bytes.
-	row := n.value("SELECT CAST(report AS TEXT) FROM setup WHERE process = 'waits ' || ?", n.runID("r3"))
-	n.exec("DELETE FROM setup WHERE process GLOB 'waits *'")
-	if got := n.show("r3").WaitsFor; got != "" {
+	row := n.Value("SELECT CAST(report AS TEXT) FROM setup WHERE process = 'waits ' || ?", n.RunID("r3"))
+	n.Exec("DELETE FROM setup WHERE process GLOB 'waits *'")
+	if got := n.Show("r3").WaitsFor; got != "" {
 		t.Errorf("a large state was decoded for %q", got)
 	}
 
-	n.exec("INSERT INTO setup VALUES ('waits ' || ?, '', CAST(? AS BLOB))", n.runID("r3"), row)
-	n.exec("DELETE FROM checkpoint WHERE branch = (SELECT live FROM run WHERE name = 'r3')")
+	n.Exec("INSERT INTO setup VALUES ('waits ' || ?, '', CAST(? AS BLOB))", n.RunID("r3"), row)
+	n.Exec("DELETE FROM checkpoint WHERE branch = (SELECT live FROM run WHERE name = 'r3')")
 	page, err = query.FindRuns(t.Context(), n.store, query.RunFilter{Search: "r3", Limit: 1})
 	if err != nil || page.Runs[0].WaitsFor != cases[3].want {
 		t.Errorf("the list has read a large state: %+v, %v", page.Runs, err)

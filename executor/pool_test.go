@@ -55,7 +55,7 @@ func TestLargeInputsDoNotWaitForASlotInMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, map[string]agent.Agent{"a": &stalling{}}, Options{})
 		for i := range 20 {
-			n.send("a", fmt.Sprint("r", i), "1", `"`+strings.Repeat("x", claimedInputBytes/16-2)+`"`)
+			n.Send("a", fmt.Sprint("r", i), "1", `"`+strings.Repeat("x", claimedInputBytes/16-2)+`"`)
 		}
 		n.start(t)
 
@@ -94,7 +94,7 @@ func TestBatchSlotsYieldToOtherAgentsForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &batched{growing{slots: 2}}
 		n := newNode(t, map[string]agent.Agent{"a": a, "lamp": &stalling{}}, Options{})
-		n.sendMany(400, 40)
+		n.SendMany(400, 40)
 		n.start(t)
 		want := func(when string, after time.Duration, steps int64) {
 			t.Helper()
@@ -104,7 +104,7 @@ func TestBatchSlotsYieldToOtherAgentsForAWhile(t *testing.T) {
 		}
 
 		want("at first", time.Second, 32)
-		n.send("lamp", "hall", "1", "null")
+		n.Send("lamp", "hall", "1", "null")
 		want("after the lamp's step", 4*time.Second, 2)
 		want("a minute later", batchPause, 32)
 	})
@@ -115,7 +115,7 @@ func TestPoolFollowsTheAgentsExtraSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &growing{slots: 2}
 		n := newNode(t, map[string]agent.Agent{"a": a}, Options{})
-		n.sendMany(50, 50)
+		n.SendMany(50, 50)
 		n.start(t)
 		for _, c := range []struct {
 			extra int64
@@ -124,7 +124,7 @@ func TestPoolFollowsTheAgentsExtraSlots(t *testing.T) {
 		}{{0, growthPoll, 2}, {14, growthPoll, 16}, {1, growthPoll, 16}, {1, 2 * time.Second, 3}} {
 			a.extra.Store(c.extra)
 			advance(c.after)
-			if got, claimed := a.inFlight.Load(), n.value("SELECT count(*) FROM run WHERE status = 'running'"); got != c.want || claimed != fmt.Sprint(got) {
+			if got, claimed := a.inFlight.Load(), n.Value("SELECT count(*) FROM run WHERE status = 'running'"); got != c.want || claimed != fmt.Sprint(got) {
 				t.Errorf("%v after %d extra slots: %d steps in flight and %s claims, want %d", c.after, c.extra, got, claimed, c.want)
 			}
 		}
@@ -160,10 +160,10 @@ func TestGrowingPoolLeavesOtherAgentsTheirWorkers(t *testing.T) {
 			a, other := &growing{}, &growing{slots: c.otherSlots}
 			a.extra.Store(math.MaxInt32)
 			n := newNode(t, map[string]agent.Agent{"a": a, "other": other}, Options{Workers: 12})
-			n.sendMany(20, 20)
+			n.SendMany(20, 20)
 			n.start(t)
 			for i := range 10 {
-				n.send("other", fmt.Sprint("o", i), "", "{}")
+				n.Send("other", fmt.Sprint("o", i), "", "{}")
 			}
 			advance(time.Second)
 			if a.inFlight.Load() != c.want || other.inFlight.Load() != c.wantOther {
@@ -188,7 +188,7 @@ func TestPoolFollowsAChangedLimit(t *testing.T) {
 		a := &growing{}
 		a.extra.Store(4)
 		n := newNode(t, map[string]agent.Agent{"a": resized{a, a.ExtraSlots}}, Options{})
-		n.sendMany(50, 50)
+		n.SendMany(50, 50)
 		n.start(t)
 
 		for _, slots := range []int64{4, 8, 1} {

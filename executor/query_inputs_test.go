@@ -21,27 +21,27 @@ func everyState(t *testing.T) (*node, map[string]string) {
 	t.Helper()
 	m := failByID{"dead": agent.Terminal, "stuck": agent.Retryable}
 	n := newNode(t, map[string]agent.Agent{"a": m, "gone": agent.Func(scripted)}, noBackoff)
-	n.send("gone", "g", "first", "{}")
-	n.send("a", "r", "first", `{"commands": [{"type": "t", "in": "1h", "id": "c", "data": {}}, {"run": "w", "type": "t", "id": "w", "data": {"commands": []}}]}`)
+	n.Send("gone", "g", "first", "{}")
+	n.Send("a", "r", "first", `{"commands": [{"type": "t", "in": "1h", "id": "c", "data": {}}, {"run": "w", "type": "t", "id": "w", "data": {"commands": []}}]}`)
 	n.settle()
-	n.send("a", "r", "dead", "{}")
-	n.send("a", "r", "cancels", `{"cancel": ["c"]}`)
-	n.send("a", "r", "given-up", "{}")
-	n.drop(n.row("r", "given-up"))
-	n.send("a", "p", "stuck", "{}")
-	n.send("a", "p", "behind", "{}")
+	n.Send("a", "r", "dead", "{}")
+	n.Send("a", "r", "cancels", `{"cancel": ["c"]}`)
+	n.Send("a", "r", "given-up", "{}")
+	n.Drop(n.Row("r", "given-up"))
+	n.Send("a", "p", "stuck", "{}")
+	n.Send("a", "p", "behind", "{}")
 	n.settle()
 	o := noBackoff
 	o.Routes = map[string]Route{"far": {Node: "n2"}}
 	n.restart(t, map[string]agent.Agent{"a": m}, o)
-	n.send("gone", "g", "unhosted", "{}")
+	n.Send("gone", "g", "unhosted", "{}")
 	n.settle()
-	n.must(n.trySend("far", "f", "handed", "{}"))
-	n.must(n.router.RouteBatch(t.Context()))
-	n.must(n.trySend("far", "f", "elsewhere", "{}"))
-	n.must(n.trySend("far@n3", "f", "addressed", "{}"))
-	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
-	n.send("a", "r", "running", "{}") // stored after the timer, due before it
+	n.Must(n.TrySend("far", "f", "handed", "{}"))
+	n.Must(n.router.RouteBatch(t.Context()))
+	n.Must(n.TrySend("far", "f", "elsewhere", "{}"))
+	n.Must(n.TrySend("far@n3", "f", "addressed", "{}"))
+	n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
+	n.Send("a", "r", "running", "{}") // stored after the timer, due before it
 	n.claimNext(t)
 	return n, map[string]string{"first": query.InputConsumed, "cancels": query.InputConsumed, validate.CommandIDPrefix + "n1/d/r/c": query.InputCancelled, "dead": query.InputDead, "given-up": query.InputDropped,
 		"stuck": query.InputPaused, "behind": query.InputPending, "unhosted": query.InputUnhosted, "handed": query.InputHanded, "elsewhere": query.InputElsewhere, "addressed": query.InputElsewhere,
@@ -88,12 +88,12 @@ func TestInputsReportsStateAndReason(t *testing.T) {
 			t.Errorf("%s is %q, want %s", id, got[id], state)
 		}
 		in, err := query.FindInput(t.Context(), n.store, "d", map[string]string{"stuck": "p", "behind": "p", "unhosted": "g", "handed": "f", "elsewhere": "f", "addressed": "f",
-			validate.CommandIDPrefix + "n1/d/r/w": "w"}[id]+map[bool]string{true: "r"}[n.value("SELECT run_name FROM inbox WHERE input_id = ?", id) == "r" || id == "first"], id)
+			validate.CommandIDPrefix + "n1/d/r/w": "w"}[id]+map[bool]string{true: "r"}[n.Value("SELECT run_name FROM inbox WHERE input_id = ?", id) == "r" || id == "first"], id)
 		if err != nil || in.State != state || in.Data == nil {
 			t.Errorf("find %s: %+v, %v", id, in, err)
 		}
 	}
-	for id, want := range map[string]string{"dead": "no dead", "stuck": "no stuck", "behind": fmt.Sprintf("paused at input %d", n.row("p", "stuck")), "unhosted": "agent gone is not hosted here",
+	for id, want := range map[string]string{"dead": "no dead", "stuck": "no stuck", "behind": fmt.Sprintf("paused at input %d", n.Row("p", "stuck")), "unhosted": "agent gone is not hosted here",
 		"handed": "to node n2", "elsewhere": "routed to node n2", "addressed": "routed to node n3", "given-up": "by an operator"} {
 		if !strings.Contains(why[id], want) {
 			t.Errorf("%s: %q, want %q", id, why[id], want)
@@ -163,7 +163,7 @@ func TestInputsReportsStateAndReason(t *testing.T) {
 func TestFindInputThatWasHandedOver(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
-	named := n.send("b", "r", "x", "{}")
+	named := n.Send("b", "r", "x", "{}")
 	unnamed, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "b", Run: "r", Type: "t", Data: []byte("{}")})
 	testkit.Must(t, err)
 	n.settle()
@@ -172,13 +172,13 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 			t.Errorf("%s: %+v, %v", id, in, err)
 		}
 	}
-	n.exec("DELETE FROM seen") // simulate the end of the deduplication window
+	n.Exec("DELETE FROM seen") // simulate the end of the deduplication window
 	for _, id := range []string{named.ID, unnamed.ID} {
 		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%s: %+v, %v", id, in, err)
 		}
 	}
-	if got := n.inputs("r"); got != "x handed-over, "+unnamed.ID+" handed-over" {
+	if got := n.Inputs("r"); got != "x handed-over, "+unnamed.ID+" handed-over" {
 		t.Errorf("inputs: %s", got)
 	}
 }
@@ -187,9 +187,9 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "x", "{}")
+	n.Send("a", "r", "x", "{}")
 	n.claimNext(t)
-	n.exec("UPDATE run SET claim_alone = 0") // others were in flight too
+	n.Exec("UPDATE run SET claim_alone = 0") // others were in flight too
 	state := func() string {
 		in, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
 		testkit.Must(t, err)
@@ -199,8 +199,8 @@ func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
 		t.Errorf("in flight: got state %s, want running", got)
 	}
 	n.restart(t, singleAgent(scripted), noBackoff)
-	if got := state(); got != query.InputPending || n.show("r").Status != "ready" {
-		t.Errorf("awaiting an isolated retry: got state %s and run status %s, want pending and ready", got, n.show("r").Status)
+	if got := state(); got != query.InputPending || n.Show("r").Status != "ready" {
+		t.Errorf("awaiting an isolated retry: got state %s and run status %s, want pending and ready", got, n.Show("r").Status)
 	}
 	n.settle()
 	if got := state(); got != query.InputConsumed {
@@ -213,12 +213,12 @@ func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
 func TestUnassignedInputShowsItsDestination(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
-	n.send("b", "began", "1", "{}")
+	n.Send("b", "began", "1", "{}")
 	n.settle()
-	n.send("b", "waits", "1", "{}")
+	n.Send("b", "waits", "1", "{}")
 	n.restart(t, singleAgent(scripted), routed("b=n2"))
 	for _, run := range []string{"began", "waits", "new"} {
-		n.exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
+		n.Exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
 			VALUES ('d', ?, 'b', 'stray', 't', 'cli', 1, 1, x'7b7d')`, run)
 	}
 	check := func(run, state, node, why string) {
@@ -233,7 +233,7 @@ func TestUnassignedInputShowsItsDestination(t *testing.T) {
 	check("new", query.InputElsewhere, "n2", "routed to node n2")
 	n.settle()
 	check("began", query.InputUnhosted, "", "agent b is not hosted here")
-	if got := n.inputs("waits") + "; " + n.inputs("new"); got != "stray handed-over, 1 handed-over; stray handed-over" && got != "1 handed-over, stray handed-over; stray handed-over" {
+	if got := n.Inputs("waits") + "; " + n.Inputs("new"); got != "stray handed-over, 1 handed-over; stray handed-over" && got != "1 handed-over, stray handed-over; stray handed-over" {
 		t.Errorf("inputs: %s", got)
 	}
 }
@@ -243,29 +243,29 @@ func TestUnassignedInputShowsItsDestination(t *testing.T) {
 func TestFindInputReturnsTheOwnerOfAnID(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {}}, {"type": "t", "run": "r", "data": {}}]}`)
+	n.Send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {}}, {"type": "t", "run": "r", "data": {}}]}`)
 	n.settle()
-	n.send("a", "s", "2", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {"next": "wait"}}]}`)
+	n.Send("a", "s", "2", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {"next": "wait"}}]}`)
 	n.settle()
 	id := validate.CommandIDPrefix + "n1/d/s/c"
-	if got := n.inputs("r"); !strings.Contains(got, id+" consumed") || !strings.Contains(got, id+" dead") {
+	if got := n.Inputs("r"); !strings.Contains(got, id+" consumed") || !strings.Contains(got, id+" dead") {
 		t.Fatalf("inputs: %s", got)
 	}
 	in, err := query.FindInput(t.Context(), n.store, "d", "r", id)
-	if err != nil || in.State != query.InputConsumed || in.Step == 0 || in.Branch != n.show("r").Branch || string(in.Data) != "{}" {
+	if err != nil || in.State != query.InputConsumed || in.Step == 0 || in.Branch != n.Show("r").Branch || string(in.Data) != "{}" {
 		t.Errorf("%+v, %v", in, err)
 	}
 	// An input with a generated ID is found by walking the steps of any branch.
 	for i := range 40 {
-		n.send("a", "r", fmt.Sprint(i), "{}")
+		n.Send("a", "r", fmt.Sprint(i), "{}")
 	}
 	n.settle()
-	unnamed := n.value("SELECT input_id FROM inbox WHERE run_name = 'r' AND input_id LIKE 'pr:%/1/1'")
+	unnamed := n.Value("SELECT input_id FROM inbox WHERE run_name = 'r' AND input_id LIKE 'pr:%/1/1'")
 	for range 2 {
 		if in, err := query.FindInput(t.Context(), n.store, "d", "r", unnamed); err != nil || in.State != query.InputConsumed || in.ID != unnamed {
 			t.Errorf("%+v, %v", in, err)
 		}
-		n.rewind("r", 0)
+		n.Rewind("r", 0)
 	}
 	for _, c := range [][3]string{{"d", "r", "nothing"}, {"d", "nobody", id}, {"e", "r", id}, {"d", record.NodeRun, id}} {
 		if in, err := query.FindInput(t.Context(), n.store, c[0], c[1], c[2]); !errors.Is(err, ErrNotFound) {
@@ -284,7 +284,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 	}
 	n.settle()
 	for i := range 40 { // more than the distance between indexed steps
-		n.send("a", "r", fmt.Sprint("x", i), `{"events": [{"type": "e2"}]}`)
+		n.Send("a", "r", fmt.Sprint("x", i), `{"events": [{"type": "e2"}]}`)
 	}
 	n.settle()
 	all, err := query.Chain(t.Context(), n.store, "d", "r", 100)
@@ -329,12 +329,12 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 			string(l.Records[2].Data) != "ON" || string(l.In.Data[:9]) != `{"state":` {
 			t.Errorf("live %t: %+v, %v", live, l, err)
 		}
-		n.rewind("r", 0)
+		n.Rewind("r", 0)
 	}
 	for _, c := range []struct {
 		branch string
 		step   int64
-	}{{first.Branch, 99}, {"01ARZ3NDEKTSV4RRFFQ69G5FAV", 1}, {n.show("r").Branch, 0}} {
+	}{{first.Branch, 99}, {"01ARZ3NDEKTSV4RRFFQ69G5FAV", 1}, {n.Show("r").Branch, 0}} {
 		if l, err := query.EffectsOf(t.Context(), n.store, c.branch, c.step); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%v: %+v, %v", c, l, err)
 		}
@@ -346,15 +346,15 @@ func TestEffectsOfExcludesRuntimeRecords(t *testing.T) {
 	t.Parallel()
 	m := failByID{"2": agent.Retryable}
 	n := newFailingNode(t, m, noBackoff)
-	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
-	n.send("a", "r", "2", `{}`)
+	n.Send("a", "r", "1", `{"events": [{"type": "e"}]}`)
+	n.Send("a", "r", "2", `{}`)
 	n.settle()
-	n.mustBe("r", "paused", "1")
+	n.MustBe("r", "paused", "1")
 	clear(m)
-	n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
+	n.Must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 	n.settle()
 	for step, want := range map[int64]int{1: 1, 2: 0} {
-		l, err := query.EffectsOf(t.Context(), n.store, n.show("r").Branch, step)
+		l, err := query.EffectsOf(t.Context(), n.store, n.Show("r").Branch, step)
 		if err != nil || len(l.Records) != want {
 			t.Errorf("step %d: %+v, %v", step, l.Records, err)
 		}
@@ -365,9 +365,9 @@ func TestEffectsOfExcludesRuntimeRecords(t *testing.T) {
 func TestBestEffortInputReportsADisconnectedRelay(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
-	n.send("b", "r", "x", "{}")
-	n.send("c", "r", "y", "{}")
-	n.exec("UPDATE inbox SET next_us = ? WHERE input_id IN ('x', 'y')", n.store.SteadyUS()-1)
+	n.Send("b", "r", "x", "{}")
+	n.Send("c", "r", "y", "{}")
+	n.Exec("UPDATE inbox SET next_us = ? WHERE input_id IN ('x', 'y')", n.store.SteadyUS()-1)
 	later := time.Now().Add(time.Hour).UnixMicro()
 	for _, c := range []struct {
 		lease       []any // the relay's last error and retry time
@@ -380,7 +380,7 @@ func TestBestEffortInputReportsADisconnectedRelay(t *testing.T) {
 		{[]any{nil, nil}, "routed to node n2", 0, 0},
 	} {
 		if c.lease != nil {
-			n.exec("INSERT OR REPLACE INTO relay_lease (id, fence, holder, since_us, last_error, next_us) VALUES (1, 1, 'h', 1, ?, ?)", c.lease...)
+			n.Exec("INSERT OR REPLACE INTO relay_lease (id, fence, holder, since_us, last_error, next_us) VALUES (1, 1, 'h', 1, ?, ?)", c.lease...)
 		}
 		x, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
 		y, yerr := query.FindInput(t.Context(), n.store, "d", "r", "y")
@@ -397,11 +397,11 @@ func TestBestEffortInputReportsADisconnectedRelay(t *testing.T) {
 func TestTimerReportsThatItsRunHasEnded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
+	n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
 	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
 		t.Errorf("timer before the run ended: %+v, %v", in, err)
 	}
-	n.send("a", "r", "end", `{"next": "done"}`)
+	n.Send("a", "r", "end", `{"next": "done"}`)
 	n.settle()
 	in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer")
 	if err != nil || in.State != query.InputWaiting || !in.RunOver() || in.Reason != "its run is done" {
@@ -410,7 +410,7 @@ func TestTimerReportsThatItsRunHasEnded(t *testing.T) {
 	if end, err := query.FindInput(t.Context(), n.store, "d", "r", "end"); err != nil || end.RunOver() || end.Reason != "" {
 		t.Errorf("input that ended the run: %+v, %v", end, err)
 	}
-	n.must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
+	n.Must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
 	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
 		t.Errorf("timer after the run was reopened: %+v, %v", in, err)
 	}
@@ -420,9 +420,9 @@ func TestTimerReportsThatItsRunHasEnded(t *testing.T) {
 func TestCancelledUnassignedInputIsListedByItsRun(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
-	n.send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "c", "in": "1h"}]}`)
+	n.Send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "c", "in": "1h"}]}`)
 	n.settle()
-	n.send("a", "r", "stop", `{"cancel": ["c"]}`)
+	n.Send("a", "r", "stop", `{"cancel": ["c"]}`)
 	n.settle()
 	list, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{Tenant: "d", Run: "r2", States: query.InputStates, Limit: 10})
 	if err != nil || len(list) != 1 || list[0].State != query.InputCancelled {

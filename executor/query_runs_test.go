@@ -14,7 +14,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for i := range 5 {
 		for _, tenant := range []string{"t1", "t2"} {
-			n.must(Submit(t.Context(), n.store, Input{Tenant: tenant, Agent: "a", Run: fmt.Sprint("r", i), Type: "t", Data: []byte("{}")}))
+			n.Must(Submit(t.Context(), n.store, Input{Tenant: tenant, Agent: "a", Run: fmt.Sprint("r", i), Type: "t", Data: []byte("{}")}))
 		}
 	}
 	for tenant, want := range map[string]string{
@@ -50,12 +50,12 @@ func TestRunsAreListedInPages(t *testing.T) {
 func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.steps("r", 1, 40)
-	root := n.show("r").Branch
-	child := n.rewind("r", 20).Branch
+	n.Steps("r", 1, 40)
+	root := n.Show("r").Branch
+	child := n.Rewind("r", 20).Branch
 	n.settle()
-	n.steps("r", 41, 55) // child: 21 to 35
-	n.rewind("r", 33)
+	n.Steps("r", 41, 55) // child: 21 to 35
+	n.Rewind("r", 33)
 	n.settle()
 	for _, size := range []int{1, 7, 100} {
 		before, want := int64(0), int64(33)

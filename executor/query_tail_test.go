@@ -32,14 +32,14 @@ func formatEvent(e query.Event) string {
 
 // tail calls query.Tail until there are no more events.
 func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit int) (list []string) {
-	n.t.Helper()
+	n.T.Helper()
 	for {
 		t, err := query.Tail(context.Background(), store, "d", run, at, limit, false)
 		if err != nil {
-			n.t.Fatalf("tail: %v", err)
+			n.T.Fatalf("tail: %v", err)
 		}
 		if len(t.Events) > 2*limit {
-			n.t.Fatalf("%d events with limit %d", len(t.Events), limit)
+			n.T.Fatalf("%d events with limit %d", len(t.Events), limit)
 		}
 		for _, e := range t.Events {
 			list = append(list, formatEvent(e))
@@ -58,7 +58,7 @@ func TestTailReturnsEachEventOnceAcrossRewinds(t *testing.T) {
 	seed := cmp.Or(flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64), rand.Uint64())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
-	n.send("a", "r", "", "{}")
+	n.Send("a", "r", "", "{}")
 	n.settle()
 	type tail struct {
 		query.TailCursor
@@ -67,22 +67,22 @@ func TestTailReturnsEachEventOnceAcrossRewinds(t *testing.T) {
 	}
 	tails := []*tail{{limit: 1}, {limit: 3}, {limit: 16}, {limit: 1000}, {limit: 2}}
 	var history []string
-	step := func() { d := n.show("r"); history = append(history, fmt.Sprintf("step %s %d", d.Branch, d.Step)) }
+	step := func() { d := n.Show("r"); history = append(history, fmt.Sprintf("step %s %d", d.Branch, d.Step)) }
 	step()
 	dead := 0
 	for range 40 {
 		switch k := r.IntN(10); {
 		case k < 2:
-			to := r.Int64N(n.show("r").Step + 1)
-			out := n.rewind("r", to)
+			to := r.Int64N(n.Show("r").Step + 1)
+			out := n.Rewind("r", to)
 			history = append(history, fmt.Sprintf("rewind %s to %d", out.Branch, to))
 		case k < 3:
-			n.send("a", "r", "", `{"unknown": 1}`) // terminal
+			n.Send("a", "r", "", `{"unknown": 1}`) // terminal
 			n.settle()
 			dead++
 		default:
 			for range 1 + r.IntN(10) {
-				n.send("a", "r", "", "{}")
+				n.Send("a", "r", "", "{}")
 				n.settle()
 				step()
 			}
@@ -129,7 +129,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 	testkit.Must(t, err)
 	t.Cleanup(func() { reader.Close() })
 	other := n.openSecondStore(t)
-	n.send("a", "r", "first", "{}")
+	n.Send("a", "r", "first", "{}")
 	n.start(t)
 	ended, submitted := make(chan error, 1), retry.NewWake()
 	go func() {
@@ -159,14 +159,14 @@ func TestTailFollowsARunningNode(t *testing.T) {
 		select {
 		case err := <-ended:
 			testkit.Must(t, err)
-			testkit.Eventually(t, "the run is idle", func() bool { return n.show("r").Status == "idle" })
+			testkit.Eventually(t, "the run is idle", func() bool { return n.Show("r").Status == "idle" })
 			done = true
 		case <-submitted:
 		}
 		seen = append(seen, n.tail(reader, "r", &at, 7)...)
 	}
 	var want []string
-	d := n.show("r")
+	d := n.Show("r")
 	for _, b := range d.Branches {
 		if b.Parent != "" {
 			want = append(want, fmt.Sprintf("rewind %s to %d", b.Branch, b.ForkStep))
@@ -183,7 +183,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 func TestTailReportsRunStatus(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 2})
-	n.send("a", "r", "in1", `{"state": {"a": "<1>" }, "commands": [{"type": "tick", "in": "1h"}]}`)
+	n.Send("a", "r", "in1", `{"state": {"a": "<1>" }, "commands": [{"type": "tick", "in": "1h"}]}`)
 	n.settle()
 	var at query.TailCursor
 	got, err := query.Tail(t.Context(), n.store, "d", "r", &at, 10, true)
@@ -208,9 +208,9 @@ func TestNamesForCompletion(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	for _, run := range []string{"r-1", "r-2", "s", "R"} {
-		n.send("a", run, "", "{}")
+		n.Send("a", run, "", "{}")
 	}
-	n.send("b", "r-9", "", "{}")
+	n.Send("b", "r-9", "", "{}")
 	for _, c := range []struct {
 		agent, prefix string
 		limit         int

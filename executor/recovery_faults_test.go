@@ -40,7 +40,7 @@ func recoveryChild(path string) {
 	together, at := number("TOGETHER"), number("AT")
 	var inFlight, statements atomic.Int64
 	all := make(chan struct{})
-	n := &node{t: panicTester{}}
+	n := withFixture(panicTester{}, &node{})
 	decide := agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if together > 0 {
 			if inFlight.Add(1) == together {
@@ -50,7 +50,7 @@ func recoveryChild(path string) {
 		}
 		switch {
 		case s.Run == "poison" && os.Getenv("LAST") != "":
-			testkit.Eventually(n.t, "all other runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "1" })
+			testkit.Eventually(n.T, "all other runs are idle", func() bool { return n.Value("SELECT count(*) FROM run WHERE status <> 'idle'") == "1" })
 			kill()
 		case s.Run == "poison", s.Run == os.Getenv("VICTIM"):
 			kill()
@@ -75,8 +75,8 @@ func recoveryChild(path string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	testkit.Eventually(n.t, "all runs are idle or paused", func() bool {
-		return n.lastScan.Load() != nil && n.value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
+	testkit.Eventually(n.T, "all runs are idle or paused", func() bool {
+		return n.lastScan.Load() != nil && n.Value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
 	})
 	cancel()
 	if err := errors.Join(<-done, store.Close()); err != nil {
@@ -94,19 +94,19 @@ func poisonedNode(t *testing.T) *node {
 		if i == 40 {
 			run = "poison"
 		}
-		n.send("a", run, "1", "{}")
+		n.Send("a", run, "1", "{}")
 	}
 	return n
 }
 
 // checkHealthyRuns checks that each of the other 63 runs has taken its step once and has no failed attempts.
 func (n *node) checkHealthyRuns() {
-	n.t.Helper()
-	got := n.value(`SELECT count(*) || ' runs, ' || count(DISTINCT i.id) || ' inputs, ' || sum(b.head_lsn) || ' records'
+	n.T.Helper()
+	got := n.Value(`SELECT count(*) || ' runs, ' || count(DISTINCT i.id) || ' inputs, ' || sum(b.head_lsn) || ' records'
 		FROM run r JOIN branch b ON b.id = r.live JOIN inbox i ON i.run = r.id AND i.consumed_branch = b.id AND i.consumed_step = 1
 		WHERE r.name <> 'poison' AND r.status = 'idle' AND r.attempts = 0 AND b.head_step = 1 AND i.outcome IS NULL`)
 	if got != "63 runs, 63 inputs, 126 records" {
-		n.t.Errorf("healthy runs: got %s, want 63 runs, 63 inputs, 126 records", got)
+		n.T.Errorf("healthy runs: got %s, want 63 runs, 63 inputs, 126 records", got)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestPoisonInputAmong64(t *testing.T) {
 					t.Fatal("the node crashed more than 20 times")
 				}
 				env = []string{}
-				if c.victim != "" && n.value("SELECT alone_us FROM run WHERE name = ?", c.victim) == "" {
+				if c.victim != "" && n.Value("SELECT alone_us FROM run WHERE name = ?", c.victim) == "" {
 					env = append(env, "VICTIM="+c.victim)
 				}
 			}
@@ -145,10 +145,10 @@ func TestPoisonInputAmong64(t *testing.T) {
 			if got := n.stepStatus("poison"); got != c.poison {
 				t.Errorf("poison run: got status and attempts %q, want %q", got, c.poison)
 			}
-			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE run_name = 'poison'"); got != c.input {
+			if got := n.Value("SELECT outcome || ': ' || reason FROM inbox WHERE run_name = 'poison'"); got != c.input {
 				t.Errorf("poison input: got outcome %q, want %q", got, c.input)
 			}
-			if got := n.show("poison").LastError; got != errCrashed.Error() {
+			if got := n.Show("poison").LastError; got != errCrashed.Error() {
 				t.Errorf("poison run: got last error %q, want errCrashed", got)
 			}
 			if n.runInChild(t) {
@@ -172,11 +172,11 @@ func TestPowerLossUsesNoAttempts(t *testing.T) {
 		if !n.runInChild(t, env...) {
 			t.Fatal("the node exited normally, want a crash")
 		}
-		if got := n.value("SELECT group_concat(name) FROM run WHERE attempts > 0 OR status IN ('paused', 'failed')"); got != "" {
+		if got := n.Value("SELECT group_concat(name) FROM run WHERE attempts > 0 OR status IN ('paused', 'failed')"); got != "" {
 			t.Fatalf("after %d power cuts, these runs have failed attempts or have stopped: %s", i+1, got)
 		}
 	}
-	n.wantValue("SELECT count(*) FROM inbox WHERE outcome IS NOT NULL", "0")
+	n.WantValue("SELECT count(*) FROM inbox WHERE outcome IS NOT NULL", "0")
 	if got := n.stepStatus("poison"); got != "running, 0" {
 		t.Errorf("poison run: got status and attempts %s, want running, 0", got)
 	}
@@ -189,7 +189,7 @@ func TestKillBetweenAnyTwoStatementsOfIsolatedRetries(t *testing.T) {
 	t.Parallel()
 	template := newNode(t, singleAgent(scripted), noBackoff)
 	for _, run := range []string{"r0", "r1", "r2"} {
-		template.send("a", run, "1", "{}")
+		template.Send("a", run, "1", "{}")
 		template.claimWith(run, claimInfo{alone: false, boot: template.boot})
 	}
 	image := template.snapshot(t)
@@ -201,7 +201,7 @@ func TestKillBetweenAnyTwoStatementsOfIsolatedRetries(t *testing.T) {
 			t.Fatalf("killed at statement %d: the next process crashed too", k)
 		}
 		n.Executor = New(n.openSecondStore(t), "n1", singleAgent(scripted), noBackoff)
-		if got := n.value(`SELECT group_concat(r.status || r.attempts || b.head_step || b.head_lsn) FROM run r JOIN branch b ON b.id = r.live`); got != "idle012,idle012,idle012" {
+		if got := n.Value(`SELECT group_concat(r.status || r.attempts || b.head_step || b.head_lsn) FROM run r JOIN branch b ON b.id = r.live`); got != "idle012,idle012,idle012" {
 			t.Errorf("killed at statement %d: got final status, attempts, step and LSN %s, want idle012 for each run", k, got)
 		}
 		testkit.Must(t, n.store.Close())

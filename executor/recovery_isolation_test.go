@@ -81,8 +81,8 @@ func crashedNode(t *testing.T, g *blockingAgent, o Options, runs ...string) *nod
 	agents := map[string]agent.Agent{"a": g}
 	n := newNode(t, agents, o)
 	for _, run := range runs {
-		n.send("a", run, "1", "{}")
-		n.send("a", run, "2", "{}")
+		n.Send("a", run, "1", "{}")
+		n.Send("a", run, "2", "{}")
 		n.claimWith(run, claimInfo{alone: false, boot: n.boot})
 	}
 	n.restart(t, agents, o)
@@ -96,13 +96,13 @@ func TestIsolatedRetriesRunFirst(t *testing.T) {
 		release := g.hold("r1")
 		var log testkit.Log
 		n := crashedNode(t, g, Options{Logger: log.Logger()}, "r0", "r1", "r2")
-		n.exec("UPDATE run SET alone_us = 5 WHERE name = 'r0'") // r0 had an isolated retry after an earlier crash
-		n.send("a", "fresh", "1", "{}")
+		n.Exec("UPDATE run SET alone_us = 5 WHERE name = 'r0'") // r0 had an isolated retry after an earlier crash
+		n.Send("a", "fresh", "1", "{}")
 		stop := n.start(t)
 		testkit.Eventually(t, "the first isolated retry", func() bool { started, _ := g.seen(); return len(started) == 1 })
-		n.send("a", "later", "1", "{}")
+		n.Send("a", "later", "1", "{}")
 		n.Wake()
-		if got := n.value(`SELECT group_concat(status || COALESCE(claim_alone, ''), ' ')
+		if got := n.Value(`SELECT group_concat(status || COALESCE(claim_alone, ''), ' ')
 			FROM (SELECT * FROM run WHERE name LIKE 'r%' ORDER BY name)`); got != "running running1 running" {
 			t.Errorf("during the first isolated retry: got runs %s, want only r1 claimed, and alone", got)
 		}
@@ -119,11 +119,11 @@ postrider_runs{status="waiting"} 0
 `), "postrider_runs"); err != nil {
 			t.Error(err)
 		}
-		if d := n.show("r2"); d.Status != "ready" {
+		if d := n.Show("r2"); d.Status != "ready" {
 			t.Errorf("a run that awaits an isolated retry is shown as %s, want ready", d.Status)
 		}
 		release()
-		testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+		testkit.Eventually(t, "all runs are idle", func() bool { return n.Value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		stop()
 		started, _ := g.seen()
 		// Each run takes one isolated step, and then normal scheduling resumes.
@@ -150,7 +150,7 @@ func TestIsolatedRetriesDoNotOverlap(t *testing.T) {
 		last := g.hold("r19")
 		n := crashedNode(t, g, Options{}, runs...)
 		for i := range 20 {
-			n.send("a", fmt.Sprint("fresh", i), "1", "{}")
+			n.Send("a", fmt.Sprint("fresh", i), "1", "{}")
 		}
 		n.start(t)
 		testkit.Eventually(t, "the last isolated retry", func() bool { started, _ := g.seen(); return len(started) == 20 })
@@ -158,8 +158,8 @@ func TestIsolatedRetriesDoNotOverlap(t *testing.T) {
 			t.Errorf("%d steps were in flight at once, want 1", most)
 		}
 		last()
-		testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
-		n.wantValue("SELECT sum(attempts) FROM run", "0")
+		testkit.Eventually(t, "all runs are idle", func() bool { return n.Value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+		n.WantValue("SELECT sum(attempts) FROM run", "0")
 	})
 }
 
@@ -170,17 +170,17 @@ func TestSlowRetryEndsIsolation(t *testing.T) {
 		g := &blockingAgent{}
 		release := g.hold("r0")
 		n := crashedNode(t, g, Options{Alone: 30 * time.Millisecond, Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
-		n.send("a", "fresh", "1", "{}")
+		n.Send("a", "fresh", "1", "{}")
 		n.start(t)
 		testkit.Eventually(t, "the other runs are idle", func() bool {
-			return n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "3"
+			return n.Value("SELECT count(*) FROM run WHERE status = 'idle'") == "3"
 		})
 		if got := n.stepStatus("r0"); got != "running, 0" {
 			t.Errorf("slow isolated retry: got status and attempts %s, want running, 0", got)
 		}
 		release()
 		testkit.Eventually(t, "the slow run finishes its steps", func() bool {
-			return n.show("r0").Step == 2 && n.show("r0").Status == "idle"
+			return n.Show("r0").Step == 2 && n.Show("r0").Status == "idle"
 		})
 	})
 }
@@ -197,7 +197,7 @@ func TestNoIsolatedRetryStartsLate(t *testing.T) {
 	if err != nil || delay != 0 || n.isolation.active {
 		t.Errorf("got delay %s, error %v, isolation active = %v; want 0, nil, false", delay, err, n.isolation.active)
 	}
-	n.wantValue("SELECT group_concat(DISTINCT status) FROM run", "ready")
+	n.WantValue("SELECT group_concat(DISTINCT status) FROM run", "ready")
 }
 
 // Another process may change a run that awaits an isolated retry. That must stall neither the run nor the other retries.
@@ -209,7 +209,7 @@ func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 	}{
 		"rewound": {func(n *node, other *sqlite.Store) {
 			if _, err := admin.Rewind(context.Background(), other, "d", "r1", 0, ""); err != nil {
-				n.t.Fatalf("%v", err)
+				n.T.Fatalf("%v", err)
 			}
 		}, "idle, 0"},
 		"its input withdrawn": {func(n *node, other *sqlite.Store) {
@@ -223,12 +223,12 @@ func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 				}
 				return runstate.Withdraw(ctx, tx, run, input)
 			})
-			testkit.Must(n.t, err)
+			testkit.Must(n.T, err)
 		}, "idle, 0"},
 		"paused": {func(n *node, other *sqlite.Store) {
-			n.exec("UPDATE run SET status = 'paused' WHERE name = 'r1'")
+			n.Exec("UPDATE run SET status = 'paused' WHERE name = 'r1'")
 		}, "paused, 0"},
-		"more input": {func(n *node, other *sqlite.Store) { n.send("a", "r1", "3", "{}") }, "idle, 0"},
+		"more input": {func(n *node, other *sqlite.Store) { n.Send("a", "r1", "3", "{}") }, "idle, 0"},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			for _, isolatedRun := range []string{"r0", "r1"} {
@@ -243,7 +243,7 @@ func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 				c.act(n, n.openSecondStore(t))
 				release()
 				testkit.Eventually(t, "all runs are idle or paused", func() bool {
-					return n.value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
+					return n.Value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
 				})
 				if got := n.stepStatus("r1"); got != c.want {
 					t.Errorf("r1 changed during the isolated retry of %s: got status and attempts %q, want %q", isolatedRun, got, c.want)
@@ -256,21 +256,21 @@ func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 func TestUnhostedRunDoesNotBlockIsolation(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "gone": agent.Func(scripted)}, noBackoff)
-	n.send("gone", "g", "1", "{}")
-	n.send("gone", "h", "1", "{}")
-	n.send("a", "r", "1", "{}")
+	n.Send("gone", "g", "1", "{}")
+	n.Send("gone", "h", "1", "{}")
+	n.Send("a", "r", "1", "{}")
 	n.claimWith("g", claimInfo{alone: true, boot: n.boot})
 	n.claimWith("h", claimInfo{alone: false, boot: n.boot})
 	n.restart(t, singleAgent(scripted), noBackoff)
 	stop := n.start(t)
 	testkit.Eventually(t, "the hosted run takes its step and the others are unhosted", func() bool {
-		return n.show("r").Step == 1 && n.stepStatus("g") == "unhosted, 0" && n.stepStatus("h") == "unhosted, 0"
+		return n.Show("r").Step == 1 && n.stepStatus("g") == "unhosted, 0" && n.stepStatus("h") == "unhosted, 0"
 	})
 	stop()
 	n.restart(t, map[string]agent.Agent{"gone": agent.Func(scripted)}, noBackoff)
 	n.start(t)
 	testkit.Eventually(t, "the runs that were unhosted take their steps", func() bool {
-		return n.show("g").Step == 1 && n.show("h").Step == 1
+		return n.Show("g").Step == 1 && n.Show("h").Step == 1
 	})
 }
 
@@ -278,7 +278,7 @@ func TestUnhostedRunDoesNotBlockIsolation(t *testing.T) {
 func TestClaimAwaitingIsolatedRetryIsFenced(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
+	n.Send("a", "r", "1", `{"events": [{"type": "e"}]}`)
 	c := n.claimWith("r", n.claimInfo())
 	plan := n.plan(c)
 	n.takeOver(t)
@@ -296,5 +296,5 @@ func TestClaimAwaitingIsolatedRetryIsFenced(t *testing.T) {
 		mustEqual(t, name, dump(t, n.store, false), before)
 	}
 	n.settle()
-	n.mustBe("r", "idle", "1")
+	n.MustBe("r", "idle", "1")
 }

@@ -42,23 +42,23 @@ func (n *node) claimAs(ctx context.Context, tx *sqlite.Tx, run int64, h claimInf
 
 // claimWith claims the next step of a run with the claim info h, and leaves it in flight.
 func (n *node) claimWith(run string, h claimInfo) *claim {
-	n.t.Helper()
-	id := n.runID(run)
+	n.T.Helper()
+	id := n.RunID(run)
 	var c *claim
-	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		c, err = n.claimAs(ctx, tx, id, h)
 		return err
 	})
 	if c == nil {
-		n.t.Fatalf("run %s has no step to claim", run)
+		n.T.Fatalf("run %s has no step to claim", run)
 	}
 	return c
 }
 
 // stepStatus returns a run's status, whether it awaits an isolated retry, and its failed attempts.
 func (n *node) stepStatus(run string) string {
-	n.t.Helper()
-	return n.value("SELECT status || iif(status = 'running' AND claim_alone IS NULL, ', waits', '') || ', ' || attempts FROM run WHERE name = ?", run)
+	n.T.Helper()
+	return n.Value("SELECT status || iif(status = 'running' AND claim_alone IS NULL, ', waits', '') || ', ' || attempts FROM run WHERE name = ?", run)
 }
 
 func TestCrashCountsOnlyAgainstTheSoleStepInFlight(t *testing.T) {
@@ -75,11 +75,11 @@ func TestCrashCountsOnlyAgainstTheSoleStepInFlight(t *testing.T) {
 		"another boot":                {func(n *node) { n.claimWith("a", claimInfo{alone: alone, boot: "before"}) }, "ready, 0", "ready, 0"},
 		"an old database": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
-			n.exec("UPDATE run SET claim_alone = NULL, claim_boot = NULL")
+			n.Exec("UPDATE run SET claim_alone = NULL, claim_boot = NULL")
 		}, "ready, 0", "ready, 0"},
 		"released": {func(n *node) {
 			c := n.claimWith("a", boot(n, alone))
-			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
+			n.Write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 		}, "ready, 0", "ready, 0"},
 		"clean shutdown had begun": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
@@ -88,36 +88,36 @@ func TestCrashCountsOnlyAgainstTheSoleStepInFlight(t *testing.T) {
 		"in its isolated retry, while another waits": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
 			n.claimWith("b", boot(n, beside))
-			testkit.Must(n.t, n.recoverClaims(context.Background()))
+			testkit.Must(n.T, n.recoverClaims(context.Background()))
 			n.claimWith("b", boot(n, alone))
 		}, "running, waits, 0", "running, waits, 1"},
 		"all wait, nothing is in flight": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
 			n.claimWith("b", boot(n, beside))
-			testkit.Must(n.t, n.recoverClaims(context.Background()))
+			testkit.Must(n.T, n.recoverClaims(context.Background()))
 		}, "running, waits, 0", "running, waits, 0"},
 		"all wait, then the power is cut": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
 			n.claimWith("b", boot(n, beside))
-			n.exec("UPDATE run SET claim_alone = NULL, claim_boot = 'before'")
+			n.Exec("UPDATE run SET claim_alone = NULL, claim_boot = 'before'")
 		}, "ready, 0", "ready, 0"},
 		"the next step of a run": {func(n *node) {
-			n.send("a", "a", "2", "{}")
+			n.Send("a", "a", "2", "{}")
 			c := n.claimWith("a", boot(n, beside))
 			n.commit(c, false) // the other step has finished by now
 		}, "running, waits, 1", "ready, 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
-			n.send("a", "a", "1", "{}")
-			n.send("a", "b", "1", "{}")
+			n.Send("a", "a", "1", "{}")
+			n.Send("a", "b", "1", "{}")
 			c.before(n)
 			n.restart(t, n.agents, noBackoff)
 			if a, b := n.stepStatus("a"), n.stepStatus("b"); a != c.a || b != c.b {
 				t.Errorf("a: %s, b: %s; want %s and %s", a, b, c.a, c.b)
 			}
-			if strings.HasSuffix(c.a, "1") && n.show("a").LastError != errCrashed.Error() {
-				t.Errorf("last error: %q", n.show("a").LastError)
+			if strings.HasSuffix(c.a, "1") && n.Show("a").LastError != errCrashed.Error() {
+				t.Errorf("last error: %q", n.Show("a").LastError)
 			}
 			if got, want := n.isolation.active, strings.Contains(c.a+c.b, "waits"); got != want {
 				t.Errorf("got isolation active = %v, want %v", got, want)
@@ -153,12 +153,12 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 			if c.first == "continue" {
 				next = c.first
 			}
-			n.send("a", "r", "1", `{"events": [{"type": "e"}], "next": "`+next+`"}`)
+			n.Send("a", "r", "1", `{"events": [{"type": "e"}], "next": "`+next+`"}`)
 			ends := 3
 			if c.first == "fail" {
 				cl := n.claimWith("r", n.claimInfo())
 				v := n.failureOf(&attempt{claim: cl}, errors.New("broken"))
-				n.write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, cl, v) })
+				n.Write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, cl, v) })
 				ends = 2
 			}
 			if c.first == "continue" {
@@ -169,7 +169,7 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 					t.Fatalf("a step is still in flight after recovery: %s", n.stepStatus("r"))
 				}
 				testkit.Eventually(t, "the run can be claimed", func() bool {
-					return n.value("SELECT 1 FROM run WHERE name = 'r' AND (status = 'running' OR wake_us <= ?)", n.store.SteadyUS()) == "1"
+					return n.Value("SELECT 1 FROM run WHERE name = 'r' AND (status = 'running' OR wake_us <= ?)", n.store.SteadyUS()) == "1"
 				})
 				n.claimWith("r", n.claimInfo())
 				o.Metrics = prometheus.NewRegistry()
@@ -178,20 +178,20 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 			if got := n.stepStatus("r"); got != c.end {
 				t.Errorf("got status and attempts %q, want %q", got, c.end)
 			}
-			d := n.show("r")
+			d := n.Show("r")
 			if d.LastError != errCrashed.Error() {
 				t.Errorf("last error: %q", d.LastError)
 			}
-			if paused := strings.HasPrefix(c.end, "paused"); paused != slices.ContainsFunc(n.exported("r"), func(s string) bool {
+			if paused := strings.HasPrefix(c.end, "paused"); paused != slices.ContainsFunc(n.Exported("r"), func(s string) bool {
 				return strings.HasSuffix(s, "postrider.run.paused")
 			}) {
-				t.Errorf("exported: %v", n.exported("r"))
+				t.Errorf("exported: %v", n.Exported("r"))
 			}
 			want := ""
 			if c.deadLetter && c.first != "continue" {
 				want = "dead: " + errCrashed.Error()
 			}
-			n.wantValue("SELECT outcome || ': ' || reason FROM inbox WHERE outcome IS NOT NULL", want)
+			n.WantValue("SELECT outcome || ': ' || reason FROM inbox WHERE outcome IS NOT NULL", want)
 			outcome := "paused"
 			if want != "" {
 				outcome = "dead"
@@ -199,9 +199,9 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 			if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", outcome)); got != 1 {
 				t.Errorf("%v steps are counted as %s, want 1", got, outcome)
 			}
-			n.send("a", "other", "1", "{}")
+			n.Send("a", "other", "1", "{}")
 			n.settle()
-			if n.show("other").Step != 1 {
+			if n.Show("other").Step != 1 {
 				t.Error("another run did not take its step")
 			}
 		})
@@ -216,7 +216,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 			old := &blockingAgent{ignoreCancel: true}
 			release := old.hold("r")
 			n := newNode(t, map[string]agent.Agent{"a": old}, Options{StepDeadline: deadline, MaxAttempts: 100, BackoffMin: 1, BackoffMax: 1})
-			n.send("a", "r", "1", "{}")
+			n.Send("a", "r", "1", "{}")
 			n.start(t)
 			testkit.Eventually(t, "the step is in flight", func() bool { started, _ := old.seen(); return len(started) == 1 })
 			advance(time.Second) // beyond the short deadline
@@ -225,7 +225,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error, 1)
 			go func() { done <- next.Run(ctx) }()
-			testkit.Eventually(t, "the next process commits the step", func() bool { return n.show("r").Step == 1 })
+			testkit.Eventually(t, "the next process commits the step", func() bool { return n.Show("r").Step == 1 })
 			release()
 			testkit.Eventually(t, "the late reply is fenced", func() bool {
 				return testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")) == 1
@@ -234,7 +234,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 			if err := <-done; err != nil {
 				t.Error(err)
 			}
-			if d := n.show("r"); d.Step != 1 || d.Attempts != 0 || d.Status != "idle" || d.LSN != 1 {
+			if d := n.Show("r"); d.Step != 1 || d.Attempts != 0 || d.Status != "idle" || d.LSN != 1 {
 				t.Errorf("got run %+v, want exactly one committed step", d.RunInfo)
 			}
 		})
@@ -254,13 +254,13 @@ func TestCleanShutdownUsesNoAttempts(t *testing.T) {
 		g := &blockingAgent{ignoreCancel: true}
 		release := g.hold("r")
 		n := newNode(t, map[string]agent.Agent{"a": g}, Options{Grace: 10 * time.Millisecond})
-		n.send("a", "r", "1", "{}")
+		n.Send("a", "r", "1", "{}")
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- n.Run(ctx) }()
-		testkit.Eventually(t, "the step is in flight", func() bool { return n.value("SELECT claim_alone FROM run") == "1" })
+		testkit.Eventually(t, "the step is in flight", func() bool { return n.Value("SELECT claim_alone FROM run") == "1" })
 		cancel()
-		testkit.Eventually(t, "the claim is no longer marked as alone", func() bool { return n.value("SELECT claim_alone FROM run") == "0" })
+		testkit.Eventually(t, "the claim is no longer marked as alone", func() bool { return n.Value("SELECT claim_alone FROM run") == "0" })
 		release()
 		if err := testkit.Receive(t, "Run returns", done); err != nil {
 			t.Error(err)
@@ -284,20 +284,20 @@ func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 		n.start(t)
 		for i := range 3 {
 			run := fmt.Sprint("r", i)
-			n.send("a", run, "1", "{}")
-			n.send("a", run, "2", "{}")
+			n.Send("a", run, "1", "{}")
+			n.Send("a", run, "2", "{}")
 			n.Wake()
 			testkit.Eventually(t, "the step is in flight", func() bool { started, _ := g.seen(); return slices.Contains(started, run) })
 		}
-		n.wantValue("SELECT group_concat(claim_alone, ' ') FROM (SELECT * FROM run ORDER BY name)", "1 0 0")
-		if got := n.value("SELECT group_concat(DISTINCT claim_boot = ?) FROM run", n.store.Boot()); got != "1" {
+		n.WantValue("SELECT group_concat(claim_alone, ' ') FROM (SELECT * FROM run ORDER BY name)", "1 0 0")
+		if got := n.Value("SELECT group_concat(DISTINCT claim_boot = ?) FROM run", n.store.Boot()); got != "1" {
 			t.Errorf("claim_boot equals the current boot: got %s, want 1", got)
 		}
 		// A run's next step is claimed in the commit of the previous step, and by then it is no longer alone.
 		next := g.hold("r0")
 		release[0]()
 		testkit.Eventually(t, "the next step is in flight", func() bool { started, _ := g.seen(); return len(started) == 4 })
-		if got := n.value("SELECT claim_alone FROM run WHERE name = 'r0'"); got != "0" {
+		if got := n.Value("SELECT claim_alone FROM run WHERE name = 'r0'"); got != "0" {
 			t.Errorf("next step: got claim_alone %s, want 0", got)
 		}
 		next()
@@ -310,7 +310,7 @@ func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 		synctest.Wait()
 		next = g.hold("r2")
 		release[2]()
-		testkit.Eventually(t, "the last step is in flight alone", func() bool { return n.value("SELECT claim_alone FROM run WHERE status = 'running'") == "1" })
+		testkit.Eventually(t, "the last step is in flight alone", func() bool { return n.Value("SELECT claim_alone FROM run WHERE status = 'running'") == "1" })
 		next()
 	})
 }
@@ -336,8 +336,8 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), act.o)
-			n.send("a", "r0", "1", "{}")
-			n.send("a", "r1", "1", "{}")
+			n.Send("a", "r0", "1", "{}")
+			n.Send("a", "r1", "1", "{}")
 			n.claimWith("r0", claimInfo{alone: act.alone, boot: n.boot})
 			if !act.alone {
 				n.claimWith("r1", claimInfo{alone: false, boot: n.boot})
@@ -370,9 +370,9 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 			if k < 2 {
 				t.Error("no statement failed")
 			}
-			n.exec("UPDATE run SET status = 'ready', wake_us = 0 WHERE status = 'paused'")
+			n.Exec("UPDATE run SET status = 'ready', wake_us = 0 WHERE status = 'paused'")
 			n.settle()
-			n.wantValue("SELECT count(*) FROM run WHERE status = 'idle'", "2")
+			n.WantValue("SELECT count(*) FROM run WHERE status = 'idle'", "2")
 		})
 	}
 }

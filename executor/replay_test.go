@@ -43,20 +43,20 @@ func newReplayNode(t *testing.T, f agent.Func) (*node, *testkit.Clock) {
 
 // play sends each of the scripts to run r, and takes the steps.
 func (n *node) play(scripts ...string) {
-	n.t.Helper()
+	n.T.Helper()
 	for _, script := range scripts {
-		n.send("a", "r", "", script)
+		n.Send("a", "r", "", script)
 		n.settle()
 	}
 }
 
 // replay replays a run, or all unfinished ones, with f as the new code.
 func (n *node) replay(run string, f agent.Func) *replay.Report {
-	n.t.Helper()
+	n.T.Helper()
 	report, err := Replay(context.Background(), n.store,
 		replay.Options{Tenant: "d", Run: run, Code: map[string]replay.Code{"a": {Agent: f}}})
 	if err != nil {
-		n.t.Fatalf("replay %s: %v", run, err)
+		n.T.Fatalf("replay %s: %v", run, err)
 	}
 	return report
 }
@@ -148,7 +148,7 @@ func (n *node) operate(random *rand.Rand, clock *testkit.Clock, run string, rete
 	switch random.IntN(24) {
 	case 0, 1:
 		var head int64
-		fmt.Sscan(n.value("SELECT head_step FROM branch WHERE id = (SELECT live FROM run WHERE name = ?)", run), &head)
+		fmt.Sscan(n.Value("SELECT head_step FROM branch WHERE id = (SELECT live FROM run WHERE name = ?)", run), &head)
 		to := admin.Rewinding{Tenant: "d", Run: run, To: max(0, head-random.Int64N(4)), AllInputs: random.IntN(2) == 0}
 		_, _ = to.Do(ctx, n.store)
 	case 2:
@@ -159,15 +159,15 @@ func (n *node) operate(random *rand.Rand, clock *testkit.Clock, run string, rete
 	case 4:
 		_, _ = admin.Pause(ctx, n.store, "d", run, "")
 	case 5, 6: // every other restore moves the steps with unshipped records to new branches
-		n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+		n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 			return RenewRestored(ctx, tx, &sqlite.Restored{Epoch: 2, MaybeRolledBack: random.IntN(2) == 0})
 		})
 	case 7, 8:
-		call := n.value("SELECT ulid FROM call WHERE finished = 0 ORDER BY id")
+		call := n.Value("SELECT ulid FROM call WHERE finished = 0 ORDER BY id")
 		_, _ = admin.RejectCall(ctx, n.store, call, "")
 		_, _ = admin.RetryCall(ctx, n.store, call, "")
 	case 9, 10:
-		n.ackPending(1+random.IntN(30), nil)
+		n.AckPending(1+random.IntN(30), nil)
 	case 11, 12:
 		clock.Advance([]time.Duration{time.Minute, day}[random.IntN(2)])
 		if retention {
@@ -175,7 +175,7 @@ func (n *node) operate(random *rand.Rand, clock *testkit.Clock, run string, rete
 		}
 	default:
 		_, _ = admin.Resume(ctx, n.store, "d", run, "")
-		_, _ = n.trySend("a", run, "", randomScript(random))
+		_, _ = n.TrySend("a", run, "", randomScript(random))
 	}
 	n.settle()
 }
@@ -291,7 +291,7 @@ func TestReplayStartsEachStepFromItsRecordedState(t *testing.T) {
 		}
 		return adder(ctx, s)
 	})
-	n.want("differences", differences(r), []string{"step 1: error KeyError", "step 2: changed state 2 to 41"})
+	n.Want("differences", differences(r), []string{"step 1: error KeyError", "step 2: changed state 2 to 41"})
 	if r.Differences[0].Detail != "line 7" || r.Differences[1].Steps != 1 {
 		t.Errorf("the error has the detail %q, and %d states differ", r.Differences[0].Detail, r.Differences[1].Steps)
 	}
@@ -302,7 +302,7 @@ func TestReplaySaysWhatRetentionHasDeleted(t *testing.T) {
 	n, clock := newReplayNode(t, adder)
 	n.o.KeepShipped = day
 	n.play("1", "2", "3")
-	n.ackPending(100, nil)
+	n.AckPending(100, nil)
 	n.runRetention()
 	clock.Advance(day)
 	n.play("4", "5")
@@ -313,13 +313,13 @@ func TestReplaySaysWhatRetentionHasDeleted(t *testing.T) {
 		return agent.Effects{State: e.State}, err
 	}
 	r := n.replay("r", silent)
-	n.want("differences", differences(r), []string{"step 4: removed events[0]"})
-	n.want("gaps", gaps(r), []string{"records 3"})
+	n.Want("differences", differences(r), []string{"step 4: removed events[0]"})
+	n.Want("gaps", gaps(r), []string{"records 3"})
 
 	n.o.KeepSteps = 3
 	n.runRetention()
 	r = n.replay("r", adder)
-	n.want("gaps", gaps(r), []string{"pruned 3"})
+	n.Want("gaps", gaps(r), []string{"pruned 3"})
 	if r.Complete || r.Differing != 0 || r.Steps != 2 {
 		t.Errorf("report: %+v", r)
 	}
@@ -341,15 +341,15 @@ func TestReplayOfStepsWithoutTheirTime(t *testing.T) {
 	if _, forceErr := admin.ForceCancel(t.Context(), n.store, "d", "r", ""); err != nil || forceErr != nil {
 		t.Fatal(err, forceErr)
 	}
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		return RenewRestored(ctx, tx, &sqlite.Restored{Epoch: 2, MaybeRolledBack: true})
 	})
-	n.exec("UPDATE checkpoint SET now_delta_us = NULL, cancelled = NULL, request_branch = NULL")
+	n.Exec("UPDATE checkpoint SET now_delta_us = NULL, cancelled = NULL, request_branch = NULL")
 
 	r := n.replay("r", timed(1))
-	n.want("differences", differences(r), nil)
-	n.want("gaps", gaps(r), []string{"no_now 2"})
-	n.want("differences", differences(n.replay("r", timed(2))), []string{"step 1: changed state.version 1 to 2"})
+	n.Want("differences", differences(r), nil)
+	n.Want("gaps", gaps(r), []string{"no_now 2"})
+	n.Want("differences", differences(n.replay("r", timed(2))), []string{"step 1: changed state.version 1 to 2"})
 }
 
 func TestReplayReadsOlderFormatsWithoutUpgrading(t *testing.T) {
@@ -397,10 +397,10 @@ func TestReplayOnlyChecksTheJournalOfAWorkflow(t *testing.T) {
 	if r := n.replay("r", workflow); !r.Complete || r.Journals != 1 || r.Differing != 0 {
 		t.Errorf("report: %+v", r)
 	}
-	n.want("requests", requests, []string{"check " + journal + " <nil>"})
+	n.Want("requests", requests, []string{"check " + journal + " <nil>"})
 
 	answer = &agent.Error{Code: agent.Pause, Message: "shop.py:7"}
-	n.want("differences", differences(n.replay("r", workflow)), []string{"step 0: journal shop.py:7"})
+	n.Want("differences", differences(n.replay("r", workflow)), []string{"step 0: journal shop.py:7"})
 	if r := n.replay("r", adder); r.Differing != 1 {
 		t.Errorf("an agent that is not a workflow passed the check: %+v", r)
 	}
@@ -414,31 +414,31 @@ func TestReplayBesideARewind(t *testing.T) {
 		if open := n.store.Reader().Stats().InUse; open > 0 {
 			t.Errorf("%d reads are open while the agent runs", open)
 		}
-		n.rewind("r", 0)
+		n.Rewind("r", 0)
 		return adder(ctx, s)
 	})
-	n.want("differences", differences(r), nil)
-	n.want("gaps", gaps(r), []string{"rewound 2"})
+	n.Want("differences", differences(r), nil)
+	n.Want("gaps", gaps(r), []string{"rewound 2"})
 }
 
 func TestReplayGoesOnAfterADamagedStep(t *testing.T) {
 	t.Parallel()
 	n, _ := newReplayNode(t, adder)
 	n.play("1", "2", "3", "4", "5")
-	n.exec("UPDATE checkpoint SET state = x'78' WHERE step = 2")
-	n.exec("DELETE FROM inbox WHERE consumed_step = 5")
+	n.Exec("UPDATE checkpoint SET state = x'78' WHERE step = 2")
+	n.Exec("DELETE FROM inbox WHERE consumed_step = 5")
 	r := n.replay("r", adder)
-	n.want("differences", differences(r), nil)
-	n.want("gaps", gaps(r), []string{"damaged 3"})
+	n.Want("differences", differences(r), nil)
+	n.Want("gaps", gaps(r), []string{"damaged 3"})
 }
 
 func TestReplayGivesUpOnCodeThatOnlyCrashes(t *testing.T) {
 	t.Parallel()
 	n, _ := newReplayNode(t, adder)
-	n.sendMany(30, 3)
+	n.SendMany(30, 3)
 	n.settle()
 	r := n.replay("", func(context.Context, agent.Step) (agent.Effects, error) { panic("broken") })
-	n.want("gaps", gaps(r), []string{"gave_up 10"})
+	n.Want("gaps", gaps(r), []string{"gave_up 10"})
 	if r.Differing != 2 || len(r.Differences) != 1 {
 		t.Errorf("%d runs differ: %q", r.Differing, differences(r))
 	}

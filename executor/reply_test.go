@@ -46,7 +46,7 @@ func TestReplyReachesTheAskingRun(t *testing.T) {
 	for _, id := range []string{"q", "", `a/b "c" \ é <😀>`} {
 		var k asking
 		n := newNode(t, k.agents(), noBackoff)
-		n.send("a", "r", "", ask(id, ""))
+		n.Send("a", "r", "", ask(id, ""))
 		n.settle()
 
 		if len(k.got) != 3 {
@@ -84,9 +84,9 @@ func TestSubmitCannotForgeASender(t *testing.T) {
 func TestInvalidReplyToFailsTheStep(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "", `{"commands": [{"type": "t", "reply_to": "a\nb"}]}`)
+	n.Send("a", "r", "", `{"commands": [{"type": "t", "reply_to": "a\nb"}]}`)
 	n.settle()
-	if d := n.show("r"); d.Step != 0 || !strings.Contains(d.LastError, "commands[0].reply_to: ") {
+	if d := n.Show("r"); d.Step != 0 || !strings.Contains(d.LastError, "commands[0].reply_to: ") {
 		t.Errorf("the run is at step %d with the error %q", d.Step, d.LastError)
 	}
 }
@@ -95,7 +95,7 @@ func TestInvalidReplyToFailsTheStep(t *testing.T) {
 func (n *node) passCommands(t *testing.T, to *node) {
 	t.Helper()
 	n.settle()
-	for _, it := range n.ackPending(1000, nil) {
+	for _, it := range n.AckPending(1000, nil) {
 		if it.Kind == record.Command {
 			to.deliver(&it.Record)
 		}
@@ -129,11 +129,11 @@ func TestSenderSurvivesEveryWayToAnotherNode(t *testing.T) {
 			receiver := newNode(t, map[string]agent.Agent{"a": receive, "b": receive}, noBackoff)
 
 			quoted, _ := json.Marshal(id)
-			sender.send("a", "r", "", fmt.Sprintf(`{"commands": [{%s "agent": %q, "run": "desk", "type": "t", "id": %s, "reply_to": %[3]s}]}`,
+			sender.Send("a", "r", "", fmt.Sprintf(`{"commands": [{%s "agent": %q, "run": "desk", "type": "t", "id": %s, "reply_to": %[3]s}]}`,
 				c.fields, c.agent, quoted))
 			sender.passCommands(t, middle)
 			middle.passCommands(t, receiver)
-			receiver.requeue(1)
+			receiver.Requeue(1)
 			receiver.settle()
 
 			if len(got) != 2 {
@@ -160,7 +160,7 @@ func TestEventCannotForgeASender(t *testing.T) {
 
 	decoder := ingress.Ingress{Node: "n1"}
 	topic := decoder.Topics.Of(&record.Record{Kind: record.Command, Key: record.BranchKey{Tenant: "d"}, ToNode: "n1"})
-	n.receive(decoder.Decode(topic, event, false)...)
+	n.Deliver(decoder.Decode(topic, event, false)...)
 	n.settle()
 	if len(k.got) != 1 || k.got[0].From != nil || k.got[0].ReplyTo != "" || k.got[0].Types != nil || k.got[0].Form {
 		t.Errorf("the agent got %+v", k.got)
@@ -170,7 +170,7 @@ func TestEventCannotForgeASender(t *testing.T) {
 func TestOversizedTypesDoNotFailTheStep(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "", `{"commands":[{"type":"typed","data":{},"types":{"py":"`+strings.Repeat("x", ingress.MaxTypes)+`"}}]}`)
+	n.Send("a", "r", "", `{"commands":[{"type":"typed","data":{},"types":{"py":"`+strings.Repeat("x", ingress.MaxTypes)+`"}}]}`)
 	n.settle()
 	n.wantCount(1, "inbox WHERE type = 'typed' AND consumed_branch IS NOT NULL AND length(attributes) < 1000")
 }

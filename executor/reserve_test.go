@@ -40,10 +40,10 @@ const (
 
 // mustHaveAfter lets simulated time pass, and checks the result of a query.
 func (n *node) mustHaveAfter(d time.Duration, query, want string) {
-	n.t.Helper()
+	n.T.Helper()
 	advance(d)
-	if got := n.value(query); got != want {
-		n.t.Fatalf("%s: got %s, want %s", query, got, want)
+	if got := n.Value(query); got != want {
+		n.T.Fatalf("%s: got %s, want %s", query, got, want)
 	}
 }
 
@@ -54,11 +54,11 @@ func TestTimerUsesTheReserveWhileQueuedInputsWait(t *testing.T) {
 		o := defaultReserve
 		o.Workers, o.Logger = 2, log.Logger()
 		n, left := nodeOnDisk(t, timedValve, o)
-		n.send("a", "valve", "", `"open"`)
+		n.Send("a", "valve", "", `"open"`)
 		n.settle()
 		for i := range 20 { // more than one scan lists, and more than stepsPerTimer
-			n.send("a", fmt.Sprint("other-", i), "", `"open"`)
-			n.send("a", "valve", "", `"report"`)
+			n.Send("a", fmt.Sprint("other-", i), "", `"open"`)
+			n.Send("a", "valve", "", `"report"`)
 		}
 
 		left.Store(12 * mib)
@@ -85,7 +85,7 @@ func TestQueueContinuesOnALowDiskWhileRetentionFreesItsSpace(t *testing.T) {
 				return agent.Effects{Events: []agent.Event{{Type: "e", Data: fmt.Appendf(nil, `"%*s"`, eventBytes, "")}}}, nil
 			}, o)
 			for range 40 {
-				n.send("a", "r", "", padded(""))
+				n.Send("a", "r", "", padded(""))
 			}
 
 			left.Store(2 * mib)
@@ -119,10 +119,10 @@ func TestLoopGetsOnlyAShareOfTheReserve(t *testing.T) {
 				e.Events = []agent.Event{{Type: "noise", Data: fmt.Appendf(nil, "%q", strings.Repeat("x", stepBytes))}}
 				return e, nil
 			}, Options{Limits: Limits{MinFree: 8 * mib}})
-			n.send("a", "valve", "", `"open"`)
-			n.send("a", "driver", "", "1")
+			n.Send("a", "valve", "", `"open"`)
+			n.Send("a", "driver", "", "1")
 			n.settle()
-			n.send("a", "loop", "", "1")
+			n.Send("a", "loop", "", "1")
 
 			left.Store(2 * mib)
 			n.start(t)
@@ -139,7 +139,7 @@ func TestTicksUseTheReserveButStopBeforeTimers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, left := nodeOnDisk(t, timedValve, defaultReserve)
 		n.store.LimitWAL(0) // so that it adds no room
-		n.send("a", "valve", "", `"open"`)
+		n.Send("a", "valve", "", `"open"`)
 		n.settle()
 		synctest.Wait()
 
@@ -166,7 +166,7 @@ func TestFullDiskDoesNotRepeatAStep(t *testing.T) {
 			invoked.Add(1)
 			return adder(ctx, s)
 		}), Options{})
-		n.send("a", "r", "", "1")
+		n.Send("a", "r", "", "1")
 		n.before = func(query string) error {
 			if strings.Contains(query, "INSERT INTO checkpoint") && refused.Add(1) <= 10 {
 				return sqlite.ErrFull

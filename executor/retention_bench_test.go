@@ -19,7 +19,7 @@ func BenchmarkBesideRetention(b *testing.B) {
 		b.Run(fmt.Sprintf("state=%d", size), func(b *testing.B) {
 			var beside, quiet []time.Duration
 			for b.Loop() {
-				n := &node{t: b, path: b.TempDir() + "/node.db"}
+				n := withFixture(b, &node{path: b.TempDir() + "/node.db"})
 				m := &testkit.Clock{}
 				store, err := sqlite.Open(b.Context(), n.path, sqlite.NodeSchema("n1", n.path), sqlite.Options{Create: true, Clocks: m.Clocks()})
 				testkit.Must(b, err)
@@ -29,10 +29,10 @@ func BenchmarkBesideRetention(b *testing.B) {
 				testkit.Must(b, n.recoverClaims(b.Context()))
 				data := `{"events": [{"type": "e"}, {"type": "e"}], "state": "` + strings.Repeat("x", size) + `"}`
 				for i := range 4000 * 1024 / max(4096, size) * 2 {
-					n.send("a", fmt.Sprint("r", i%10), fmt.Sprint("in", i), data)
+					n.Send("a", fmt.Sprint("r", i%10), fmt.Sprint("in", i), data)
 				}
 				n.settle()
-				for len(n.ackPending(1000, nil)) > 0 {
+				for len(n.AckPending(1000, nil)) > 0 {
 				}
 				if _, err := n.cleaner.RunBatch(b.Context()); err != nil { // the first batch of a pass records the age of rows
 					b.Fatal(err)
@@ -40,7 +40,7 @@ func BenchmarkBesideRetention(b *testing.B) {
 				m.Advance(day)
 				write := func() time.Duration {
 					begin := time.Now()
-					n.exec("UPDATE meta SET rewinds = rewinds")
+					n.Exec("UPDATE meta SET rewinds = rewinds")
 					return time.Since(begin)
 				}
 				for range 300 {

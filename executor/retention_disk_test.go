@@ -67,14 +67,14 @@ func (n *budgeted) feed(count int, uplink bool, send func(i int)) {
 		send(i)
 		n.settle()
 		if uplink {
-			n.ackPending(1000, nil)
+			n.AckPending(1000, nil)
 		}
 		n.clean(100 * time.Millisecond)
 	}
 }
 
 func (n *budgeted) emit(int) {
-	n.send("a", "r", "", `{"events": [{"type": "e", "data": `+n.noise()+`}]}`)
+	n.Send("a", "r", "", `{"events": [{"type": "e", "data": `+n.noise()+`}]}`)
 }
 
 func filesSize(path string) (size int64) {
@@ -96,11 +96,11 @@ func (n *budgeted) mustFit() {
 // confirm makes a fold known that has all shipments so far.
 func (n *budgeted) confirm(folds *outbox.FoldTracker) {
 	n.t.Helper()
-	confirmed := control.Confirmed{Node: "n1", Epoch: n.number("SELECT epoch FROM meta")}
+	confirmed := control.Confirmed{Node: "n1", Epoch: n.Number("SELECT epoch FROM meta")}
 	scope := control.Scope{Tenant: "d"}
 	for part := range record.Partitions {
 		scope.Parts = append(scope.Parts, part)
-		confirmed.Seqs = append(confirmed.Seqs, n.number("SELECT COALESCE(max(ship_seq), 0) FROM branch"))
+		confirmed.Seqs = append(confirmed.Seqs, n.Number("SELECT COALESCE(max(ship_seq), 0) FROM branch"))
 	}
 	folds.Observe("d", 0, &control.Sync{Fold: "f", Consumes: &scope, Confirmed: []control.Confirmed{confirmed}})
 	testkit.Must(n.t, folds.Refresh(n.t.Context()))
@@ -108,11 +108,11 @@ func (n *budgeted) confirm(folds *outbox.FoldTracker) {
 
 func TestBudgetDeletesTheOldestHistoryFirst(t *testing.T) {
 	withBudget(t, scripted, func(n *budgeted) {
-		n.steps("quiet", 1, 3)
-		n.send("a", "timer", "", `{"commands": [{"id": "close", "type": "t", "data": {}, "in": "24h"}]}`)
+		n.Steps("quiet", 1, 3)
+		n.Send("a", "timer", "", `{"commands": [{"id": "close", "type": "t", "data": {}, "in": "24h"}]}`)
 		n.feed(300, true, func(i int) {
 			n.mustFit()
-			n.send("a", fmt.Sprint("r", i%3), "", padded(`"events": [{"type": "e"}]`))
+			n.Send("a", fmt.Sprint("r", i%3), "", padded(`"events": [{"type": "e"}]`))
 			if i == 150 {
 				n.restart(n.t, n.agents, n.o)
 			}
@@ -122,13 +122,13 @@ func TestBudgetDeletesTheOldestHistoryFirst(t *testing.T) {
 		n.wantCount(3, "run WHERE name LIKE 'r_' AND oldest BETWEEN 86 AND 92")
 		n.wantCount(3, "branch WHERE gone_lsn BETWEEN 84 AND 93")
 		n.wantCount(1, "run WHERE name = 'quiet' AND oldest = 3")
-		n.mustBe("quiet", "idle", "3")
-		n.mustBe("timer", "waiting", "1")
-		if !n.send("a", "quiet", "in1", `{"events": [{"type": "e1"}]}`).Duplicate {
+		n.MustBe("quiet", "idle", "3")
+		n.MustBe("timer", "waiting", "1")
+		if !n.Send("a", "quiet", "in1", `{"events": [{"type": "e1"}]}`).Duplicate {
 			n.t.Error("an input ID was forgotten within its window")
 		}
-		n.rewind("r0", 95)
-		n.mustBe("r0", "ready", "95")
+		n.Rewind("r0", 95)
+		n.MustBe("r0", "ready", "95")
 
 		b, err := query.ReadBounds(n.t.Context(), n.store)
 		if err != nil || b.MaxDisk != testBudget || b.History < 2*time.Second || b.History > 5*time.Second {
@@ -152,7 +152,7 @@ func TestBudgetShrinksAnExistingDatabaseOnlyWhenSet(t *testing.T) {
 		n.resetCleaner()
 		n.clean(0)
 		n.mustFit()
-		if steps, records := n.number("SELECT count(*) FROM inbox"), n.number("SELECT count(*) FROM outbox"); min(steps, records) < 10 {
+		if steps, records := n.Number("SELECT count(*) FROM inbox"), n.Number("SELECT count(*) FROM outbox"); min(steps, records) < 10 {
 			n.t.Errorf("only %d steps and %d records are left", steps, records)
 		}
 	})
@@ -201,7 +201,7 @@ func TestUnsentRecordsExceedTheBudgetAndThenWaitForTheFold(t *testing.T) {
 		}
 
 		// The broker may drop a part of the backlog, which the fold then requests again.
-		for len(n.ackPending(1000, nil)) > 0 {
+		for len(n.AckPending(1000, nil)) > 0 {
 			n.resetCleaner()
 		}
 		clock.ShiftWall(3 * time.Hour) // NTP returns with the uplink
@@ -231,10 +231,10 @@ func TestBudgetStopsWaitingForAFoldThatStaysAway(t *testing.T) {
 func TestBudgetDeletesConfirmedRecordsBehindAnUnconfirmedOne(t *testing.T) {
 	withBudget(t, scripted, func(n *budgeted) {
 		n.confirm(outbox.NewFoldTracker(n.newOutbox(), n.log))
-		n.steps("r", 1, 1)
+		n.Steps("r", 1, 1)
 		n.feed(80, true, func(int) {
 			data := []byte(`{"events": [{"type": "e", "data": ` + n.noise() + `}]}`)
-			n.must(Submit(n.t.Context(), n.store, Input{Tenant: "other", Agent: "a", Run: "x", Type: "t", Data: data}))
+			n.Must(Submit(n.t.Context(), n.store, Input{Tenant: "other", Agent: "a", Run: "x", Type: "t", Data: data}))
 		})
 		n.mustFit()
 		n.wantCount(1, "outbox WHERE type = 'e1'")
@@ -264,9 +264,9 @@ func TestBudgetDeletesLittleMoreThanTheExcess(t *testing.T) {
 				n.o.Calls = approvalFirst{}
 				n.restart(n.t, n.agents, n.o)
 				n.feed(70, true, func(i int) {
-					n.send("a", "heavy", "", "1")
-					n.send("a", "light", "", "0")
-					if kept := n.number("SELECT count(*) FROM inbox WHERE run_name = 'light'"); kept < int64(min(i, 20)) {
+					n.Send("a", "heavy", "", "1")
+					n.Send("a", "light", "", "0")
+					if kept := n.Number("SELECT count(*) FROM inbox WHERE run_name = 'light'"); kept < int64(min(i, 20)) {
 						n.t.Fatalf("only %d of %d steps are left", kept, i)
 					}
 				})
@@ -282,14 +282,14 @@ func TestBudgetWorksAroundADamagedPage(t *testing.T) {
 		t.Run(table, func(t *testing.T) {
 			withBudget(t, rejecting, func(n *budgeted) {
 				for range 40 {
-					n.send("a", "old", "", `"odd"`)
+					n.Send("a", "old", "", `"odd"`)
 				}
-				n.steps("old", 1, 60)
-				n.ackPending(1000, nil)
+				n.Steps("old", 1, 60)
+				n.AckPending(1000, nil)
 				n.damagePage(n.t, testkit.Page{Of: table, Type: "leaf"})
 
 				n.feed(60, true, func(i int) {
-					n.send("a", "new", "", odd("odd"))
+					n.Send("a", "new", "", odd("odd"))
 					n.emit(i)
 				})
 				n.mustFit()
@@ -302,7 +302,7 @@ func TestBudgetLeavesTimeToReadTheNewestOutcome(t *testing.T) {
 	withBudget(t, scripted, func(n *budgeted) {
 		n.feed(80, false, n.emit)
 		<-time.After(time.Minute)
-		n.send("a", "job", "", `{"next": "done"}`)
+		n.Send("a", "job", "", `{"next": "done"}`)
 		n.settle()
 		for n.runTask(n.t.Context(), "retention failed", n.cleaner.RunBatch) {
 			n.wantCount(1, "inbox WHERE run_name = 'job'")
@@ -328,7 +328,7 @@ func TestUnconfirmedRecordsGoLastWithAWarning(t *testing.T) {
 		n.feed(100, true, n.emit)
 		testkit.Must(n.t, folds.Refresh(n.t.Context()))
 		n.mustFit()
-		if kept := n.number("SELECT count(*) FROM outbox"); kept < 30 || !strings.Contains(folds.Health(), "has deleted") {
+		if kept := n.Number("SELECT count(*) FROM outbox"); kept < 30 || !strings.Contains(folds.Health(), "has deleted") {
 			n.t.Errorf("%d records are left, and the warning is %q", kept, folds.Health())
 		}
 	})
@@ -338,23 +338,23 @@ func TestBudgetKeepsTheNameAndOutcomeOfAFinishedRunForTheWindow(t *testing.T) {
 	withBudget(t, scripted, func(n *budgeted) {
 		n.feed(100, true, func(i int) {
 			run, state := fmt.Sprint("order", i), `"state": {"postrider_journal":3,"journal":[{"data":`+n.noise()+`}]`
-			n.send("a", run, "", "{"+state+`}, "commands": [{"type": "timeout", "data": {}, "in": "1h"}]}`)
-			n.send("a", run, "", "{"+state+`,"outcome":{"result": 1.50}}, "next": "done"}`)
+			n.Send("a", run, "", "{"+state+`}, "commands": [{"type": "timeout", "data": {}, "in": "1h"}]}`)
+			n.Send("a", run, "", "{"+state+`,"outcome":{"result": 1.50}}, "next": "done"}`)
 		})
-		n.feed(1, true, func(int) { n.send("a", "plain", "", padded(`"state": "receipt", "next": "done"`)) })
+		n.feed(1, true, func(int) { n.Send("a", "plain", "", padded(`"state": "receipt", "next": "done"`)) })
 		n.clean(time.Hour)
 		n.clean(8 * time.Hour)
 		n.feed(40, true, n.emit)
 
 		n.mustFit()
-		n.mustBe("order0", "done", `{"postrider_journal":4,"outcome":{"result": 1.50},"journal":[]}`)
-		n.mustBe("plain", "done", `"receipt"`)
+		n.MustBe("order0", "done", `{"postrider_journal":4,"outcome":{"result": 1.50},"journal":[]}`)
+		n.MustBe("plain", "done", `"receipt"`)
 		n.wantCount(101, "checkpoint WHERE branch <> (SELECT live FROM run WHERE name = 'r')")
-		if _, err := n.trySend("a", "order0", "", "{}"); !errors.Is(err, ErrConflict) {
+		if _, err := n.TrySend("a", "order0", "", "{}"); !errors.Is(err, ErrConflict) {
 			n.t.Errorf("a repeated start: %v", err)
 		}
-		n.must(admin.RemoveRun(n.t.Context(), n.store, "d", "order1", ""))
-		n.must(admin.Reopen(n.t.Context(), n.store, "d", "plain", ""))
+		n.Must(admin.RemoveRun(n.t.Context(), n.store, "d", "order1", ""))
+		n.Must(admin.Reopen(n.t.Context(), n.store, "d", "plain", ""))
 
 		n.clean(11 * time.Hour)
 		n.feed(5, true, n.emit)
@@ -375,18 +375,18 @@ func rejecting(ctx context.Context, s agent.Step) (agent.Effects, error) {
 func odd(message string) string { return `"` + message + strings.Repeat(" ", 10_000) + `"` }
 
 func (n *budgeted) deadTimer(int) {
-	n.send("a", "valve", "", `{"commands": [{"type": "close", "data": `+odd("stuck")+`, "in": "1ms"}]}`)
+	n.Send("a", "valve", "", `{"commands": [{"type": "close", "data": `+odd("stuck")+`, "in": "1ms"}]}`)
 }
 
 func TestBudgetThinsTheDeadLettersOfUnattendedAgents(t *testing.T) {
 	withBudget(t, rejecting, func(n *budgeted) {
 		n.feed(3, true, func(i int) {
-			n.send("attended", "desk", "", odd("rare"))
-			n.send("a", "r", fmt.Sprint("rare", i), odd("rare"))
+			n.Send("attended", "desk", "", odd("rare"))
+			n.Send("a", "r", fmt.Sprint("rare", i), odd("rare"))
 		})
 		n.feed(8, true, n.deadTimer)
 		n.feed(200, true, func(i int) {
-			n.send("a", fmt.Sprint("message", i), fmt.Sprint("odd", i), odd(fmt.Sprint("no reading ", i)))
+			n.Send("a", fmt.Sprint("message", i), fmt.Sprint("odd", i), odd(fmt.Sprint("no reading ", i)))
 			if i == 100 {
 				n.resetCleaner()
 			}
@@ -396,10 +396,10 @@ func TestBudgetThinsTheDeadLettersOfUnattendedAgents(t *testing.T) {
 		n.wantCount(3, "inbox WHERE outcome = 'dead' AND agent = 'attended'")
 		n.wantCount(8, "inbox WHERE outcome = 'dead' AND type = 'close'")
 		n.wantCount(4, "inbox WHERE input_id IN ('rare0', 'rare2', 'odd0', 'odd199')")
-		deleted := 200 - n.number("SELECT count(*) FROM inbox WHERE input_id LIKE 'odd%'")
+		deleted := 200 - n.Number("SELECT count(*) FROM inbox WHERE input_id LIKE 'odd%'")
 		want := fmt.Sprintf("[+%d similar, deleted for --max-disk] agent says terminal: no reading 0", deleted)
 		b, err := query.ReadBounds(n.t.Context(), n.store)
-		if got := n.value("SELECT reason FROM inbox WHERE input_id = 'odd0'"); got != want || b.DeletedDeadLetters != deleted+1 {
+		if got := n.Value("SELECT reason FROM inbox WHERE input_id = 'odd0'"); got != want || b.DeletedDeadLetters != deleted+1 {
 			n.t.Errorf("the first has the reason %q, want %q; the total is %d, %v", got, want, b.DeletedDeadLetters, err)
 		}
 
@@ -412,8 +412,8 @@ func TestBudgetThinsTheDeadLettersOfUnattendedAgents(t *testing.T) {
 
 func TestBudgetKeepsDeadQuestionsThatAreOwedAnAnswer(t *testing.T) {
 	withBudget(t, rejecting, func(n *budgeted) {
-		n.feed(5, true, func(int) { n.send("a", "asked", "", odd("no")) })
-		n.exec(`UPDATE inbox SET attributes = '{"from":{"id":"ask:1"}}'`)
+		n.feed(5, true, func(int) { n.Send("a", "asked", "", odd("no")) })
+		n.Exec(`UPDATE inbox SET attributes = '{"from":{"id":"ask:1"}}'`)
 		n.feed(50, true, n.emit)
 		n.wantCount(5, "inbox WHERE outcome = 'dead'")
 	})
@@ -423,7 +423,7 @@ func TestBudgetKeepsDeadQuestionsThatAreOwedAnAnswer(t *testing.T) {
 func TestLongerRetentionPeriodTakesEffectAtOnce(t *testing.T) {
 	withBudget(t, scripted, func(n *budgeted) {
 		for i := 1; i <= 40; i++ {
-			n.steps("r", i, i)
+			n.Steps("r", i, i)
 			n.clean(12 * time.Hour)
 		}
 		n.o.KeepFor = 10 * day

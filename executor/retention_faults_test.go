@@ -16,35 +16,35 @@ import (
 
 // addExpiredRows creates every kind of row that retention deletes, and advances the clock by ten days.
 func (n *node) addExpiredRows(m *testkit.Clock) {
-	n.t.Helper()
+	n.T.Helper()
 	for i := range 18 {
-		n.send("a", "r", fmt.Sprint("in", i), `{"events": [{"type": "e"}], "commands": [{"type": "t", "in": "9999h", "id": "timer", "data": {}}], "cancel": ["timer"]}`)
+		n.Send("a", "r", fmt.Sprint("in", i), `{"events": [{"type": "e"}], "commands": [{"type": "t", "in": "9999h", "id": "timer", "data": {}}], "cancel": ["timer"]}`)
 	}
-	n.send("a", "over", "end", `{"events": [{"type": "e"}], "next": "done"}`)
+	n.Send("a", "over", "end", `{"events": [{"type": "e"}], "next": "done"}`)
 	n.settle()
-	n.rewind("r", 15)
+	n.Rewind("r", 15)
 	for i := range 3 {
-		n.send("a", "r", fmt.Sprint("more", i), "{}")
+		n.Send("a", "r", fmt.Sprint("more", i), "{}")
 	}
 	n.settle()
-	n.ackPending(1000, func(i int) bool { return i == 3 })
-	n.send("a", "r", "dropped", `{"events": [{"type": "e"}]}`)
-	n.must(admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dropped")}}, ""))
+	n.AckPending(1000, func(i int) bool { return i == 3 })
+	n.Send("a", "r", "dropped", `{"events": [{"type": "e"}]}`)
+	n.Must(admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.Row("r", "dropped")}}, ""))
 	n.settle()
-	n.ackPending(1000, nil)
+	n.AckPending(1000, nil)
 	n.runRetention()
 	for range 10 {
 		m.Advance(day)
 		n.runRetention()
 	}
-	testkit.Must(n.t, n.removeWithoutSweep("over"))
+	testkit.Must(n.T, n.removeWithoutSweep("over"))
 }
 
 // If a process is killed before any statement of a retention pass, the next process finishes the pass with the same result.
 func TestKilledRetentionIsFinishedByTheNextProcess(t *testing.T) {
 	t.Parallel()
 	m := &testkit.Clock{}
-	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()}
+	template := withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()})
 	template.open(t, singleAgent(scripted), noBackoff)
 	template.addExpiredRows(m)
 	o := noBackoff
@@ -73,7 +73,7 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 	t.Parallel()
 	m := &testkit.Clock{}
 	agents, o := singleAgent(scripted), noBackoff
-	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()}
+	template := withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()})
 	template.open(t, agents, o)
 	template.addExpiredRows(m)
 	image := template.snapshot(t)

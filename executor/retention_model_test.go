@@ -27,12 +27,12 @@ func (n *node) resetCleaner() {
 
 // runRetention does one whole pass of retention.
 func (n *node) runRetention() {
-	n.t.Helper()
+	n.T.Helper()
 	n.resetCleaner()
 	for more := true; more; {
 		var err error
 		if more, err = inbox.ExpireIDs(context.Background(), n.store, n.o.DedupWindow); err != nil {
-			n.t.Fatalf("expire IDs: %v", err)
+			n.T.Fatalf("expire IDs: %v", err)
 		}
 	}
 	n.finishPass()
@@ -40,11 +40,11 @@ func (n *node) runRetention() {
 
 // finishPass runs retention until it has nothing to do.
 func (n *node) finishPass() {
-	n.t.Helper()
+	n.T.Helper()
 	for more, pieces := true, 0; more; pieces++ {
 		var err error
 		if more, err = n.cleaner.RunBatch(context.Background()); err != nil || pieces > 10_000 {
-			n.t.Fatalf("retention batch %d: %v", pieces, err)
+			n.T.Fatalf("retention batch %d: %v", pieces, err)
 		}
 		if pause := n.cleaner.Delay(); more && pause > 0 {
 			<-time.After(pause)
@@ -54,36 +54,13 @@ func (n *node) finishPass() {
 
 // runBatches starts a pass of retention, and abandons it after count batches.
 func (n *node) runBatches(count int) {
-	n.t.Helper()
+	n.T.Helper()
 	n.resetCleaner()
 	for range count {
 		if _, err := n.cleaner.RunBatch(context.Background()); err != nil {
-			n.t.Fatalf("retention: %v", err)
+			n.T.Fatalf("retention: %v", err)
 		}
 	}
-}
-
-// ackPending acknowledges at most count pending records. Record i becomes a dead letter if dies(i) is true.
-func (n *node) ackPending(count int, dies func(i int) bool) []outbox.Item {
-	n.t.Helper()
-	box := outbox.New(n.store, "n1")
-	fence, err := box.Lease(context.Background(), "test")
-	if err != nil {
-		n.t.Fatalf("lease: %v", err)
-	}
-	items := n.pending()
-	items = items[:min(count, len(items))]
-	marks := make([]outbox.Shipped, len(items))
-	for i, it := range items {
-		if dies != nil && dies(i) {
-			n.exec("INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, 'poison', 3, 1, 1)", it.Branch, it.LSN)
-		}
-		marks[i] = outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
-	}
-	if err := box.Ack(context.Background(), fence, marks); err != nil {
-		n.t.Fatalf("acknowledge: %v", err)
-	}
-	return items
 }
 
 // The model compares a node that keeps everything (all) with a node that applies retention (some). It tracks when retention
@@ -112,7 +89,7 @@ func (k *retentionModel) both(do func(n *node)) { do(k.all); do(k.some) }
 // lineage lists a run's live lineage on the node that keeps everything, from step 0.
 func (k *retentionModel) lineage(run string) (places []position, steps []query.StepInfo) {
 	gens := map[string]int64{}
-	for _, b := range k.all.show(run).Branches {
+	for _, b := range k.all.Show(run).Branches {
 		gens[b.Branch] = b.Gen
 	}
 	for _, s := range k.all.stepsFrom(run) {
@@ -122,10 +99,10 @@ func (k *retentionModel) lineage(run string) (places []position, steps []query.S
 }
 
 func (n *node) stepsFrom(run string) []query.StepInfo {
-	n.t.Helper()
+	n.T.Helper()
 	steps, err := query.Steps(context.Background(), n.store, "d", run, 0, 10_000)
 	if err != nil {
-		n.t.Fatalf("steps: %v", err)
+		n.T.Fatalf("steps: %v", err)
 	}
 	slices.Reverse(steps)
 	return steps
@@ -191,19 +168,19 @@ func (k *retentionModel) checkRecords() {
 	for p, at := range k.records {
 		young := k.now-at < k.some.o.KeepShipped
 		if (young || k.dead[p]) && !there[p] || !young && !blocks[block(p)] && there[p] {
-			k.some.t.Fatalf("record %v (dead letter: %v, shipped %v ago) was kept or deleted wrongly: present = %v", p, k.dead[p], k.now-at, there[p])
+			k.some.T.Fatalf("record %v (dead letter: %v, shipped %v ago) was kept or deleted wrongly: present = %v", p, k.dead[p], k.now-at, there[p])
 		}
 	}
 }
 
 // tailEvents lists the last steps and rewinds of a run.
 func (n *node) tailEvents(run string, last int) (list []string) {
-	n.t.Helper()
+	n.T.Helper()
 	at, err := query.TailFrom(context.Background(), n.store, "d", run, last)
-	testkit.Must(n.t, err)
+	testkit.Must(n.T, err)
 	out, err := query.Tail(context.Background(), n.store, "d", run, &at, last+10, true)
 	if err != nil || out.More {
-		n.t.Fatalf("%v", err)
+		n.T.Fatalf("%v", err)
 	}
 	for _, e := range out.Events {
 		if e.Kind != "dead" {
@@ -215,10 +192,10 @@ func (n *node) tailEvents(run string, last int) (list []string) {
 
 // recordsInState lists the records that are in the given state.
 func (n *node) recordsInState(state string) (places []position) {
-	n.t.Helper()
+	n.T.Helper()
 	list, more, err := outbox.New(n.store, "n1").List(context.Background(), outbox.Filter{Tenant: "d", States: []string{state}, Limit: 10_000})
 	if err != nil || more {
-		n.t.Fatalf("list: %v", err)
+		n.T.Fatalf("list: %v", err)
 	}
 	for _, l := range list {
 		places = append(places, position{l.Run, l.Gen, l.LSN})
@@ -228,14 +205,14 @@ func (n *node) recordsInState(state string) (places []position) {
 
 // checkAgreement checks that the node with retention matches the other node in everything that it must keep.
 func (k *retentionModel) checkAgreement() {
-	t := k.some.t
+	t := k.some.T
 	for _, run := range retentionRuns {
-		all, some := k.all.show(run), k.some.show(run)
+		all, some := k.all.Show(run), k.some.Show(run)
 		if fmt.Sprint(all.Status, all.Step, all.LSN, all.Gen, string(all.State), all.Pending, all.Dead) !=
 			fmt.Sprint(some.Status, some.Step, some.LSN, some.Gen, string(some.State), some.Pending, some.Dead) {
 			t.Fatalf("run %s is\n%+v\nwant\n%+v", run, some, all)
 		}
-		if oldest := k.some.value("SELECT oldest FROM run WHERE name = ?", run); oldest != fmt.Sprint(k.oldest[run]) {
+		if oldest := k.some.Value("SELECT oldest FROM run WHERE name = ?", run); oldest != fmt.Sprint(k.oldest[run]) {
 			t.Fatalf("run %s: got oldest step %s, want %d; the head is step %d", run, oldest, k.oldest[run], all.Step)
 		}
 		_, want := k.lineage(run)
@@ -272,7 +249,7 @@ func (k *retentionModel) checkAgreement() {
 		}
 	}
 	pending := func(n *node) (list []string) {
-		for _, it := range n.pending() {
+		for _, it := range n.Pending() {
 			list = append(list, fmt.Sprint(it.Key.Run, " ", it.Gen, " ", it.LSN, it.PrevLSN, it.Bytes, it.Type, len(it.Data)))
 		}
 		return list
@@ -301,27 +278,27 @@ func (k *retentionModel) checkAgreement() {
 func (k *retentionModel) checkFullCleanup() {
 	n := k.some
 	for _, run := range retentionRuns { // abandoned steps are pruned with the step that their rewind returned to
-		k.both(func(n *node) { n.send("a", run, "last", "{}") })
+		k.both(func(n *node) { n.Send("a", run, "last", "{}") })
 	}
 	k.settle()
-	n.exec("UPDATE dead SET dropped_us = 1")
-	for len(n.ackPending(1000, nil)) > 0 {
+	n.Exec("UPDATE dead SET dropped_us = 1")
+	for len(n.AckPending(1000, nil)) > 0 {
 	}
 	n.o.KeepSteps, n.o.KeepFor = 1, 0
 	for range 10 {
 		k.forward(day)
 	}
 	for _, table := range []string{"outbox", "dead", "ship_log", "remains", "seen"} {
-		if rows := n.value("SELECT count(*) FROM " + table); rows != "0" {
-			n.t.Errorf("%s rows of %s are left", rows, table)
+		if rows := n.Value("SELECT count(*) FROM " + table); rows != "0" {
+			n.T.Errorf("%s rows of %s are left", rows, table)
 		}
 	}
-	steps := n.value(`SELECT group_concat(id || ': ' || branch || '/' || step, ', ') FROM checkpoint WHERE id NOT IN (
+	steps := n.Value(`SELECT group_concat(id || ': ' || branch || '/' || step, ', ') FROM checkpoint WHERE id NOT IN (
 		SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live UNION SELECT c.base_id FROM run r JOIN branch b ON b.id = r.live JOIN checkpoint c ON c.id = b.head_id WHERE c.base_id IS NOT NULL)`)
-	inputs := n.value(`SELECT group_concat(id || ' ' || input_id, ', ') FROM inbox WHERE id NOT IN (SELECT input FROM checkpoint WHERE input IS NOT NULL)
+	inputs := n.Value(`SELECT group_concat(id || ' ' || input_id, ', ') FROM inbox WHERE id NOT IN (SELECT input FROM checkpoint WHERE input IS NOT NULL)
 		AND (cancelled_branch, cancelled_step) NOT IN (SELECT branch, step FROM checkpoint)`)
 	if steps != "" || inputs != "" {
-		n.t.Errorf("steps %s and inputs %s are left", steps, inputs)
+		n.T.Errorf("steps %s and inputs %s are left", steps, inputs)
 	}
 }
 
@@ -337,7 +314,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 	rapid.Check(t, func(t1 *rapid.T) {
 		k := &retentionModel{machine: &testkit.Clock{}, oldest: map[string]int64{}, steps: map[position]time.Duration{}, records: map[position]time.Duration{}, dead: map[position]bool{}}
 		open := func(o Options) *node {
-			n := &node{t: t1, path: filepath.Join(t.TempDir(), "node.db"), clocks: k.machine.Clocks()}
+			n := withFixture(t1, &node{path: filepath.Join(t.TempDir(), "node.db"), clocks: k.machine.Clocks()})
 			n.open(t, agents, o)
 			return n
 		}
@@ -350,7 +327,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 		k.some = open(o)
 		defer func() { k.all.store.Close(); k.some.store.Close() }()
 		for _, run := range retentionRuns {
-			k.both(func(n *node) { n.send("a", run, "first", "{}") })
+			k.both(func(n *node) { n.Send("a", run, "first", "{}") })
 		}
 		k.settle()
 		run := func(t *rapid.T) string { return rapid.SampledFrom(retentionRuns).Draw(t, "run") }
@@ -367,7 +344,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 						s.Cancel = []string{`"c0"`, `"c1"`}
 					}
 					data := s.json(&model{runs: []*mRun{{name: retentionRuns[0]}, {name: retentionRuns[1]}}})
-					k.both(func(n *node) { n.send("a", run, fmt.Sprint("i", k.inputs), data) })
+					k.both(func(n *node) { n.Send("a", run, fmt.Sprint("i", k.inputs), data) })
 				}
 				k.settle()
 			},
@@ -375,8 +352,8 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 				count := rapid.IntRange(1, 60).Draw(t, "count")
 				dead := rapid.SliceOfN(rapid.IntRange(0, 59), 0, 2).Draw(t, "dead")
 				dies := func(i int) bool { return slices.Contains(dead, i) }
-				k.all.ackPending(count, dies)
-				for i, it := range k.some.ackPending(count, dies) {
+				k.all.AckPending(count, dies)
+				for i, it := range k.some.AckPending(count, dies) {
 					p := position{it.Key.Run, it.Gen, it.LSN}
 					if k.records[p] = -1; dies(i) {
 						k.dead[p] = true
@@ -385,8 +362,8 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			},
 			"rewind": func(t *rapid.T) {
 				run := run(t)
-				to := rapid.Int64Range(k.oldest[run], k.all.show(run).Step).Draw(t, "to")
-				all, some := k.all.rewind(run, to), k.some.rewind(run, to)
+				to := rapid.Int64Range(k.oldest[run], k.all.Show(run).Step).Draw(t, "to")
+				all, some := k.all.Rewind(run, to), k.some.Rewind(run, to)
 				if has, want := fmt.Sprint(some.Gen, some.ForkLSN, some.Withheld, some.Shipped, some.Restored, some.Removed),
 					fmt.Sprint(all.Gen, all.ForkLSN, all.Withheld, all.Shipped, all.Restored, all.Removed); has != want {
 					t.Fatalf("got rewind result %s, want %s", has, want)
@@ -395,8 +372,8 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			},
 			"restore in place": func(t *rapid.T) {
 				// This is a precondition: rapid's Skip draws another action, and does not skip the test.
-				if k.some.value("SELECT id FROM branch WHERE gone_lsn = shipped AND gone_lsn > 0 AND shipped < exportable") != "" ||
-					k.some.value(partlyShippedPrunedStep) != "" {
+				if k.some.Value("SELECT id FROM branch WHERE gone_lsn = shipped AND gone_lsn > 0 AND shipped < exportable") != "" ||
+					k.some.Value(partlyShippedPrunedStep) != "" {
 					t.Skip("the two nodes may fork at different LSNs; see TestRestoreForksInsideAStepWhoseStartIsDeleted")
 				}
 				before := map[string][]position{}
@@ -412,7 +389,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 				}
 			},
 			"drop dead letters": func(*rapid.T) {
-				k.both(func(n *node) { n.exec("UPDATE dead SET dropped_us = 1") })
+				k.both(func(n *node) { n.Exec("UPDATE dead SET dropped_us = 1") })
 				clear(k.dead)
 			},
 			"time passes": func(t *rapid.T) { k.pass(rapid.IntRange(0, 3).Draw(t, "days")) },

@@ -17,7 +17,7 @@ func TestOnlyUnsentRecordsOutlastAnOutage(t *testing.T) {
 	j.runRetention()
 
 	for table, want := range map[string]string{"checkpoint": "10", "inbox": "10", "outbox": "41"} {
-		if rows := j.value("SELECT count(*) FROM " + table); rows != want {
+		if rows := j.Value("SELECT count(*) FROM " + table); rows != want {
 			t.Errorf("table %s has %s rows, want %s", table, rows, want)
 		}
 	}
@@ -54,7 +54,7 @@ func TestRestoreInTheMiddleOfPruningUnsentSteps(t *testing.T) {
 
 			j.o.KeepSteps = 1
 			j.runBatches(batches)
-			more = j.value("SELECT count(*) FROM checkpoint") != "1" && batches < 100
+			more = j.Value("SELECT count(*) FROM checkpoint") != "1" && batches < 100
 			j.renewAfterRollback()
 			j.renewAfterRollback()
 
@@ -62,7 +62,7 @@ func TestRestoreInTheMiddleOfPruningUnsentSteps(t *testing.T) {
 			j.step("r", 1)
 			j.runRetention()
 			j.checkStructure()
-			j.wantValue("SELECT (SELECT count(*) FROM checkpoint) || ' ' || count(*) FROM inbox", "1 1")
+			j.WantValue("SELECT (SELECT count(*) FROM checkpoint) || ' ' || count(*) FROM inbox", "1 1")
 			j.shipAndCompare(t)
 		})
 	}
@@ -83,7 +83,7 @@ func TestLateAcknowledgementOfATruncatedBranch(t *testing.T) {
 	for j.ack(len(j.out)); j.drain(10) > 0; {
 		j.ack(len(j.out))
 	}
-	if left := j.pending(); len(left) > 0 {
+	if left := j.Pending(); len(left) > 0 {
 		t.Errorf("the session leaves %d records unsent", len(left))
 	}
 	j.shipAndCompare(t)
@@ -94,7 +94,7 @@ func TestSentDeviceMessagesLoseTheirPayloadsDuringAnOutage(t *testing.T) {
 	m := newQueueModel(t, t, true)
 	wantPayloads := func(what, want string) {
 		t.Helper()
-		if got := m.value("SELECT count(*) FROM outbox WHERE kind = 3 AND length(data) > 0"); got != want {
+		if got := m.Value("SELECT count(*) FROM outbox WHERE kind = 3 AND length(data) > 0"); got != want {
 			t.Errorf("%s payloads are left, want %s: %s", got, want, what)
 		}
 		m.check()
@@ -109,7 +109,7 @@ func TestSentDeviceMessagesLoseTheirPayloadsDuringAnOutage(t *testing.T) {
 
 	m.age()
 	wantPayloads("a dead letter and the pending messages", "11")
-	if m.value("SELECT sum(pgsize) < 32 << 10 FROM dbstat WHERE name = 'outbox'") != "1" {
+	if m.Value("SELECT sum(pgsize) < 32 << 10 FROM dbstat WHERE name = 'outbox'") != "1" {
 		t.Error("the pages of the payloads are still in use")
 	}
 

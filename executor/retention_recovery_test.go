@@ -53,7 +53,7 @@ func (n *onCard) free() int64 { return max(0, cardSize-n.others.Load()-filesSize
 
 // leave lets another program take all but some bytes, which include those of the WAL.
 func (n *onCard) leave(free int64) {
-	n.others.Store(cardSize - free - n.number("SELECT "+sqlite.UsedBytesSQL))
+	n.others.Store(cardSize - free - n.Number("SELECT "+sqlite.UsedBytesSQL))
 }
 
 func (n *onCard) refuses() bool {
@@ -63,12 +63,12 @@ func (n *onCard) refuses() bool {
 
 // command makes a run send a command, which gets its receipt. more has further members of the reply.
 func (n *onCard) command(run, data, more string) {
-	n.send("a", run, "", `{"commands": [{"agent": "valve", "run": "v", "type": "open", "data": `+data+`}]`+more+`}`)
+	n.Send("a", run, "", `{"commands": [{"agent": "valve", "run": "v", "type": "open", "data": `+data+`}]`+more+`}`)
 	n.settle()
-	for _, it := range n.ackPending(1000, nil) {
+	for _, it := range n.AckPending(1000, nil) {
 		if it.Kind == record.Command {
-			n.exec("INSERT INTO unreceipted VALUES (?, ?, 'n2', 0, 1, 0)", it.Branch, it.LSN)
-			n.must(n.newOutbox().Receipted(n.t.Context(), &record.Receipt{From: "n2", Epoch: 1, Items: []record.ReceiptItem{
+			n.Exec("INSERT INTO unreceipted VALUES (?, ?, 'n2', 0, 1, 0)", it.Branch, it.LSN)
+			n.Must(n.newOutbox().Receipted(n.t.Context(), &record.Receipt{From: "n2", Epoch: 1, Items: []record.ReceiptItem{
 				{Tenant: "d", Run: run, Branch: it.Key.Branch, Ranges: [][2]int64{{it.LSN, it.LSN}}, Outcome: "stored"},
 			}}))
 		}
@@ -78,7 +78,7 @@ func (n *onCard) command(run, data, more string) {
 // wantResent restores the receiver, and counts the commands that it would get again.
 func (n *onCard) wantResent(want int) {
 	n.t.Helper()
-	n.must(n.newOutbox().Reborn(n.t.Context(), "n2", 2))
+	n.Must(n.newOutbox().Reborn(n.t.Context(), "n2", 2))
 	due, err := n.newOutbox().Unreceipted(n.t.Context(), 1000)
 	got := 0
 	for _, u := range due {
@@ -145,7 +145,7 @@ func TestUnconfirmedRecordsAreDeletedToEndARefusal(t *testing.T) {
 		n.leave(cardReserve - 2*mib) // the inputs take 1.5 MB, and so do the events
 		n.clean(time.Minute)
 
-		if kept := n.number("SELECT count(*) FROM outbox"); n.refuses() || kept < 30 || kept > 120 {
+		if kept := n.Number("SELECT count(*) FROM outbox"); n.refuses() || kept < 30 || kept > 120 {
 			n.t.Errorf("%d records are left, and %d bytes are free", kept, n.free())
 		}
 		n.wantLogged(unconfirmedDeleted, true)
@@ -172,7 +172,7 @@ func TestAbsentFoldDoesNotFillTheReserve(t *testing.T) {
 func TestUnconfirmedRecordsGetHalfOfABudgetThatOtherDataExceeds(t *testing.T) {
 	withCard(t, testBudget, func(n *onCard) {
 		n.confirm(n.folds)
-		n.exec("INSERT INTO audit (at_us, action, subject) VALUES (0, 'padding', hex(zeroblob(?)))", testBudget/2)
+		n.Exec("INSERT INTO audit (at_us, action, subject) VALUES (0, 'padding', hex(zeroblob(?)))", testBudget/2)
 		n.feed(20, true, n.emit)
 		n.clean(time.Hour)
 		n.clean(time.Hour)
@@ -242,7 +242,7 @@ func TestReceiptedCommandsOutlastAnOutageThatExceedsTheBudget(t *testing.T) {
 		n.confirm(n.folds)
 		n.feed(120, false, n.emit)
 		n.clean(time.Minute)
-		for len(n.ackPending(1000, nil)) > 0 {
+		for len(n.AckPending(1000, nil)) > 0 {
 			n.clean(time.Minute)
 		}
 
@@ -257,7 +257,7 @@ func TestBudgetWaitsForNoFoldWhileTheBrokerIsOff(t *testing.T) {
 	withCard(t, testBudget, func(n *onCard) {
 		testkit.Must(n.t, n.newOutbox().SetBrokerOff(n.t.Context(), true))
 		n.feed(90, false, n.emit) // a burst
-		n.ackPending(1000, nil)
+		n.AckPending(1000, nil)
 		n.clean(20 * time.Second)
 		n.mustFit()
 		n.wantLogged(unconfirmedDeleted, false)

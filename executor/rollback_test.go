@@ -125,18 +125,18 @@ var structureFaults = map[string]string{
 }
 
 func (n *node) checkStructure() {
-	n.t.Helper()
+	n.T.Helper()
 	for name, query := range structureFaults {
-		if row := n.value(query); row != "" {
-			n.t.Fatalf("%s: row %s is wrong", name, row)
+		if row := n.Value(query); row != "" {
+			n.T.Fatalf("%s: row %s is wrong", name, row)
 		}
 	}
 }
 
 // renewAfterRollback changes the runs as a restore in place does. Unlike sqlite.Restore, it uses the node's simulated clock.
 func (n *node) renewAfterRollback() {
-	n.t.Helper()
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	n.T.Helper()
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		return RenewRestored(ctx, tx, &sqlite.Restored{Epoch: 2, BackupEpoch: 1, MaybeRolledBack: true})
 	})
 	n.checkStructure()
@@ -158,7 +158,7 @@ func TestRestoreAfterARollbackReusesNoKey(t *testing.T) {
 		"rewound before it":   {restore: func(t *testing.T, j *pipeline) { j.rewindTo("r", 3); j.step("r", 1); inPlace(t, j) }},
 		"backup, not noticed": {restore: restoreBackup},
 		"backup, noticed, on a new disk": {restore: func(t *testing.T, j *pipeline) {
-			j.exec("UPDATE meta SET outdated = 'the broker is ahead'")
+			j.Exec("UPDATE meta SET outdated = 'the broker is ahead'")
 			j.takeBackup(t)
 			j.path = filepath.Join(t.TempDir(), "new.db")
 			j.restoreFrom(t, fmt.Sprint(j.store.Path(), j.saved))
@@ -207,13 +207,13 @@ func TestOrdinaryBackupKeepsItsKeysAndIDs(t *testing.T) {
 		j.step("r", 2, aCommand)
 		j.step("r", 1, aCommand)
 		j.takeBackup(t)
-		saved, before := fmt.Sprint(j.path, j.saved), j.pending()
+		saved, before := fmt.Sprint(j.path, j.saved), j.Pending()
 		j.ship()
 		if newDisk {
 			j.path = filepath.Join(t.TempDir(), "new.db")
 		}
 		out := j.restoreFrom(t, saved)
-		if after := j.pending(); out.NewKeys+out.NewIDs != 0 || !reflect.DeepEqual(after[:len(before)], before) {
+		if after := j.Pending(); out.NewKeys+out.NewIDs != 0 || !reflect.DeepEqual(after[:len(before)], before) {
 			t.Errorf("new disk %v: %+v; pending records are\n%v\nwant first\n%v", newDisk, out, after, before)
 		}
 	}
@@ -229,7 +229,7 @@ func TestRestoreKeepsTheKeysOfAPartlyShippedStep(t *testing.T) {
 	if out := j.restoreFrom(t, j.path); out.NewKeys != 1 || out.NewIDs != 0 {
 		t.Errorf("%+v, want one new key and no new ID", out)
 	}
-	j.want("records", j.exported("r"), []string{"1 " + record.TypeRunStarted, "2 e", "3 e", "4 e", "5 b@n2", "6 " + record.TypeBranchOpened, "7 " + record.TypeNodeRestored, "8 e"})
+	j.Want("records", j.Exported("r"), []string{"1 " + record.TypeRunStarted, "2 e", "3 e", "4 e", "5 b@n2", "6 " + record.TypeBranchOpened, "7 " + record.TypeNodeRestored, "8 e"})
 }
 
 func TestRestoreForksInsideAStepWhoseStartIsDeleted(t *testing.T) {
@@ -240,8 +240,8 @@ func TestRestoreForksInsideAStepWhoseStartIsDeleted(t *testing.T) {
 		j.step("r", 1)
 		j.drain(2)
 		j.ack(2)
-		j.exec("DELETE FROM outbox WHERE lsn <= 2") // as retention does
-		j.exec("UPDATE branch SET gone_lsn = 2")
+		j.Exec("DELETE FROM outbox WHERE lsn <= 2") // as retention does
+		j.Exec("UPDATE branch SET gone_lsn = 2")
 		if out := j.restoreFrom(t, j.path); out.NewKeys != 3 {
 			t.Errorf("%d records have a new key, want 3", out.NewKeys)
 		}
@@ -270,15 +270,15 @@ func TestRestoreForksInsideAStepWhoseStartIsDeleted(t *testing.T) {
 
 // deliverCommands ships all pending records, and passes the commands to a receiver in their wire format.
 func (j *pipeline) deliverCommands(to *node) (outcomes []string) {
-	j.t.Helper()
+	j.T.Helper()
 	var topics record.Topics
 	decoder := ingress.Ingress{Topics: topics, Node: "n2"}
 	waiting := map[string]string{} // types by record.CommandRef
-	for _, it := range j.ackPending(1000, nil) {
+	for _, it := range j.AckPending(1000, nil) {
 		if it.Kind != record.Command || it.Withheld {
 			continue
 		}
-		for _, outcome := range to.receive(decoder.Decode(topics.Of(&it.Record), it.AppendCloudEvent(nil), false)...) {
+		for _, outcome := range to.Deliver(decoder.Decode(topics.Of(&it.Record), it.AppendCloudEvent(nil), false)...) {
 			if outcome == record.Waiting {
 				waiting[record.CommandRef(it.Key, it.LSN)] = it.Type
 				continue
@@ -289,7 +289,7 @@ func (j *pipeline) deliverCommands(to *node) (outcomes []string) {
 	to.settle()
 
 	released, results, err := to.newOutbox().TakeReleased(context.Background())
-	testkit.Must(j.t, err)
+	testkit.Must(j.T, err)
 	for i, in := range released {
 		outcomes = append(outcomes, fmt.Sprint(waiting[record.CommandRef(in.From, in.LSN)], " ", results[i]))
 	}
@@ -305,7 +305,7 @@ func TestCommandsRunOnceAcrossARollback(t *testing.T) {
 		j.step("r", 0, fmt.Sprintf(`, "commands": [{"agent": "a@n2", "run": "x", "type": %q, "data": {}}]`, name))
 		j.step("r", 0, fmt.Sprintf(`, "commands": [{"agent": "a@n2", "run": "x", "type": "%s-timer", "in": "1h", "data": {}}]`, name))
 	}
-	fireTimers := func() { j.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL"); j.settle() }
+	fireTimers := func() { j.Exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL"); j.settle() }
 	send("old")
 	saved := j.takeSnapshot(t)
 	send("new")
@@ -326,9 +326,9 @@ func TestCommandsRunOnceAcrossARollback(t *testing.T) {
 		t.Errorf("the second restore changed %d IDs", out.NewIDs)
 	}
 	fireTimers()
-	j.want("outcomes", j.deliverCommands(receiver),
+	j.Want("outcomes", j.deliverCommands(receiver),
 		[]string{"new stored", "new-timer stored", "newer stored", "newer-timer stored", "old duplicate", "old-timer duplicate"})
-	receiver.mustBe("x", "idle", "10")
+	receiver.MustBe("x", "idle", "10")
 }
 
 // The receiver gets the qualified ID first, and the automatic one after an ordinary backup is restored.
@@ -338,9 +338,9 @@ func TestReceiverMatchesBothFormsOfAnID(t *testing.T) {
 	j.step("r", 0, `, "commands": [{"agent": "a@n2", "run": "x", "type": "t", "data": {}}]`)
 	j.takeBackup(t)
 	j.restoreFrom(t, j.path)
-	j.want("after the restore in place", j.deliverCommands(receiver), []string{"t stored"})
+	j.Want("after the restore in place", j.deliverCommands(receiver), []string{"t stored"})
 	j.restore(t)
-	j.want("after the restore of the backup", j.deliverCommands(receiver), []string{"t duplicate"})
+	j.Want("after the restore of the backup", j.deliverCommands(receiver), []string{"t duplicate"})
 }
 
 // A receiver of an earlier version knows only equal IDs, so IDs change only if they may have been used for another command.
@@ -349,9 +349,9 @@ func TestRestoreKeepsIDsThatAreSafe(t *testing.T) {
 	j := newPipeline(t)
 	j.step("r", 1, `, "commands": [{"agent": "b@n2", "run": "x", "type": "t", "in": "1h"}, {"agent": "b@n2", "run": "y", "type": "t", "in": "2h"}]`)
 	j.ship() // so the step is older than any rollback
-	j.exec("UPDATE inbox SET due_us = 1 WHERE run_name = 'x'")
+	j.Exec("UPDATE inbox SET due_us = 1 WHERE run_name = 'x'")
 	j.step("r", 1, `, "commands": [{"agent": "b@n2", "run": "x", "type": "t", "id": "named"}, {"type": "local", "in": "1h"}]`)
-	j.send("b@n2", "x", "outside", "{}")
+	j.Send("b@n2", "x", "outside", "{}")
 	j.settle()
 	if out := j.restoreFrom(t, j.path); out.NewIDs != 0 || out.NewKeys == 0 {
 		t.Errorf("%+v, want new keys and no new IDs", out)
@@ -367,21 +367,21 @@ func TestMovedRecordsKeepTheirState(t *testing.T) {
 	timer := `, "commands": [{"agent": "b@n2", "run": "x", "type": "t", "in": "1h"}]`
 	j.step("r", 1, timer)
 	j.step("r", 1, timer)
-	j.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
+	j.Exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
 	j.settle()
-	first := j.pending()[0]
-	j.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	first := j.Pending()[0]
+	j.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		return outbox.Bury(ctx, tx, first.Branch, first.LSN, first.ID, true)
 	})
 	j.restoreFrom(t, j.path)
-	if got := j.rewind("r", 2); got.Withheld != 2 {
+	if got := j.Rewind("r", 2); got.Withheld != 2 {
 		t.Errorf("the rewind withheld %d records, want an event and a hand-over", got.Withheld)
 	}
 	j.ship()
-	j.want("dropped", []string{j.value("SELECT group_concat(run || ' ' || lsn) FROM record_state WHERE state = 'dropped'")}, []string{"r 5"})
+	j.Want("dropped", []string{j.Value("SELECT group_concat(run || ' ' || lsn) FROM record_state WHERE state = 'dropped'")}, []string{"r 5"})
 
 	j.step("r", 2)
-	j.exec("UPDATE outbox SET occurred_us = 7 WHERE id = (SELECT max(id) FROM outbox)")
+	j.Exec("UPDATE outbox SET occurred_us = 7 WHERE id = (SELECT max(id) FROM outbox)")
 	j.restoreFrom(t, j.path)
 	var valid []bool
 	err := sqlite.EachRow(t.Context(), j.store, "read", "SELECT branch, lsn, step, prevlsn, occurred_us, recorded_us, type, correlation, causation, data, checksum FROM outbox WHERE type = 'e' ORDER BY id DESC LIMIT 2",
@@ -402,7 +402,7 @@ func TestRestoreInPlaceFailsAtARecordChainThatLoops(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)
 	j.step("r", 3)
-	j.exec("UPDATE outbox SET prev_id = id WHERE lsn = 3")
+	j.Exec("UPDATE outbox SET prev_id = id WHERE lsn = 3")
 	err := j.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		return RenewRestored(ctx, tx, &sqlite.Restored{Epoch: 2, BackupEpoch: 1, MaybeRolledBack: true})
 	})
@@ -424,7 +424,7 @@ func TestRetentionPassesBranchesWithoutSteps(t *testing.T) {
 	j.ship()
 	j.o.KeepSteps = 1
 	j.runRetention()
-	j.wantValue("SELECT oldest FROM run", "3")
+	j.WantValue("SELECT oldest FROM run", "3")
 }
 
 func TestInterruptedRestoreMovesNothing(t *testing.T) {
@@ -453,11 +453,11 @@ var generatedIDs = regexp.MustCompile(`\b[0-9A-Z]{26}\b|/\d{15,}`)
 
 // visibleHistory describes a run as the operator's commands show it, without branches, LSNs and the events of restores.
 func (n *node) visibleHistory(run string) string {
-	n.t.Helper()
-	d := n.show(run)
+	n.T.Helper()
+	d := n.Show(run)
 	text := fmt.Sprintln(d.Status, d.Step, string(d.State), d.Pending, d.Dead)
 	chain, err := query.Chain(context.Background(), n.store, "d", run, 10_000)
-	testkit.Must(n.t, err)
+	testkit.Must(n.T, err)
 	for _, l := range chain {
 		text += fmt.Sprint("\nstep ", l.Step, " ", l.Input)
 		for _, r := range l.Records {
@@ -485,7 +485,7 @@ func TestRestoredNodeAgreesWithAnUnrestoredOne(t *testing.T) {
 		nodes := make([]*node, 2)
 		for i := range nodes {
 			nodes[i] = emptyDatabase.clone(t)
-			nodes[i].t, nodes[i].clocks = t1, clock.Clocks()
+			nodes[i].T, nodes[i].clocks = t1, clock.Clocks()
 			nodes[i].open(t, singleAgent(scripted), o)
 			defer func() { nodes[i].store.Close() }()
 		}
@@ -494,7 +494,7 @@ func TestRestoredNodeAgreesWithAnUnrestoredOne(t *testing.T) {
 		send := func(run, data string) {
 			inputs++
 			for _, n := range nodes {
-				n.send("a", run, fmt.Sprint("i", inputs), data)
+				n.Send("a", run, fmt.Sprint("i", inputs), data)
 				n.settle()
 			}
 		}
@@ -513,7 +513,7 @@ func TestRestoredNodeAgreesWithAnUnrestoredOne(t *testing.T) {
 		t1.Repeat(map[string]func(*rapid.T){
 			"steps":      steps,
 			"more steps": steps,
-			"ship":       func(t *rapid.T) { restored.ackPending(rapid.IntRange(1, 30).Draw(t, "records"), nil) },
+			"ship":       func(t *rapid.T) { restored.AckPending(rapid.IntRange(1, 30).Draw(t, "records"), nil) },
 			"restore":    func(*rapid.T) { restored.renewAfterRollback() },
 			"time passes": func(*rapid.T) {
 				clock.Advance(time.Minute)
@@ -522,10 +522,10 @@ func TestRestoredNodeAgreesWithAnUnrestoredOne(t *testing.T) {
 			},
 			"rewind": func(t *rapid.T) {
 				r := admin.Rewinding{Run: run(t)}
-				r.To = plain.show(r.Run).Step - rapid.Int64Range(0, plain.show(r.Run).Step).Draw(t, "back")
+				r.To = plain.Show(r.Run).Step - rapid.Int64Range(0, plain.Show(r.Run).Step).Draw(t, "back")
 				var results []string
 				for _, n := range nodes {
-					out := n.rewindWith(r)
+					out := n.RewindWith(r)
 					results = append(results, fmt.Sprint(out.Abandoned, out.Restored, out.Removed, len(out.Inputs)))
 					n.settle()
 				}
@@ -546,12 +546,12 @@ func TestRestoredNodeAgreesWithAnUnrestoredOne(t *testing.T) {
 			send(run, `{"next": "done"}`)
 		}
 		restored.renewAfterRollback()
-		for len(restored.ackPending(1000, nil)) > 0 {
+		for len(restored.AckPending(1000, nil)) > 0 {
 		}
 		for _, run := range retentionRuns {
-			restored.must(admin.RemoveRun(t.Context(), restored.store, "d", run, ""))
+			restored.Must(admin.RemoveRun(t.Context(), restored.store, "d", run, ""))
 		}
-		if left := restored.value(`SELECT (SELECT count(*) FROM checkpoint) + (SELECT count(*) FROM inbox WHERE run IS NOT NULL)
+		if left := restored.Value(`SELECT (SELECT count(*) FROM checkpoint) + (SELECT count(*) FROM inbox WHERE run IS NOT NULL)
 			+ (SELECT count(*) FROM outbox WHERE branch NOT IN (SELECT id FROM branch))`); left != "0" {
 			t1.Fatalf("%s rows of the removed runs are left", left)
 		}

@@ -44,7 +44,7 @@ func TestRunStateStaysConsistent(t *testing.T) {
 			}
 			return agent.Effects{Cancellable: true, Next: []agent.Next{"", "", "", agent.Done}[random.IntN(4)]}, nil
 		}), hourlyRetries)
-		n.send("a", "r", "", "{}")
+		n.Send("a", "r", "", "{}")
 
 		events := runEvents(t.Context(), n, random)
 		for i := range 300 {
@@ -56,7 +56,7 @@ func TestRunStateStaysConsistent(t *testing.T) {
 			n.checkRunCounts(t)
 			for _, invariant := range runInvariants {
 				const pending = "WITH pending AS (SELECT * FROM inbox WHERE consumed_branch IS NULL AND ended_us IS NULL)"
-				if n.value(fmt.Sprintf("%s SELECT %s FROM run r", pending, invariant)) != "1" {
+				if n.Value(fmt.Sprintf("%s SELECT %s FROM run r", pending, invariant)) != "1" {
 					t.Fatalf("seed %d, round %d: event %d breaks %s", seed, i, event, invariant)
 				}
 			}
@@ -69,7 +69,7 @@ func runEvents(ctx context.Context, n *node, random *rand.Rand) []func() error {
 	errOf := func(_ any, err error) error { return err }
 	recentInput := func() admin.Selection {
 		var last int64
-		_, _ = fmt.Sscan(n.value("SELECT max(id) FROM inbox"), &last)
+		_, _ = fmt.Sscan(n.Value("SELECT max(id) FROM inbox"), &last)
 		return admin.Selection{Tenant: "d", Rows: []int64{max(1, last-random.Int64N(3))}}
 	}
 
@@ -83,7 +83,7 @@ func runEvents(ctx context.Context, n *node, random *rand.Rand) []func() error {
 		}
 		return nil
 	}
-	send := func() error { return errOf(n.trySend("a", "r", "", "{}")) }
+	send := func() error { return errOf(n.TrySend("a", "r", "", "{}")) }
 	resume := func() error { return errOf(admin.Resume(ctx, n.store, "d", "r", "")) }
 	reopen := func() error { return errOf(admin.Reopen(ctx, n.store, "d", "r", "")) }
 
@@ -96,10 +96,10 @@ func runEvents(ctx context.Context, n *node, random *rand.Rand) []func() error {
 		func() error { return errOf(admin.DropPending(ctx, n.store, "d", "r", "")) },
 		func() error { return errOf(admin.Requeue(ctx, n.store, recentInput(), "")) },
 		func() error {
-			return errOf(admin.Rewind(ctx, n.store, "d", "r", random.Int64N(n.show("r").Step+1), ""))
+			return errOf(admin.Rewind(ctx, n.store, "d", "r", random.Int64N(n.Show("r").Step+1), ""))
 		},
 		func() error {
-			n.exec("UPDATE inbox SET expires_us = 1 WHERE id = (SELECT claim_input FROM run)")
+			n.Exec("UPDATE inbox SET expires_us = 1 WHERE id = (SELECT claim_input FROM run)")
 			return nil
 		},
 		func() error { return n.recoverClaims(ctx) },

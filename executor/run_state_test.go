@@ -21,18 +21,18 @@ var hourlyRetries = Options{BackoffMin: time.Hour, BackoffMax: time.Hour}
 func (n *node) stop(
 	action func(context.Context, *sqlite.Store, string, string, string) (admin.Stopped, error), run string,
 ) admin.Stopped {
-	n.t.Helper()
+	n.T.Helper()
 	out, err := action(context.Background(), n.store, "d", run, "")
-	testkit.Must(n.t, err)
+	testkit.Must(n.T, err)
 	return out
 }
 
-func (n *node) endRetryDelays() { n.exec("UPDATE run SET wake_us = 1 WHERE status = 'waiting'") }
+func (n *node) endRetryDelays() { n.Exec("UPDATE run SET wake_us = 1 WHERE status = 'waiting'") }
 
 // claimRetry claims the retry of the first run's failed step.
 func (n *node) claimRetry() (c *claim) {
 	n.endRetryDelays()
-	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		c, err = n.claimAs(ctx, tx, 1, n.claimInfo())
 		return err
 	})
@@ -51,16 +51,16 @@ func TestOperatorsPauseKeepsTheError(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, failsWithDetail(new(false)), hourlyRetries)
-			n.send("a", "r", "", `"`+string(c.code)+`"`)
+			n.Send("a", "r", "", `"`+string(c.code)+`"`)
 			n.settle()
-			want := n.show("r")
+			want := n.Show("r")
 			if c.inFlight {
 				n.claimRetry()
 			}
 			check := func(after string, attempts int64) {
 				t.Helper()
 				n.settle()
-				if d := n.show("r"); d.Status != "paused" || !d.Held || d.Attempts != attempts ||
+				if d := n.Show("r"); d.Status != "paused" || !d.Held || d.Attempts != attempts ||
 					d.LastError != want.LastError || d.ErrorDetail != "line 1\nline 2" {
 					t.Errorf("after %s: %+v, with the detail %q", after, d.RunInfo, d.ErrorDetail)
 				}
@@ -75,11 +75,11 @@ func TestOperatorsPauseKeepsTheError(t *testing.T) {
 
 			n.restart(t, n.agents, n.o)
 			check("a restart", 1)
-			n.drop(1)
+			n.Drop(1)
 			check("dropping the input", 0)
 
-			n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
-			if d := n.show("r"); d.LastError != "" || d.ErrorDetail != "" {
+			n.Must(admin.Resume(t.Context(), n.store, "d", "r", ""))
+			if d := n.Show("r"); d.LastError != "" || d.ErrorDetail != "" {
 				t.Errorf("the resumed run has the error %q, with the detail %q", d.LastError, d.ErrorDetail)
 			}
 		})
@@ -90,18 +90,18 @@ func TestOperatorsPauseKeepsTheError(t *testing.T) {
 func TestOperatorsPauseRepeatsThePublishedCause(t *testing.T) {
 	t.Parallel()
 	n := newFailingNode(t, failByID{"bad": agent.Pause}, noBackoff)
-	n.send("a", "r", "bad", "{}")
+	n.Send("a", "r", "bad", "{}")
 	n.settle()
 
 	n.stop(admin.Pause, "r")
 	const want = `{"reason":"paused by an operator; before that: no bad"}`
-	n.wantValue("SELECT data FROM outbox ORDER BY id DESC", want)
+	n.WantValue("SELECT data FROM outbox ORDER BY id DESC", want)
 }
 
 func TestOperatorsPauseKeepsTheReportOfDamage(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.send("a", "r", "", "{}")
+	n.Send("a", "r", "", "{}")
 	testkit.Must(t, n.stopDamagedRun(t.Context(), 1, &worker{}, nil, sqlite.ErrDamaged))
 
 	n.stop(admin.Pause, "r")
@@ -115,18 +115,18 @@ func TestFailedAttemptsStayWithTheirInput(t *testing.T) {
 	t.Parallel()
 	for name, overtake := range map[string]func(*node){
 		"expiry": func(n *node) {
-			n.send("a", "r", "later", "{}")
-			n.exec("UPDATE inbox SET expires_us = 1 WHERE input_id = 'bad'")
+			n.Send("a", "r", "later", "{}")
+			n.Exec("UPDATE inbox SET expires_us = 1 WHERE input_id = 'bad'")
 		},
-		"requeue during the retry delay": func(n *node) { n.requeue(1) },
+		"requeue during the retry delay": func(n *node) { n.Requeue(1) },
 		"requeue during the retry": func(n *node) {
 			c := n.claimRetry()
-			n.requeue(1)
+			n.Requeue(1)
 			n.takeSteps(t.Context(), c.run, &worker{pool: newPool(nil, 1, 1)}, c, nil)
 		},
 		"requeue after a shutdown": func(n *node) {
 			n.releaseRun(t.Context(), n.claimRetry().run, &worker{})
-			n.requeue(1)
+			n.Requeue(1)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -138,8 +138,8 @@ func TestFailedAttemptsStayWithTheirInput(t *testing.T) {
 				}
 				return failing.Step(ctx, s)
 			}), hourlyRetries)
-			n.send("a", "r", "earlier", "{}")
-			n.send("a", "r", "bad", "{}")
+			n.Send("a", "r", "earlier", "{}")
+			n.Send("a", "r", "bad", "{}")
 			n.settle()
 			delete(failing, "earlier")
 
@@ -156,23 +156,23 @@ func TestFailedAttemptsStayWithTheirInput(t *testing.T) {
 func TestRunStopsRetryingWhenItsInputIsGone(t *testing.T) {
 	t.Parallel()
 	for name, remove := range map[string]func(*testing.T, *node){
-		"expired": func(_ *testing.T, n *node) { n.exec("UPDATE inbox SET expires_us = 1") },
-		"dropped": func(_ *testing.T, n *node) { n.drop(1) },
+		"expired": func(_ *testing.T, n *node) { n.Exec("UPDATE inbox SET expires_us = 1") },
+		"dropped": func(_ *testing.T, n *node) { n.Drop(1) },
 		"dropped while unhosted": func(t *testing.T, n *node) {
 			n.restart(t, nil, n.o)
 			n.settle()
-			n.must(admin.DropPending(t.Context(), n.store, "d", "r", ""))
+			n.Must(admin.DropPending(t.Context(), n.store, "d", "r", ""))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, failsWithDetail(new(false)), hourlyRetries)
-			n.send("a", "r", "", `"retryable"`)
+			n.Send("a", "r", "", `"retryable"`)
 			n.settle()
 			n.endRetryDelays()
 
 			remove(t, n)
 			n.settle()
-			n.wantValue("SELECT concat(attempts, last_error, error_detail, claim_input) FROM run", "0")
+			n.WantValue("SELECT concat(attempts, last_error, error_detail, claim_input) FROM run", "0")
 		})
 	}
 }
@@ -182,15 +182,15 @@ func TestRequeueLeavesTheRetriesOfACancellation(t *testing.T) {
 	t.Parallel()
 	failing := failByID{"dead": agent.Terminal}
 	n := newFailingNode(t, failing, hourlyRetries)
-	n.send("a", "r", "dead", "{}")
-	n.send("a", "r", "", `{"cancellable": true}`)
+	n.Send("a", "r", "dead", "{}")
+	n.Send("a", "r", "", `{"cancellable": true}`)
 	n.settle()
 	n.stop(admin.Cancel, "r")
-	failing[n.value("SELECT input_id FROM inbox WHERE source = 'cancel'")] = agent.Retryable
+	failing[n.Value("SELECT input_id FROM inbox WHERE source = 'cancel'")] = agent.Retryable
 	n.settle()
 
-	n.requeue(1)
-	if d := n.show("r"); d.Status != "waiting" || d.Attempts != 1 {
+	n.Requeue(1)
+	if d := n.Show("r"); d.Status != "waiting" || d.Attempts != 1 {
 		t.Errorf("the run is %s after %d attempts", d.Status, d.Attempts)
 	}
 }
@@ -199,13 +199,13 @@ func TestRequeueLeavesTheRetriesOfACancellation(t *testing.T) {
 func TestRestoreKeepsTheAttemptsOfAStepInFlight(t *testing.T) {
 	t.Parallel()
 	n := newFailingNode(t, failByID{"bad": agent.Retryable}, hourlyRetries)
-	n.send("a", "r", "bad", "{}")
+	n.Send("a", "r", "bad", "{}")
 	n.settle()
 	n.claimRetry()
 
 	n.salvage(t)
 	n.settle()
-	if d := n.show("r"); d.Attempts != 2 {
+	if d := n.Show("r"); d.Attempts != 2 {
 		t.Errorf("the run has %d failed attempts, want 2", d.Attempts)
 	}
 }
@@ -215,10 +215,10 @@ func TestEndedRunIsNeitherHeldNorCancelling(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *node){
 		"step":   func(_ *testing.T, n *node) { n.settle() },
 		"force":  func(_ *testing.T, n *node) { n.stop(admin.ForceCancel, "r") },
-		"rewind": func(_ *testing.T, n *node) { n.rewind("r", 1) },
+		"rewind": func(_ *testing.T, n *node) { n.Rewind("r", 1) },
 		"salvage": func(t *testing.T, n *node) {
-			n.exec("UPDATE run SET oldest = 1")
-			n.exec("DELETE FROM checkpoint")
+			n.Exec("UPDATE run SET oldest = 1")
+			n.Exec("DELETE FROM checkpoint")
 			n.salvage(t)
 		},
 	} {
@@ -226,9 +226,9 @@ func TestEndedRunIsNeitherHeldNorCancelling(t *testing.T) {
 			n := newNode(t, singleAgent(func(context.Context, agent.Step) (agent.Effects, error) {
 				return agent.Effects{State: []byte("1"), Cancellable: true, Next: agent.Fail}, nil
 			}), noBackoff)
-			n.send("a", "r", "", "{}")
+			n.Send("a", "r", "", "{}")
 			n.settle()
-			n.must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
+			n.Must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
 			n.stop(admin.Pause, "r")
 			n.stop(admin.Cancel, "r")
 
@@ -249,21 +249,21 @@ func TestPauseAndResumeShareTheInputsCorrelation(t *testing.T) {
 	for name, pauseAndResume := range map[string]func(*testing.T, *node){
 		"failure and drop": func(_ *testing.T, n *node) {
 			n.settle()
-			n.drop(1)
+			n.Drop(1)
 		},
 		"crash and resume": func(t *testing.T, n *node) {
 			n.claimRetry()
 			n.restart(t, n.agents, n.o)
-			n.must(admin.Resume(t.Context(), n.store, "d", "r", ""))
+			n.Must(admin.Resume(t.Context(), n.store, "d", "r", ""))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newFailingNode(t, failByID{"bad": agent.Retryable}, Options{MaxAttempts: 1})
-			n.send("a", "r", "bad", "{}")
+			n.Send("a", "r", "bad", "{}")
 
 			pauseAndResume(t, n)
 			for _, event := range []string{record.TypeRunPaused, record.TypeRunResumed} {
-				if got := n.value("SELECT correlation FROM outbox WHERE type = ?", event); got != "bad" {
+				if got := n.Value("SELECT correlation FROM outbox WHERE type = ?", event); got != "bad" {
 					t.Errorf("%s has the correlation ID %q", event, got)
 				}
 			}

@@ -50,7 +50,7 @@ func (n *node) openGateway(t *testing.T) *node {
 }
 
 func (n *node) finishCalls() {
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		return calls.EachUnfinished(ctx, tx, func(c *calls.Call) error { return c.Finish(ctx, tx, agent.CallOK, []byte("1"), "") })
 	})
 }
@@ -69,7 +69,7 @@ func (n *node) readingsOf(round int, effects string) {
 		data := fmt.Sprintf(`{"events": [{"type": "e", "data": "%0200d"}], %s}`, round, effects)
 		batch = append(batch, mqttInput("a", fmt.Sprint("r", r), id, data))
 	}
-	n.receive(batch...)
+	n.Deliver(batch...)
 }
 
 // gatewaySnapshot returns the database of a gateway with a device broker, whose uplink has failed halfway. Each room has
@@ -77,7 +77,7 @@ func (n *node) readingsOf(round int, effects string) {
 func gatewaySnapshot(t *testing.T, rounds int) snapshot {
 	n := emptyDatabase.clone(t).openGateway(t)
 	box := outbox.New(n.store, "n1")
-	n.must(box.Route(t.Context(), outbox.Routing{DeviceBroker: true}))
+	n.Must(box.Route(t.Context(), outbox.Routing{DeviceBroker: true}))
 
 	message := `"messages": [{"topic": "lamp", "text": "on"}]`
 	for round := range rounds {
@@ -102,14 +102,14 @@ func gatewaySnapshot(t *testing.T, rounds int) snapshot {
 
 // shipQueue acknowledges all records of a queue, and returns the number of messages that its broker got, by run.
 func (n *node) shipQueue(box *outbox.Outbox) map[string]int {
-	n.t.Helper()
+	n.T.Helper()
 	ctx, messages := context.Background(), map[string]int{}
 	fence, err := box.Lease(ctx, "test")
-	testkit.Must(n.t, err)
+	testkit.Must(n.T, err)
 
 	for {
 		items, err := box.Drain(ctx, "", new(outbox.Cursor), 1000)
-		if testkit.Must(n.t, err); len(items) == 0 {
+		if testkit.Must(n.T, err); len(items) == 0 {
 			return messages
 		}
 
@@ -120,17 +120,17 @@ func (n *node) shipQueue(box *outbox.Outbox) map[string]int {
 				messages[it.Key.Run]++
 			}
 		}
-		testkit.Must(n.t, box.Ack(ctx, fence, slices.Collect(maps.Values(last))))
+		testkit.Must(n.T, box.Ack(ctx, fence, slices.Collect(maps.Values(last))))
 	}
 }
 
 // standing describes the state and the pending work of a room.
 func (n *node) standing(run string) string {
-	d := n.show(run)
+	d := n.Show(run)
 	return fmt.Sprint(d.Status, d.Step, string(d.State),
-		n.column(`SELECT id || CAST(data AS TEXT) FROM inbox
+		n.Column(`SELECT id || CAST(data AS TEXT) FROM inbox
 			WHERE run_name = ? AND COALESCE(consumed_branch, cancelled_branch, ended_us) IS NULL`, run),
-		n.column("SELECT ulid || CAST(args AS TEXT) FROM call WHERE run = ? AND finished = 0", n.runID(run)))
+		n.Column("SELECT ulid || CAST(args AS TEXT) FROM call WHERE run = ? AND finished = 0", n.RunID(run)))
 }
 
 func TestSalvageOfRandomBlocks(t *testing.T) {
@@ -183,7 +183,7 @@ func checkSalvage(t *testing.T, n *node, want map[string]string) bool {
 	}
 
 	var clock testkit.Clock
-	n.must(sqlite.Restore(t.Context(), to, n.path, RenewRestored, sqlite.RestoreOptions{}))
+	n.Must(sqlite.Restore(t.Context(), to, n.path, RenewRestored, sqlite.RestoreOptions{}))
 	n.clocks = clock.Clocks()
 	n.openGateway(t)
 	for run := range want {
@@ -212,30 +212,30 @@ func (n *node) checkCarriesOn(t *testing.T, clock *testkit.Clock) {
 	damaged, err := query.DamagedRuns(t.Context(), n.store)
 	testkit.Must(t, err)
 	for _, r := range damaged {
-		n.rewindWith(admin.Rewinding{Run: r.Run, To: r.Readable, AllInputs: true})
+		n.RewindWith(admin.Rewinding{Run: r.Run, To: r.Readable, AllInputs: true})
 	}
 	n.settle()
-	n.wantValue("SELECT count(*) FROM call WHERE finished = 0 AND status <> 'uncertain'", "0")
+	n.WantValue("SELECT count(*) FROM call WHERE finished = 0 AND status <> 'uncertain'", "0")
 
 	n.replay("r0", room)
-	n.rewindWith(admin.Rewinding{Run: "r1", To: 0, AllInputs: true, DryRun: true})
+	n.RewindWith(admin.Rewinding{Run: "r1", To: 0, AllInputs: true, DryRun: true})
 	n.finishCalls()
 	n.readingsOf(-1, `"cancel": ["off"], "next": "done"`)
 	n.settle()
-	n.wantValue("SELECT count(*) FROM run WHERE status = 'done'", fmt.Sprint(gatewayRooms))
+	n.WantValue("SELECT count(*) FROM run WHERE status = 'done'", fmt.Sprint(gatewayRooms))
 
 	box := outbox.New(n.store, "n1")
 	n.shipQueue(box.DeviceQueue())
 	n.shipQueue(box)
-	n.must(sqlite.Backup(t.Context(), n.path, n.path+".backup", nil))
+	n.Must(sqlite.Backup(t.Context(), n.path, n.path+".backup", nil))
 
 	n.o.KeepFinished, n.o.KeepShipped, n.o.DedupWindow = time.Hour, time.Hour, time.Hour
 	for range 3 {
 		n.runRetention()
 		clock.Advance(2 * time.Hour)
 	}
-	n.wantValue("SELECT count(*) FROM run WHERE name <> '~node'", "0")
-	n.wantValue("SELECT (SELECT count(*) FROM call) + (SELECT count(*) FROM device_message)", "0")
+	n.WantValue("SELECT count(*) FROM run WHERE name <> '~node'", "0")
+	n.WantValue("SELECT (SELECT count(*) FROM call) + (SELECT count(*) FROM device_message)", "0")
 }
 
 // loseRows zeroes a page of the database, and salvages and restores it.

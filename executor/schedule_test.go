@@ -45,21 +45,21 @@ func TestHangingAgentDoesNotStarveOthers(t *testing.T) {
 			quick := agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, nil })
 			n := newNode(t, map[string]agent.Agent{"hang": c.host(hang), "quick": quick, "idle": quick}, Options{Workers: 8})
 			for i := range 40 {
-				n.send("hang", fmt.Sprintf("h%d", i), "", "{}")
+				n.Send("hang", fmt.Sprintf("h%d", i), "", "{}")
 			}
 			n.start(t)
 			testkit.Eventually(t, "the agent hangs", func() bool { return inFlight.Load() == c.want })
 			for i := range 20 {
-				n.send("quick", fmt.Sprintf("q%d", i), "", "{}")
+				n.Send("quick", fmt.Sprintf("q%d", i), "", "{}")
 			}
 			testkit.Eventually(t, "the other agent's runs finish their steps", func() bool {
-				return n.value("SELECT count(*) FROM run WHERE agent = 'quick' AND status = 'idle'") == "20"
+				return n.Value("SELECT count(*) FROM run WHERE agent = 'quick' AND status = 'idle'") == "20"
 			})
 			if got := inFlight.Load(); got != c.want {
 				t.Errorf("%d runs of the hanging agent are in flight, want %d", got, c.want)
 			}
 			close(release)
-			testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+			testkit.Eventually(t, "all runs are idle", func() bool { return n.Value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		})
 	}
 }
@@ -75,13 +75,13 @@ func TestStepsContinueAfterTheClockIsSetBack(t *testing.T) {
 		}
 		return agent.Effects{}, nil
 	}), Options{BackoffMin: time.Millisecond, BackoffMax: time.Millisecond})
-	n.exec("UPDATE meta SET clock_us = clock_us + 3600000000")
-	n.send("a", "r", "1", "{}")
-	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "later", Type: "t", Data: []byte("{}"), In: time.Millisecond}))
-	n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "much-later", Type: "t", Data: []byte("{}"), In: time.Hour}))
+	n.Exec("UPDATE meta SET clock_us = clock_us + 3600000000")
+	n.Send("a", "r", "1", "{}")
+	n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "later", Type: "t", Data: []byte("{}"), In: time.Millisecond}))
+	n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "much-later", Type: "t", Data: []byte("{}"), In: time.Hour}))
 	n.start(t)
-	testkit.Eventually(t, "both steps are taken", func() bool { return n.show("r").Step == 1 && n.show("later").Step == 1 })
-	if d := n.show("much-later"); d.Status != "waiting" {
+	testkit.Eventually(t, "both steps are taken", func() bool { return n.Show("r").Step == 1 && n.Show("later").Step == 1 })
+	if d := n.Show("much-later"); d.Status != "waiting" {
 		t.Errorf("the run whose input is due in an hour is %s, want waiting", d.Status)
 	}
 }
@@ -96,32 +96,32 @@ func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
 		}
 		return agent.Effects{}, nil
 	}), Options{})
-	n.send("a", "r", "1", "{}")
+	n.Send("a", "r", "1", "{}")
 	n.start(t)
-	testkit.Eventually(t, "the step is retried", func() bool { return n.show("r").Step == 1 })
+	testkit.Eventually(t, "the step is retried", func() bool { return n.Show("r").Step == 1 })
 }
 
 // A command that a run's final step sends to its own run cannot be delivered.
 func TestFinalStepsCommandToItsOwnRunIsADeadLetter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})
-	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}], "next": "done"}`)
+	n.Send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}], "next": "done"}`)
 	n.settle()
-	d := n.show("r")
+	d := n.Show("r")
 	if d.Status != "done" || d.Pending != 0 || d.Step != 1 {
 		t.Errorf("%+v", d.RunInfo)
 	}
-	n.wantValue("SELECT group_concat(reason) FROM inbox WHERE outcome = 'dead'",
+	n.WantValue("SELECT group_concat(reason) FROM inbox WHERE outcome = 'dead'",
 		"the run ended with the step that sent it")
 }
 
 func TestExpiredCommandIsDeadLetteredAndItsRunContinues(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})
-	n.send("a", "r", "1", `{"commands": [{"type": "late", "expires_in": "1us", "in": "2ms", "data": {}}, {"type": "kept", "expires_in": "1h", "in": "3ms", "data": {}}]}`)
+	n.Send("a", "r", "1", `{"commands": [{"type": "late", "expires_in": "1us", "in": "2ms", "data": {}}, {"type": "kept", "expires_in": "1h", "in": "3ms", "data": {}}]}`)
 	n.settle()
-	testkit.Eventually(t, "the unexpired command is consumed", func() bool { n.settle(); return n.show("r").Step == 2 })
-	n.wantValue("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'",
+	testkit.Eventually(t, "the unexpired command is consumed", func() bool { n.settle(); return n.Show("r").Step == 2 })
+	n.WantValue("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'",
 		"late: expired before its step")
 }
 
@@ -146,12 +146,12 @@ func TestClaimedRunsWaitOnlyForAFastAgent(t *testing.T) {
 		are := func(status, want string) {
 			t.Helper()
 			synctest.Wait()
-			if got := n.value("SELECT count(*) FROM run WHERE status = '" + status + "'"); got != want {
+			if got := n.Value("SELECT count(*) FROM run WHERE status = '" + status + "'"); got != want {
 				t.Errorf("%s runs are %s, want %s", got, status, want)
 			}
 		}
 		for i := range 10 {
-			n.send("a", fmt.Sprint("r", i), "", "{}")
+			n.Send("a", fmt.Sprint("r", i), "", "{}")
 		}
 		n.start(t)
 		are("running", "1")
@@ -159,7 +159,7 @@ func TestClaimedRunsWaitOnlyForAFastAgent(t *testing.T) {
 		are("running", "4") // its share of the workers
 		<-time.After(2 * maxSlotWait)
 		are("running", "1")
-		if got := n.value("SELECT count(*) FROM run a, run b WHERE a.id < b.id AND a.wake_us > b.wake_us"); got != "0" {
+		if got := n.Value("SELECT count(*) FROM run a, run b WHERE a.id < b.id AND a.wake_us > b.wake_us"); got != "0" {
 			t.Errorf("%s pairs of runs changed order in the queue after releasing their workers, want 0", got)
 		}
 		close(answer)

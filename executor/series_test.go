@@ -17,14 +17,14 @@ import (
 const endRun = `{"next":"done"}`
 
 func (n *node) endRun(name string) {
-	n.receive(ingress.Inbound{Tenant: "default", Agent: "a", Run: name, Type: "end", Source: "/test", Data: []byte(endRun)})
+	n.Deliver(ingress.Inbound{Tenant: "default", Agent: "a", Run: name, Type: "end", Source: "/test", Data: []byte(endRun)})
 }
 
 func (n *node) mustHaveStarted(runs, skipped int64) {
-	n.t.Helper()
-	got := n.value("SELECT count(DISTINCT run) FROM inbox WHERE type = 'start'")
+	n.T.Helper()
+	got := n.Value("SELECT count(DISTINCT run) FROM inbox WHERE type = 'start'")
 	if count := n.store.Warnings(inbox.SkippedStart); got != fmt.Sprint(runs) || count != skipped {
-		n.t.Errorf("%s runs were started and %d skipped, want %d and %d", got, count, runs, skipped)
+		n.T.Errorf("%s runs were started and %d skipped, want %d and %d", got, count, runs, skipped)
 	}
 }
 
@@ -37,7 +37,7 @@ func TestStartIsSkippedWhileThePreviousRunOfItsTopicIsUnfinished(t *testing.T) {
 		n.publish("{start}", "v/1", "{}", "skipped")
 		n.publish("{start}", "v/2", "{}", "stored")
 
-		first := n.value("SELECT name FROM run ORDER BY id LIMIT 1")
+		first := n.Value("SELECT name FROM run ORDER BY id LIMIT 1")
 		n.endRun(first + "-child")
 		n.settle()
 		n.publish("{start}", "v/1", "{}", "skipped")
@@ -111,7 +111,7 @@ func TestEachTickStartsARunOrIsSkipped(t *testing.T) {
 			advance(31 * time.Second)
 			n.mustHaveStarted(3-skipped, skipped)
 
-			n.endRun(n.value("SELECT max(name) FROM run"))
+			n.endRun(n.Value("SELECT max(name) FROM run"))
 			advance(8 * time.Second)
 			n.mustHaveStarted(3-skipped, skipped)
 			advance(2 * time.Second)
@@ -142,7 +142,7 @@ func TestLateStartsTakeTheirFirstStepsInOrder(t *testing.T) {
 			n.restart(t, n.agents, o)
 			n.start(t)
 			advance(30 * time.Second)
-			got := n.value("SELECT group_concat(i.agent, ' ' ORDER BY c.id) FROM checkpoint c JOIN inbox i ON i.id = c.input")
+			got := n.Value("SELECT group_concat(i.agent, ' ' ORDER BY c.id) FROM checkpoint c JOIN inbox i ON i.id = c.input")
 			if got != want {
 				t.Errorf("steps: %s, want %s", got, want)
 			}

@@ -10,7 +10,7 @@ func TestHealthNamesADeviceUntilItConfirms(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), unattendedOptions())
 	notice := func(run, kind, data string) string {
-		n.send("a", run, "", fmt.Sprintf(`{"events": [{"type": "device.%s", "data": %s}]}`, kind, data))
+		n.Send("a", run, "", fmt.Sprintf(`{"events": [{"type": "device.%s", "data": %s}]}`, kind, data))
 		n.settle()
 		return strings.Join(n.Failures(), "; ")
 	}

@@ -67,10 +67,10 @@ func TestSeparateRelayAppliesTheNodesMaxAge(t *testing.T) {
 
 	press, event := reading("s/door", "press"), reading("s/door", "event")
 	event.ID = "e"
-	n.receive(event)
+	n.Deliver(event)
 
 	press.Gap, event.Gap = time.Hour, time.Hour
-	if got := n.receive(press, event); got[0] != record.DeadInput || got[1] != record.Duplicate {
+	if got := n.Deliver(press, event); got[0] != record.DeadInput || got[1] != record.Duplicate {
 		t.Errorf("an old press and a redelivered event are %s", got)
 	}
 }
@@ -82,7 +82,7 @@ func TestDeclaredSkipsApplyOnlyToTheirAgent(t *testing.T) {
 		n := newNode(t, v.agents(), Options{AppSkips: []setup.Skip{
 			{Flag: setup.Latest, Filter: "own", Agent: "a"}, {Flag: setup.Latest, Filter: "other", Agent: "b"},
 		}})
-		n.receive(reading("own", "1"), reading("own", "2"), reading("other", "3"), reading("other", "4"))
+		n.Deliver(reading("own", "1"), reading("own", "2"), reading("other", "3"), reading("other", "4"))
 		n.settle()
 		v.mustHave(t, "2 3 4")
 	})

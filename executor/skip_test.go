@@ -70,23 +70,23 @@ func (v *valueLog) mustHave(t *testing.T, want string) {
 
 // sweep runs one pass of the sweeper.
 func (n *node) sweep() {
-	n.t.Helper()
+	n.T.Helper()
 	sweeper := inbox.NewSweeper(n.store, n.skip)
 	for more := true; more; {
 		var err error
 		if more, err = sweeper.SweepBatch(context.Background()); err != nil {
-			n.t.Fatalf("sweep: %v", err)
+			n.T.Fatalf("sweep: %v", err)
 		}
 	}
 }
 
 // mustHaveSkipped checks the counters, and that the inbox has no other rows than the given number without an outcome.
 func (n *node) mustHaveSkipped(old, superseded, rows int) {
-	n.t.Helper()
+	n.T.Helper()
 	got := fmt.Sprint(n.store.Warnings(inbox.SkippedOld), n.store.Warnings(inbox.SkippedSuperseded),
-		" ", n.value("SELECT count(*) || ' ' || count(outcome) FROM inbox"))
+		" ", n.Value("SELECT count(*) || ' ' || count(outcome) FROM inbox"))
 	if want := fmt.Sprint(old, superseded, rows, 0); got != want {
-		n.t.Errorf("too old, superseded, rows, ended rows: %s, want %s", got, want)
+		n.T.Errorf("too old, superseded, rows, ended rows: %s, want %s", got, want)
 	}
 }
 
@@ -101,10 +101,10 @@ func TestMaxAgeSkipsOnlyOldInputsOfItsTopics(t *testing.T) {
 			imitation := reading("s/1", "imitation")
 			imitation.ID, imitation.Topic = "e2", ""
 
-			n.receive(readings("s/1", 450)...)
-			n.receive(event, reading("door/1", "door"), imitation)
+			n.Deliver(readings("s/1", 450)...)
+			n.Deliver(event, reading("door/1", "door"), imitation)
 			advance(time.Second)
-			n.receive(reading("s/1", "fresh"))
+			n.Deliver(reading("s/1", "fresh"))
 			advance(30 * time.Second)
 			if swept {
 				n.sweep()
@@ -114,7 +114,7 @@ func TestMaxAgeSkipsOnlyOldInputsOfItsTopics(t *testing.T) {
 
 			v.mustHave(t, "door imitation fresh")
 			n.mustHaveSkipped(451, 0, 3)
-			if got := n.receive(event); got[0] != record.Duplicate {
+			if got := n.Deliver(event); got[0] != record.Duplicate {
 				t.Errorf("a redelivery of a skipped event is %s", got[0])
 			}
 		})
@@ -134,7 +134,7 @@ func TestLatestKeepsTheNewestPerTopicAndRun(t *testing.T) {
 				{reading("door", "open"), reading("s/2", "x"), reading("door", "shut")},
 				{reading("s/2", "y"), reading("s/1", "last"), otherRun},
 			} {
-				n.receive(batch...)
+				n.Deliver(batch...)
 				advance(time.Second)
 			}
 			if swept {
@@ -146,7 +146,7 @@ func TestLatestKeepsTheNewestPerTopicAndRun(t *testing.T) {
 			v.seen = slices.DeleteFunc(v.seen, func(s string) bool { return s == "other" })
 			v.mustHave(t, "open shut y last")
 			n.mustHaveSkipped(0, 451, 5)
-			n.mustBe("r2", "idle", "")
+			n.MustBe("r2", "idle", "")
 		})
 	}
 }
@@ -166,7 +166,7 @@ func TestLatestStarvesNoTopic(t *testing.T) {
 				}
 				for i := 0; i < 3 && len(v.seen) < 20; i++ {
 					advance(time.Second)
-					n.receive(reading(topics[i], fmt.Sprint(len(sent))))
+					n.Deliver(reading(topics[i], fmt.Sprint(len(sent))))
 					sent = append(sent, topics[i])
 				}
 				if seed%2 == 0 {
@@ -197,7 +197,7 @@ func TestLatestDoesNotHideHowLongATopicHasWaited(t *testing.T) {
 		var v valueLog
 		n := newNode(t, v.agents(), latest)
 		for _, value := range []string{"off", "on", "off", "on", "off"} {
-			n.receive(reading("s/"+value, value))
+			n.Deliver(reading("s/"+value, value))
 			n.sweep()
 			advance(time.Minute)
 		}
@@ -216,9 +216,9 @@ func TestLatestAndMaxAgeTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v valueLog
 		n := newNode(t, v.agents(), Options{MaxAge: maxAge30s.MaxAge, Latest: latest.Latest})
-		n.receive(reading("s/1", "old"), reading("s/2", "old"), reading("s/2", "old"))
+		n.Deliver(reading("s/1", "old"), reading("s/2", "old"), reading("s/2", "old"))
 		advance(20 * time.Second)
-		n.receive(reading("s/1", "fresh"))
+		n.Deliver(reading("s/1", "fresh"))
 		n.sweep()
 		advance(20 * time.Second)
 		n.settle()
@@ -235,14 +235,14 @@ func TestInputInFlightIsNotSkipped(t *testing.T) {
 		v.during = func() error {
 			v.during = nil
 			advance(time.Minute)
-			n.receive(reading("s/1", "second"))
+			n.Deliver(reading("s/1", "second"))
 			n.sweep()
 			return nil
 		}
-		n.receive(reading("s/1", "first"))
+		n.Deliver(reading("s/1", "first"))
 		n.settle()
 		v.mustHave(t, "first second")
-		if steps := n.show("r").Step; steps != 2 {
+		if steps := n.Show("r").Step; steps != 2 {
 			t.Errorf("%d steps were committed, want 2", steps)
 		}
 	})
@@ -261,15 +261,15 @@ func TestRetryTakesNoStaleInput(t *testing.T) {
 		runInBubble(t, name, func(t *testing.T) {
 			v := valueLog{during: func() error { return errors.New("broken") }}
 			n := newNode(t, v.agents(), Options{MaxAge: maxAge30s.MaxAge, MaxAttempts: 2})
-			n.receive(reading("s/1", "old"))
+			n.Deliver(reading("s/1", "old"))
 			n.settle()
 			advance(time.Minute)
-			n.receive(c.next...)
+			n.Deliver(c.next...)
 			n.settle()
 
 			v.mustHave(t, c.want)
-			n.mustBe("r", c.status, "")
-			if d := n.show("r"); c.status == "idle" && (d.Attempts != 1 || d.LastError == "") {
+			n.MustBe("r", c.status, "")
+			if d := n.Show("r"); c.status == "idle" && (d.Attempts != 1 || d.LastError == "") {
 				t.Errorf("the idle run has %d attempts and the error %q", d.Attempts, d.LastError)
 			}
 		})
@@ -282,16 +282,16 @@ func TestFailedAttemptsOutlastAnEmptyQueue(t *testing.T) {
 		runInBubble(t, topic, func(t *testing.T) {
 			v := valueLog{during: func() error { return errors.New("broken") }}
 			n := newNode(t, v.agents(), Options{MaxAge: maxAge30s.MaxAge, MaxAttempts: 2})
-			n.receive(reading("s/1", "old"))
+			n.Deliver(reading("s/1", "old"))
 			n.settle()
 			advance(time.Minute)
 			n.settle()
-			n.mustBe("r", "idle", "")
+			n.MustBe("r", "idle", "")
 
-			n.receive(reading(topic, "new"))
+			n.Deliver(reading(topic, "new"))
 			n.settle()
 			v.mustHave(t, want[0])
-			n.mustBe("r", want[1], "")
+			n.MustBe("r", want[1], "")
 		})
 	}
 }
@@ -315,10 +315,10 @@ func TestSkippedInputsDoNotAccumulate(t *testing.T) {
 			n := newNode(t, v.agents(), o)
 			prepare(t, n, o)
 			n.start(t)
-			n.send("a", "r", "first", "1")
+			n.Send("a", "r", "first", "1")
 
 			for range 10 {
-				n.receive(append(readings("s/old", 30), readings("s/new", 30)...)...)
+				n.Deliver(append(readings("s/old", 30), readings("s/new", 30)...)...)
 				advance(time.Second)
 			}
 			advance(7 * time.Second)
@@ -333,9 +333,9 @@ func TestSkipAppliesToInputsFromBeforeTheFlag(t *testing.T) {
 		var v valueLog
 		n := newNode(t, v.agents(), Options{})
 		public := reading("postrider/v1/d/agents/a/inbox", "public")
-		n.receive(reading("s/1", "older-schema"), public)
-		n.exec("UPDATE inbox SET topic = NULL")
-		n.receive(reading("s/1", "no-flag"))
+		n.Deliver(reading("s/1", "older-schema"), public)
+		n.Exec("UPDATE inbox SET topic = NULL")
+		n.Deliver(reading("s/1", "no-flag"))
 		advance(time.Minute)
 		n.sweep()
 		n.mustHaveSkipped(0, 0, 3)
@@ -355,14 +355,14 @@ func TestInputsThatAnOperatorAsksForAreNotSkipped(t *testing.T) {
 			if value == "dead" {
 				v.during = func() error { return &agent.Error{Code: agent.Terminal} }
 			}
-			n.receive(reading("s/1", value))
+			n.Deliver(reading("s/1", value))
 			n.settle()
 		}
 		advance(time.Hour)
 
 		v = valueLog{}
-		n.rewindWith(admin.Rewinding{Run: "r", AllInputs: true})
-		n.must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
+		n.RewindWith(admin.Rewinding{Run: "r", AllInputs: true})
+		n.Must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
 		n.sweep()
 		n.settle()
 		v.mustHave(t, "1 2 dead")
@@ -383,12 +383,12 @@ func TestLagIsThatOfTheOldestWaitingInput(t *testing.T) {
 		}
 
 		timer := Input{Tenant: "d", Agent: "a", Run: "timer", Type: "t", Data: []byte("1"), In: 99 * time.Hour}
-		n.must(n.Submit(t.Context(), timer))
+		n.Must(n.Submit(t.Context(), timer))
 		check("a timer", "", 0)
 
-		n.send("a", "r", "1", "1")
+		n.Send("a", "r", "1", "1")
 		advance(time.Second)
-		n.send("a", "r", "2", "2")
+		n.Send("a", "r", "2", "2")
 		advance(time.Second)
 		check("ready", "r", 2*time.Second)
 
@@ -402,14 +402,14 @@ func TestLagIsThatOfTheOldestWaitingInput(t *testing.T) {
 
 		advance(time.Hour)
 		n.settle()
-		n.mustBe("r", "paused", "")
+		n.MustBe("r", "paused", "")
 		check("paused", "", 0)
 
 		n.restart(t, map[string]agent.Agent{"b": &v}, Options{})
-		n.send("a", "u", "1", "1")
+		n.Send("a", "u", "1", "1")
 		n.settle()
 		advance(time.Second)
-		n.mustBe("u", "unhosted", "")
+		n.MustBe("u", "unhosted", "")
 		check("unhosted", "u", time.Second)
 	})
 }

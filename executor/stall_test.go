@@ -101,7 +101,7 @@ func startDriver(t *testing.T, d *driver, o Options) (n *node, stop func()) {
 func unattendedDrivers() Options { return Options{Unattended: []string{"a", "b"}} }
 
 func (n *node) openValve(agentName, run, duration string) {
-	n.send(agentName, run, "open", `{"commands":[{"type":"close","in":"`+duration+`","data":"close"}]}`)
+	n.Send(agentName, run, "open", `{"commands":[{"type":"close","in":"`+duration+`","data":"close"}]}`)
 	n.Wake()
 	synctest.Wait()
 }
@@ -115,7 +115,7 @@ func (n *node) report(agentName, run string, messages ...string) {
 		in.Agent, in.Run = agentName, run
 		batch = append(batch, in)
 	}
-	n.must(n.Receive(context.Background(), batch))
+	n.Must(n.Receive(context.Background(), batch))
 }
 
 func hangingReports(count int) []string { return slices.Repeat([]string{"flow=hang"}, count) }
@@ -148,14 +148,14 @@ func TestHangingReportsDoNotHoldUpATimer(t *testing.T) {
 
 			d.mustFinish(t, "r close", begin, 3) // two attempts of the first report, and one of the second
 			d.mustHaveTaken(t, "1 2 close later")
-			n.wantValue(deadCount, fmt.Sprint(c.reports))
+			n.WantValue(deadCount, fmt.Sprint(c.reports))
 			if got := strings.Join(n.Failures(), "; "); !strings.Contains(got, stalledCause) {
 				t.Errorf("health: %q", got)
 			}
-			n.wantValue("SELECT count(*) FROM outbox WHERE CAST(data AS TEXT) LIKE '%"+stalledCause+"%'", "1")
+			n.WantValue("SELECT count(*) FROM outbox WHERE CAST(data AS TEXT) LIKE '%"+stalledCause+"%'", "1")
 
 			d.locked(func() { d.fixed, d.order = true, nil })
-			n.must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
+			n.Must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
 			advance(5 * time.Second)
 			d.mustHaveTaken(t, strings.TrimSpace(strings.Repeat("hang ", c.reports)))
 		})
@@ -181,7 +181,7 @@ func TestOneHangingReportTakesNoOtherWithIt(t *testing.T) {
 			advance(2*c.timeout + 3500*time.Millisecond) // with the delays of two retries
 
 			d.mustHaveTaken(t, "1 2 3 4 5 close")
-			n.wantValue(deadCount, "1")
+			n.WantValue(deadCount, "1")
 		})
 	}
 }
@@ -196,7 +196,7 @@ func TestTimeoutsOfAnEarlierBacklogTakeNoLaterReport(t *testing.T) {
 			n.report("a", "r", hangingReports(earlier)...)
 			advance(4 * stepTimeout)
 
-			n.send("a", "r", "again", `{"commands":[{"type":"close","in":"1s","data":"close"}]}`)
+			n.Send("a", "r", "again", `{"commands":[{"type":"close","in":"1s","data":"close"}]}`)
 			n.Wake()
 			synctest.Wait()
 			n.report("a", "r", "flow=hang", "flow=1", "flow=2")
@@ -216,10 +216,10 @@ func TestStalledTopicKeepsItsMessagesUntilATimerIsDue(t *testing.T) {
 		n.report("a", "r", hangingReports(12)...)
 
 		advance(320 * time.Second)
-		n.wantValue(deadCount, "4") // the first had two attempts
+		n.WantValue(deadCount, "4") // the first had two attempts
 		advance(stepTimeout)
 		d.mustFinish(t, "r close", due, 1)
-		n.wantValue(deadCount, "12")
+		n.WantValue(deadCount, "12")
 	})
 }
 
@@ -330,7 +330,7 @@ func TestHangingRunsLeaveAProcessForOthers(t *testing.T) {
 			})
 
 			advance(stepTimeout + 10*time.Second)
-			n.wantValue("SELECT count(*) FROM run WHERE status <> 'idle'", "0")
+			n.WantValue("SELECT count(*) FROM run WHERE status <> 'idle'", "0")
 			if got := n.Stalls(); got != "" {
 				t.Errorf("health after the fix: %q", got)
 			}
@@ -344,7 +344,7 @@ func TestTimersAndCancellationsOfHangingRunsDoNotWaitForEachOther(t *testing.T) 
 		const runs = 6
 		d := &driver{slots: 2}
 		n, _ := startDriver(t, d, unattendedDrivers())
-		n.send("a", "cancelled", "1", `{"cancellable":true}`)
+		n.Send("a", "cancelled", "1", `{"cancellable":true}`)
 		due := time.Now().Add(22 * time.Minute) // each run has then had three timeouts
 		for i := range runs {
 			n.openValve("a", fmt.Sprint("r", i), "22m")
@@ -363,9 +363,9 @@ func TestTimersAndCancellationsOfHangingRunsDoNotWaitForEachOther(t *testing.T) 
 			n.report("a", fmt.Sprint("r", i), hangingReports(12)...)
 		}
 		advance(stepTimeout + 5*time.Second)
-		n.must(admin.Cancel(t.Context(), n.store, "d", "cancelled", ""))
+		n.Must(admin.Cancel(t.Context(), n.store, "d", "cancelled", ""))
 		advance(5 * time.Second)
-		n.wantValue("SELECT count(*) FROM inbox WHERE source = 'cancel' AND consumed_step IS NOT NULL", "1")
+		n.WantValue("SELECT count(*) FROM inbox WHERE source = 'cancel' AND consumed_step IS NOT NULL", "1")
 	})
 }
 

@@ -16,11 +16,11 @@ import (
 func TestLocalCommandsBecomeInputsInTheSameCommit(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
-	n.send("a", "over", "", `{"next": "done"}`)
-	n.send("b", "others", "", `{}`)
-	n.send("a", "taken", "", `{}`)
+	n.Send("a", "over", "", `{"next": "done"}`)
+	n.Send("b", "others", "", `{}`)
+	n.Send("a", "taken", "", `{}`)
 	n.settle()
-	n.send("a", "r", "x", `{"commands": [
+	n.Send("a", "r", "x", `{"commands": [
 		{"type": "self", "data": {"state": "own"}},
 		{"agent": "b", "run": "new", "type": "t", "id": "k", "data": {}},
 		{"agent": "b", "run": "new", "type": "t", "id": "k", "data": {}},
@@ -29,12 +29,12 @@ func TestLocalCommandsBecomeInputsInTheSameCommit(t *testing.T) {
 		{"run": "over", "type": "t", "data": {}},
 		{"run": "others", "type": "t", "data": {}}]}`)
 	n.settle()
-	n.mustBe("r", "idle", `"own"`)
-	n.mustBe("new", "idle", "1") // a repeated ID counts once
-	n.mustBe("new2", "idle", "1")
-	n.mustBe("over", "done", "1")
-	n.mustBe("others", "idle", "1")
-	rows := n.value(`SELECT group_concat(run_name || ': ' || reason, '; ' ORDER BY id) FROM inbox WHERE outcome = 'dead'`)
+	n.MustBe("r", "idle", `"own"`)
+	n.MustBe("new", "idle", "1") // a repeated ID counts once
+	n.MustBe("new2", "idle", "1")
+	n.MustBe("over", "done", "1")
+	n.MustBe("others", "idle", "1")
+	rows := n.Value(`SELECT group_concat(run_name || ': ' || reason, '; ' ORDER BY id) FROM inbox WHERE outcome = 'dead'`)
 	want := `new: conflict: input ID "pr:n1/d/r/k" of run new was used for other content; ` +
 		`over: conflict: run over is done and accepts no input; ` +
 		`others: conflict: run others belongs to agent b, not a`
@@ -47,24 +47,24 @@ func TestTimerFiresWhenDueUnlessCancelled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, singleAgent(scripted), noBackoff)
-		n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "1h", "id": "late", "data": {"state": "late"}},
+		n.Send("a", "r", "x", `{"commands": [{"type": "t", "in": "1h", "id": "late", "data": {"state": "late"}},
 			{"type": "t", "at": "2100-01-01T00:00:00Z", "id": "later", "data": {"state": "later"}},
 		{"type": "t", "at": "1991-01-01T00:00:00Z", "data": {"state": "past"}}]}`)
 		n.settle()
-		n.mustBe("r", "waiting", `"past"`)
-		if d := n.show("r"); d.Pending != 2 || time.Until(time.UnixMicro(d.WakeUS)).Round(time.Minute) != time.Hour {
+		n.MustBe("r", "waiting", `"past"`)
+		if d := n.Show("r"); d.Pending != 2 || time.Until(time.UnixMicro(d.WakeUS)).Round(time.Minute) != time.Hour {
 			t.Errorf("got %d pending inputs and a wake-up in %s, want 2 and 1h", d.Pending, time.Until(time.UnixMicro(d.WakeUS)))
 		}
-		n.wantValue("SELECT source || at_us FROM inbox WHERE command_id = 'later'", "timer4102444800000000")
-		n.send("a", "r", "y", `{"cancel": ["late", "no such"]}`) // does not wait for the timer
+		n.WantValue("SELECT source || at_us FROM inbox WHERE command_id = 'later'", "timer4102444800000000")
+		n.Send("a", "r", "y", `{"cancel": ["late", "no such"]}`) // does not wait for the timer
 		n.settle()
-		if d := n.show("r"); d.Status != "waiting" || d.Pending != 1 || d.WakeUS != 4102444800000000 {
+		if d := n.Show("r"); d.Status != "waiting" || d.Pending != 1 || d.WakeUS != 4102444800000000 {
 			t.Errorf("after the cancellation: %+v", d)
 		}
-		n.exec("UPDATE inbox SET due_us = 1") // make the timers due
-		n.exec("UPDATE run SET wake_us = 1")
+		n.Exec("UPDATE inbox SET due_us = 1") // make the timers due
+		n.Exec("UPDATE run SET wake_us = 1")
 		n.settle()
-		n.mustBe("r", "idle", `"later"`)
+		n.MustBe("r", "idle", `"later"`)
 	})
 }
 
@@ -76,12 +76,12 @@ func TestTimerFiresInARunningExecutor(t *testing.T) {
 func timerFiresInARunningExecutor(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.start(t)
-	n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "300ms", "data": {"state": "fired"}}]}`)
+	n.Send("a", "r", "x", `{"commands": [{"type": "t", "in": "300ms", "data": {"state": "fired"}}]}`)
 	n.Wake()
 	testkit.Eventually(t, "the timer fires", func() bool {
-		return n.value("SELECT count(*) FROM checkpoint WHERE CAST(state AS TEXT) = '\"fired\"'") == "1"
+		return n.Value("SELECT count(*) FROM checkpoint WHERE CAST(state AS TEXT) = '\"fired\"'") == "1"
 	})
-	early := n.value("SELECT c.started_us - i.due_us < 0 FROM checkpoint c JOIN inbox i ON i.id = c.input WHERE i.source = 'timer'")
+	early := n.Value("SELECT c.started_us - i.due_us < 0 FROM checkpoint c JOIN inbox i ON i.id = c.input WHERE i.source = 'timer'")
 	if early != "0" {
 		t.Error("the timer fired before it was due")
 	}
@@ -94,13 +94,13 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 		"waiting": func(n *node) { n.settle() },
 		"paused": func(n *node) {
 			n.settle()
-			for n.show("to").Status != "paused" {
-				n.exec("UPDATE run SET wake_us = 1 WHERE status = 'waiting'")
+			for n.Show("to").Status != "paused" {
+				n.Exec("UPDATE run SET wake_us = 1 WHERE status = 'waiting'")
 				n.settle()
 			}
 		},
 		"in flight": func(n *node) {
-			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+			n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 				c, err := n.claimAs(ctx, tx, 2, n.claimInfo())
 				if err == nil && c == nil {
 					err = fmt.Errorf("no step")
@@ -121,21 +121,21 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 				return scripted(ctx, s)
 			}
 			n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(receiver)}, o)
-			n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "poison", "id": "p", "data": {}}]}`)
+			n.Send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "poison", "id": "p", "data": {}}]}`)
 			n.workOn("from")
-			n.send("b", "to", "next", `{}`)
+			n.Send("b", "to", "next", `{}`)
 			prepare(n)
 			if name != "in flight" {
-				n.mustBe("to", name, "null")
+				n.MustBe("to", name, "null")
 			}
-			n.send("a", "from", "y", `{"cancel": ["p"]}`)
+			n.Send("a", "from", "y", `{"cancel": ["p"]}`)
 			n.settle()
-			n.mustBe("to", "idle", "1")
+			n.MustBe("to", "idle", "1")
 			want := []string{"1 postrider.run.started"}
 			if name == "paused" {
 				want = append(want, "2 postrider.run.paused", "3 postrider.run.resumed")
 			}
-			if got := n.exported("to"); !slices.Equal(got, want) {
+			if got := n.Exported("to"); !slices.Equal(got, want) {
 				t.Errorf("records %v, want %v", got, want)
 			}
 		})
@@ -155,16 +155,16 @@ func TestStepOfACancelledInputIsFencedAndItsRunContinues(t *testing.T) {
 	}
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(receiver)}, noBackoff)
 	n.start(t)
-	n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "slow", "id": "p", "data": {"state": "late"}}]}`)
+	n.Send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "slow", "id": "p", "data": {"state": "late"}}]}`)
 	n.Wake()
 	testkit.Receive(t, "the step starts", entered)
-	n.send("a", "from", "y", `{"cancel": ["p"]}`)
+	n.Send("a", "from", "y", `{"cancel": ["p"]}`)
 	n.Wake()
 	testkit.Eventually(t, "the command is cancelled", func() bool {
-		return n.value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1"
+		return n.Value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1"
 	})
-	n.send("b", "to", "z", `{"state": "next"}`)
+	n.Send("b", "to", "z", `{"state": "next"}`)
 	close(release)
-	testkit.Eventually(t, "the next input is consumed", func() bool { return n.show("to").Status == "idle" && n.show("to").Step == 1 })
-	n.mustBe("to", "idle", `"next"`)
+	testkit.Eventually(t, "the next input is consumed", func() bool { return n.Show("to").Status == "idle" && n.Show("to").Step == 1 })
+	n.MustBe("to", "idle", `"next"`)
 }

@@ -45,15 +45,15 @@ func TestStepConsumesItsInputWhateverItReturns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(returns(c.effects)), noBackoff)
-			n.send("a", "r", "x", "1")
+			n.Send("a", "r", "x", "1")
 			n.settle()
-			if got, want := n.exported("r"), append([]string{"1 postrider.run.started"}, c.want...); !slices.Equal(got, want) {
+			if got, want := n.Exported("r"), append([]string{"1 postrider.run.started"}, c.want...); !slices.Equal(got, want) {
 				t.Errorf("records %v, want %v", got, want)
 			}
-			if got := n.stepInputs("r"); !slices.Equal(got, []string{"x"}) {
+			if got := n.StepInputs("r"); !slices.Equal(got, []string{"x"}) {
 				t.Errorf("steps consumed %v", got)
 			}
-			if d := n.show("r"); d.Pending != 0 || d.Step != 1 || d.Status == "paused" {
+			if d := n.Show("r"); d.Pending != 0 || d.Step != 1 || d.Status == "paused" {
 				t.Errorf("run %+v", d)
 			}
 		})
@@ -73,8 +73,8 @@ func TestStateAndDataKeepTheirBytes(t *testing.T) {
 		raw := json.RawMessage(oddJSON)
 		return agent.Effects{State: raw, Events: []agent.Event{{Type: "e", Data: raw}}, Commands: []agent.Command{{Agent: "b@n2", Run: "x", Type: "c", Data: raw}}}, nil
 	}), noBackoff)
-	n.send("a", "r", "1", oddJSON)
-	n.send("a", "r", "2", oddJSON)
+	n.Send("a", "r", "1", oddJSON)
+	n.Send("a", "r", "2", oddJSON)
 	n.settle()
 	if string(seen[0].State) != "null" {
 		t.Errorf("first state %q, want null", seen[0].State)
@@ -87,10 +87,10 @@ func TestStateAndDataKeepTheirBytes(t *testing.T) {
 			t.Errorf("input data %q", got)
 		}
 	}
-	if got := string(n.show("r").State); got != oddJSON {
+	if got := string(n.Show("r").State); got != oddJSON {
 		t.Errorf("state shown %q", got)
 	}
-	if got := n.value("SELECT count(*) FROM outbox WHERE kind IN (1, 2) AND CAST(data AS TEXT) = ?", oddJSON); got != "4" {
+	if got := n.Value("SELECT count(*) FROM outbox WHERE kind IN (1, 2) AND CAST(data AS TEXT) = ?", oddJSON); got != "4" {
 		t.Errorf("%s of 4 records kept their data byte for byte", got)
 	}
 }
@@ -99,13 +99,13 @@ func TestOmittedStateIsKeptAndNullReplacesIt(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(returns(agent.Effects{State: json.RawMessage(`{"n": 1}`)}, agent.Effects{}, agent.Effects{}, agent.Effects{State: json.RawMessage("null")}, agent.Effects{})), noBackoff)
 	for i, want := range []string{`{"n": 1}`, `{"n": 1}`, `{"n": 1}`, "null", "null"} {
-		n.send("a", "r", "", "1")
+		n.Send("a", "r", "", "1")
 		n.settle()
-		if got := string(n.show("r").State); got != want {
+		if got := string(n.Show("r").State); got != want {
 			t.Errorf("state %s after step %d, want %s", got, i+1, want)
 		}
 	}
-	if got := n.value("SELECT group_concat(codec || ' ' || COALESCE(base_id, '-'), ', ') FROM checkpoint"); got != "1 -, 1 -, 0 2, 0 2, 1 -, 0 5" {
+	if got := n.Value("SELECT group_concat(codec || ' ' || COALESCE(base_id, '-'), ', ') FROM checkpoint"); got != "1 -, 1 -, 0 2, 0 2, 1 -, 0 5" {
 		t.Errorf("got checkpoint codecs and bases %s, want each unchanged state to refer to the checkpoint that holds it", got)
 	}
 }
@@ -127,9 +127,9 @@ func TestAgentCannotChangeWhatIsStored(t *testing.T) {
 		}
 		return agent.Effects{Events: []agent.Event{{Type: "e"}}}, nil
 	}), noBackoff)
-	n.send("a", "r", "", "1")
+	n.Send("a", "r", "", "1")
 	n.settle()
-	n.mustBe("r", "idle", `{"n":1}`)
+	n.MustBe("r", "idle", `{"n":1}`)
 }
 
 func TestContinueStepsImmediatelyWithoutInput(t *testing.T) {
@@ -147,8 +147,8 @@ func TestContinueStepsImmediatelyWithoutInput(t *testing.T) {
 		}
 		return e, nil
 	}), noBackoff)
-	n.send("a", "r", "one", "1")
-	n.send("a", "r", "two", "1")
+	n.Send("a", "r", "one", "1")
+	n.Send("a", "r", "two", "1")
 	n.settle()
 	if want := []string{"one", "-", "-", "-", "two", "-"}; !slices.Equal(inputs, want) {
 		t.Errorf("steps consumed %v, want %v", inputs, want)
@@ -163,17 +163,17 @@ func TestTooManyContinuesPauseTheRun(t *testing.T) {
 		"a": returns(slices.Repeat([]agent.Effects{{Next: agent.Continue}}, 100)...),
 		"b": agent.Func(scripted),
 	}, o)
-	n.send("a", "r", "", "1")
-	n.send("b", "healthy", "", "{}")
+	n.Send("a", "r", "", "1")
+	n.Send("b", "healthy", "", "{}")
 	n.settle()
-	n.mustBe("r", "paused", "")
-	if d := n.show("r"); d.Step != 7 || !strings.Contains(d.LastError, "7 steps") {
+	n.MustBe("r", "paused", "")
+	if d := n.Show("r"); d.Step != 7 || !strings.Contains(d.LastError, "7 steps") {
 		t.Errorf("paused at step %d with %q", d.Step, d.LastError)
 	}
-	if got := n.exported("r"); got[len(got)-1] != "2 postrider.run.paused" {
+	if got := n.Exported("r"); got[len(got)-1] != "2 postrider.run.paused" {
 		t.Errorf("records %v", got)
 	}
-	n.mustBe("healthy", "idle", "1")
+	n.MustBe("healthy", "idle", "1")
 }
 
 // Each input resets the count of continues, so a run with many inputs never reaches MaxContinue, however its next step is
@@ -192,14 +192,14 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 		"consecutive steps": func(_ *testing.T, n *node) { n.settle() },
 		"process dies in each step": func(t *testing.T, n *node) {
 			for range 10 {
-				if n.show("r").Status == "ready" {
+				if n.Show("r").Status == "ready" {
 					n.commit(n.claimNext(t), false)
 					n.restart(t, agents, o)
 				}
 			}
 		},
 		"worker yields after each step": func(t *testing.T, n *node) {
-			id := n.runID("r")
+			id := n.RunID("r")
 			for range 10 {
 				w := &worker{pool: newPool(nil, 1, 1)}
 				w.pool.saturated.Store(true)
@@ -210,18 +210,18 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, agents, o)
 			for range 2 {
-				n.send("a", "r", "", "1")
-				n.send("a", "r", "", "1")
+				n.Send("a", "r", "", "1")
+				n.Send("a", "r", "", "1")
 				settle(t, n)
 			}
-			n.mustBe("r", "idle", "null")
-			if d := n.show("r"); d.Step != 12 || d.Pending != 0 {
+			n.MustBe("r", "idle", "null")
+			if d := n.Show("r"); d.Step != 12 || d.Pending != 0 {
 				t.Errorf("run %+v, want 12 steps", d.RunInfo)
 			}
-			n.send("a", "r", "", "1")
+			n.Send("a", "r", "", "1")
 			settle(t, n)
-			n.mustBe("r", "paused", "null")
-			if d := n.show("r"); d.Step != 15 {
+			n.MustBe("r", "paused", "null")
+			if d := n.Show("r"); d.Step != 15 {
 				t.Errorf("run %+v, want 15 steps", d.RunInfo)
 			}
 		})
@@ -230,9 +230,9 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 
 // commit invokes the agent for a claim and commits its effects.
 func (n *node) commit(c *claim, yield bool) {
-	n.t.Helper()
+	n.T.Helper()
 	plan := n.plan(c)
-	n.write(n.committing(c, plan, yield))
+	n.Write(n.committing(c, plan, yield))
 }
 
 // A step's failed attempts do not carry over to the next step, even if the process crashes during that step.
@@ -241,13 +241,13 @@ func TestSuccessResetsAttempts(t *testing.T) {
 	for name, yield := range map[string]bool{"next step in flight": false, "worker yields": true} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
-			n.send("a", "r", "x", "{}")
-			n.send("a", "r", "y", "{}")
+			n.Send("a", "r", "x", "{}")
+			n.Send("a", "r", "y", "{}")
 			c := n.claimNext(t)
-			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+			n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "broken", status: "waiting", wakeUS: 1, attempts: 1})
 			})
-			if d := n.show("r"); d.Attempts != 1 || d.LastError != "broken" {
+			if d := n.Show("r"); d.Attempts != 1 || d.LastError != "broken" {
 				t.Errorf("after the failure: %+v", d.RunInfo)
 			}
 			if c = n.claimNext(t); c.attempt != 2 || c.lastError != "broken" {
@@ -255,7 +255,7 @@ func TestSuccessResetsAttempts(t *testing.T) {
 			}
 			n.stopping.Store(true) // so that the crash does not count as an attempt either
 			n.commit(c, yield)
-			if d := n.show("r"); d.Step != 1 || d.Attempts != 0 || d.LastError != "" {
+			if d := n.Show("r"); d.Step != 1 || d.Attempts != 0 || d.LastError != "" {
 				t.Errorf("after the success: %+v", d.RunInfo)
 			}
 			n.restart(t, singleAgent(scripted), noBackoff)
@@ -272,7 +272,7 @@ func TestLateReplyChangesNothing(t *testing.T) {
 	t.Parallel()
 	fail := func(n *node, c *claim, v failure) {
 		v.reason, v.attempts = "silence", 1
-		n.write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, v) })
+		n.Write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, v) })
 	}
 	for name, meanwhile := range map[string]func(n *node, late *claim) (inFlight *claim){
 		"run waits": func(n *node, late *claim) *claim {
@@ -280,29 +280,29 @@ func TestLateReplyChangesNothing(t *testing.T) {
 			return nil
 		},
 		"step was released": func(n *node, late *claim) *claim {
-			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, late) })
+			n.Write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, late) })
 			return nil
 		},
 		"second attempt is in flight": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
-			return n.claimNext(n.t)
+			return n.claimNext(n.T)
 		},
 		"another branch is live": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
-			n.rewind("r", 1)
+			n.Rewind("r", 1)
 			return nil
 		},
 		"a step of another branch is in flight": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
-			n.rewind("r", 1)
-			return n.claimNext(n.t)
+			n.Rewind("r", 1)
+			return n.claimNext(n.T)
 		},
 		// Claim tokens are never reused. If one were, the branch would still fence the step.
 		"a step of another branch is in flight with the same claim token": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
-			n.rewind("r", 1)
-			c := n.claimNext(n.t)
-			n.exec("UPDATE run SET claim = ? WHERE name = 'r'", late.token)
+			n.Rewind("r", 1)
+			c := n.claimNext(n.T)
+			n.Exec("UPDATE run SET claim = ? WHERE name = 'r'", late.token)
 			c.token = late.token
 			return c
 		},
@@ -335,10 +335,10 @@ func TestLateReplyChangesNothing(t *testing.T) {
 				return
 			}
 			n.commit(inFlight, true)
-			if d := n.show("r"); d.Step != 2 || d.Status != "ready" || d.Attempts != 0 {
+			if d := n.Show("r"); d.Step != 2 || d.Status != "ready" || d.Attempts != 0 {
 				t.Errorf("after the current attempt committed: %+v", d.RunInfo)
 			}
-			if got := n.stepInputs("r"); !slices.Equal(got, []string{"first", "busy"}) {
+			if got := n.StepInputs("r"); !slices.Equal(got, []string{"first", "busy"}) {
 				t.Errorf("steps consumed %v, want [first busy]", got)
 			}
 		})
@@ -349,11 +349,11 @@ func TestDoneRunTakesNoStep(t *testing.T) {
 	t.Parallel()
 	for next, status := range map[string]string{"done": "done", "fail": "failed"} {
 		n := newNode(t, singleAgent(scripted), noBackoff)
-		n.send("a", "r", "1", `{"next": "`+next+`"}`)
-		n.send("a", "r", "2", `{}`) // stays pending until the run is reopened
+		n.Send("a", "r", "1", `{"next": "`+next+`"}`)
+		n.Send("a", "r", "2", `{}`) // stays pending until the run is reopened
 		n.settle()
-		n.mustBe("r", status, "1")
-		if d := n.show("r"); d.Pending != 1 {
+		n.MustBe("r", status, "1")
+		if d := n.Show("r"); d.Pending != 1 {
 			t.Errorf("got %d pending inputs, want 1", d.Pending)
 		}
 	}
@@ -432,18 +432,18 @@ func TestInvalidEffectsNameTheirFieldAndAreRetried(t *testing.T) {
 					return c.effects, nil
 				}
 				lastError = s.LastError
-				if got := n.exported("r"); len(got) != 1 {
+				if got := n.Exported("r"); len(got) != 1 {
 					t.Errorf("got records %v after invalid effects, want only run.started", got)
 				}
-				n.wantValue("SELECT count(*) FROM inbox", "1")
+				n.WantValue("SELECT count(*) FROM inbox", "1")
 				return agent.Effects{}, nil
 			})}, noBackoff)
-			n.send("a", "r", "x", "1")
+			n.Send("a", "r", "x", "1")
 			n.settle()
 			if !strings.Contains(lastError, "invalid effects: "+c.want) {
 				t.Errorf("last error %.200q, want %q", lastError, c.want)
 			}
-			n.mustBe("r", "idle", "null")
+			n.MustBe("r", "idle", "null")
 		})
 	}
 }
@@ -452,7 +452,7 @@ func TestRecordsCarryCorrelationAndCausation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, singleAgent(scripted), noBackoff)
-		n.send("a", "r", "in-1", `{"events": [{"type": "e"}], "commands": [{"agent": "b@n2", "run": "x", "type": "c", "id": "k", "expires_in": "1h"}, {"run": "r2", "type": "c",
+		n.Send("a", "r", "in-1", `{"events": [{"type": "e"}], "commands": [{"agent": "b@n2", "run": "x", "type": "c", "id": "k", "expires_in": "1h"}, {"run": "r2", "type": "c",
 		"data": {"commands": [{"agent": "b@n2", "run": "y", "type": "c"}]}}]}`)
 		n.settle()
 		for query, want := range map[string]string{
@@ -462,7 +462,7 @@ func TestRecordsCarryCorrelationAndCausation(t *testing.T) {
 			"SELECT input_id = 'pr:' || (SELECT ulid FROM branch WHERE id = o.branch) || '/1/0' AND hops = 1 FROM outbox o WHERE to_run = 'y'":                                              "1",
 			"SELECT correlation FROM outbox WHERE to_run = 'y'": "in-1",
 		} {
-			n.wantValue(query, want)
+			n.WantValue(query, want)
 		}
 	})
 }
@@ -476,13 +476,13 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 	n.before = note
 	prepare(n)
 	n.settle()
-	if _, err := n.trySend("a", "over", "z", "{}"); err == nil {
+	if _, err := n.TrySend("a", "over", "z", "{}"); err == nil {
 		t.Error("a done run accepted an input")
 	}
 	n.before = nil // skip the relay's statements
-	n.ship(n.show("r").Branch, n.show("r").LSN)
+	n.Ship(n.Show("r").Branch, n.Show("r").LSN)
 	n.before = note
-	n.rewind("r", 1)
+	n.Rewind("r", 1)
 	n.settle()
 	n.before = nil
 	db := n.store.Reader()

@@ -88,7 +88,7 @@ func (n *tickedNode) runFor(d, poll time.Duration) {
 		for busy := true; busy; {
 			n.settle()
 			stored, err := n.ticker.Tick(context.Background())
-			testkit.Must(n.t, err)
+			testkit.Must(n.T, err)
 			busy = stored || n.ticker.Delay(time.Second) == 0
 		}
 		if !time.Now().Before(end) {
@@ -99,11 +99,11 @@ func (n *tickedNode) runFor(d, poll time.Duration) {
 
 // expect checks the ticks that were consumed since its last call.
 func (n *tickedNode) expect(want ...string) {
-	n.t.Helper()
+	n.T.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if got, want := strings.Join(n.ticks, ", "), strings.Join(want, ", "); got != want {
-		n.t.Errorf("got the ticks [%s], want [%s]", got, want)
+		n.T.Errorf("got the ticks [%s], want [%s]", got, want)
 	}
 	n.ticks = nil
 }
@@ -120,7 +120,7 @@ func TestScheduleTicksOnTime(t *testing.T) {
 		advance(1050 * time.Millisecond)
 		n.expect("03-01T12:00:02.1Z")
 		want := `schedule.tick schedule {"schedule":"@every 1.05s","time":"2026-03-01T12:00:01.05Z","missed":0}`
-		n.wantValue("SELECT type || ' ' || source || ' ' || CAST(data AS TEXT) FROM inbox ORDER BY id", want)
+		n.WantValue("SELECT type || ' ' || source || ' ' || CAST(data AS TEXT) FROM inbox ORDER BY id", want)
 	})
 }
 
@@ -170,7 +170,7 @@ func TestTickSurvivesAFailureOfAnyStatement(t *testing.T) {
 			}
 			_, err := n.ticker.Tick(t.Context())
 			n.before, done = nil, err == nil
-			if done != (n.value("SELECT count(*) FROM inbox") == "1") || done != (n.value("SELECT count(input) FROM schedule") == "1") {
+			if done != (n.Value("SELECT count(*) FROM inbox") == "1") || done != (n.Value("SELECT count(input) FROM schedule") == "1") {
 				t.Fatalf("with statement %d failing, the result %v does not match the database", failing, err)
 			}
 		}
@@ -186,15 +186,15 @@ func TestTicksDoNotPileUpBehindAPausedRun(t *testing.T) {
 		n := newTickedNode(t, today, "TZ=UTC 0 22 * * *", "TZ=UTC 0 6 * * *")
 		n.reply = func() (agent.Effects, error) { return agent.Effects{}, errors.New("broken") }
 		n.runFor(3*24*time.Hour+11*time.Hour, time.Hour)
-		if got := n.value("SELECT status || (SELECT count(*) FROM inbox) FROM run"); got != "paused2" {
+		if got := n.Value("SELECT status || (SELECT count(*) FROM inbox) FROM run"); got != "paused2" {
 			t.Errorf("got %s, want a paused run with one input per schedule", got)
 		}
 		n.restartAfter(t, 0)
 		n.reply = nil
-		n.must(admin.Resume(t.Context(), n.store, record.DefaultTenant, "r", ""))
+		n.Must(admin.Resume(t.Context(), n.store, record.DefaultTenant, "r", ""))
 		n.stopping.Store(true) // one step at a time, so that the first schedule is free before the second
 		n.workOn("r")
-		n.must(n.ticker.Tick(t.Context()))
+		n.Must(n.ticker.Tick(t.Context()))
 		n.runFor(0, time.Second)
 		n.expect("03-01T22:00:00Z", "03-02T06:00:00Z", "03-04T06:00:00Z missed 1", "03-04T22:00:00Z missed 2")
 	})
@@ -207,10 +207,10 @@ func TestScheduleWaitsForAnEndedRun(t *testing.T) {
 		n.reply = func() (agent.Effects, error) { return agent.Effects{Next: agent.Done}, nil }
 		n.runFor(4*time.Minute, 20*time.Second)
 		n.expect("03-01T12:01:00Z")
-		if logged, inputs := n.log.Count(`reason="the run is done"`), n.value("SELECT count(*) FROM inbox"); logged != 3 || inputs != "1" {
+		if logged, inputs := n.log.Count(`reason="the run is done"`), n.Value("SELECT count(*) FROM inbox"); logged != 3 || inputs != "1" {
 			t.Errorf("got %d warnings and %s inputs, want 3 and 1", logged, inputs)
 		}
-		n.must(admin.Reopen(t.Context(), n.store, record.DefaultTenant, "r", ""))
+		n.Must(admin.Reopen(t.Context(), n.store, record.DefaultTenant, "r", ""))
 		n.runFor(0, time.Second)
 		n.expect("03-01T12:04:00Z missed 2")
 	})
@@ -225,10 +225,10 @@ func TestScheduleContinuesAfterADeadLetterAndWaitsAtALimit(t *testing.T) {
 		n.reply = nil
 		n.runFor(time.Minute, time.Minute)
 		n.expect("03-01T12:02:00Z")
-		n.exec("UPDATE meta SET max_backlog = 1")
+		n.Exec("UPDATE meta SET max_backlog = 1")
 		n.runFor(2*time.Minute, time.Minute)
 		n.expect()
-		n.exec("UPDATE meta SET max_backlog = 0")
+		n.Exec("UPDATE meta SET max_backlog = 0")
 		n.runFor(0, time.Minute)
 		n.expect("03-01T12:04:00Z missed 1")
 	})
@@ -320,7 +320,7 @@ func TestTickForARoutedAgentIsHandedOver(t *testing.T) {
 		n.options.Schedules[0].Agent = "b"
 		n.restartAfter(t, 0)
 		n.runFor(2*time.Minute, time.Minute)
-		if got := n.value("SELECT count(*) FROM outbox WHERE to_node = 'n2' AND to_run = 'r' AND type = 'schedule.tick'"); got != "2" {
+		if got := n.Value("SELECT count(*) FROM outbox WHERE to_node = 'n2' AND to_run = 'r' AND type = 'schedule.tick'"); got != "2" {
 			t.Errorf("%s ticks were handed over, want 2", got)
 		}
 	})

@@ -35,7 +35,7 @@ func TestTimersWithTheSameTimeFireInArrivalOrder(t *testing.T) {
 			w := newFakeMachine(today)
 			var mu sync.Mutex
 			jitter := rand.New(rand.NewPCG(1, 2))
-			n := &node{t: t, path: t.TempDir() + "/node.db", clocks: w.clocks()}
+			n := withFixture(t, &node{path: t.TempDir() + "/node.db", clocks: w.clocks()})
 			n.clocks.Wall = func() time.Time {
 				mu.Lock()
 				defer mu.Unlock()
@@ -49,12 +49,12 @@ func TestTimersWithTheSameTimeFireInArrivalOrder(t *testing.T) {
 				}
 				want = append(want, strconv.Itoa(i))
 				in := Input{Tenant: "d", Agent: "a", Run: "r", ID: want[i], Type: "t", Data: []byte("{}"), AtUS: today.Add(time.Hour).UnixMicro()}
-				n.must(Submit(t.Context(), n.store, in))
+				n.Must(Submit(t.Context(), n.store, in))
 				testkit.Must(t, n.watchClocks(t.Context()))
 			}
 			advance(time.Hour + time.Second)
 			n.settle()
-			if got := n.stepInputs("r"); !slices.Equal(got, want) {
+			if got := n.StepInputs("r"); !slices.Equal(got, want) {
 				t.Errorf("timers fired in the order %v", got)
 			}
 		})
@@ -74,7 +74,7 @@ func TestProcessesAgreeOnATimersDueTime(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		n.wantValue("SELECT count(DISTINCT due_us) FROM inbox", "1")
+		n.WantValue("SELECT count(DISTINCT due_us) FROM inbox", "1")
 	})
 }
 
@@ -83,7 +83,7 @@ func TestRescheduledTimersKeepTheirOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeMachine(today)
-		n := &node{t: t, path: t.TempDir() + "/node.db", clocks: w.clocks()}
+		n := withFixture(t, &node{path: t.TempDir() + "/node.db", clocks: w.clocks()})
 		var mu sync.Mutex
 		drift := time.Duration(0)
 		n.clocks.Wall = func() time.Time {
@@ -98,10 +98,10 @@ func TestRescheduledTimersKeepTheirOrder(t *testing.T) {
 		for range inbox.TimerBatchSize {
 			commands += "," + timer
 		}
-		n.send("a", "r", "set", `{"commands": [`+commands+`]}`)
+		n.Send("a", "r", "set", `{"commands": [`+commands+`]}`)
 		n.settle()
 		w.set(w.now().Add(time.Minute))
 		testkit.Must(t, n.watchClocks(t.Context()))
-		n.wantValue("SELECT count(DISTINCT due_us) FROM inbox WHERE at_us IS NOT NULL", "1")
+		n.WantValue("SELECT count(DISTINCT due_us) FROM inbox WHERE at_us IS NOT NULL", "1")
 	})
 }

@@ -15,7 +15,7 @@ func dogTimer(inputType, delay string) string {
 
 // rearm takes a step that cancels the timer "dog" and sends commands.
 func (n *node) rearm(commands string) {
-	n.send("a", "r", "", `{"cancel": ["dog"], "commands": [`+commands+`]}`)
+	n.Send("a", "r", "", `{"cancel": ["dog"], "commands": [`+commands+`]}`)
 	n.settle()
 }
 
@@ -26,7 +26,7 @@ func TestRearmingLeavesTheIndexByAgeAlone(t *testing.T) {
 		ages := map[string]bool{}
 		for range 100 {
 			n.rearm(dogTimer("t", "1h"))
-			ages[n.value("SELECT at_us FROM seen")] = true
+			ages[n.Value("SELECT at_us FROM seen")] = true
 			advance(time.Minute)
 		}
 
@@ -51,8 +51,8 @@ func TestRearmedTimerKeepsItsIDForTheWindow(t *testing.T) {
 			repeatAfter := func(d time.Duration, wantStored int) {
 				advance(d)
 				n.settle()
-				n.must(inbox.ExpireIDs(t.Context(), n.store, window))
-				n.send("a", "r", "", `{"commands": [`+dogTimer("new", "1m")+`]}`)
+				n.Must(inbox.ExpireIDs(t.Context(), n.store, window))
+				n.Send("a", "r", "", `{"commands": [`+dogTimer("new", "1m")+`]}`)
 				n.settle()
 				n.wantCount(wantStored, "inbox WHERE type = 'new'")
 			}
@@ -74,13 +74,13 @@ func TestOnlyOneCommandTakesOverATimersID(t *testing.T) {
 			n.rearm(dogTimer("old", "1h"))
 			n.rearm(c.commands)
 
-			got := n.value(`SELECT group_concat(concat_ws(' ', type, outcome) ORDER BY id)
+			got := n.Value(`SELECT group_concat(concat_ws(' ', type, outcome) ORDER BY id)
 				FROM inbox WHERE command_id = 'dog' AND cancelled_branch IS NULL`)
 			if got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 
-			n.rewind("r", 1)
+			n.Rewind("r", 1)
 			n.wantCount(1, "seen s JOIN inbox i ON i.id = s.input WHERE type = 'old' AND cancelled_branch IS NULL")
 		})
 	}

@@ -75,7 +75,7 @@ func (d *stepTimes) want(t *testing.T, want ...string) {
 // newNodeOn opens a node on the machine, with its database in dir, which was created outside the bubble.
 func newNodeOn(t *testing.T, w *fakeMachine, dir string, agents map[string]agent.Agent, o Options) *node {
 	t.Helper()
-	n := &node{t: t, path: filepath.Join(dir, "node.db"), clocks: w.clocks()}
+	n := withFixture(t, &node{path: filepath.Join(dir, "node.db"), clocks: w.clocks()})
 	n.open(t, agents, o)
 	return n
 }
@@ -150,13 +150,13 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		"expires": `{"commands": [{"type": "kept", "in": "90m", "expires_in": "100m", "data": {}}, {"type": "late", "in": "90m", "expires_in": "80m", "data": {}}]}`,
 		"record":  `{"messages": [{"topic": "lamp/set", "data": 1, "expires_in": "150m"}]}`,
 	} {
-		n.send("a", run, "1", data)
+		n.Send("a", run, "1", data)
 	}
 	for _, typ := range []string{"busy", "long"} {
 		if typ == "long" && mode != "running" {
 			continue
 		}
-		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: typ, Type: typ, Data: []byte("{}"), Source: "cli"}))
+		n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: typ, Type: typ, Data: []byte("{}"), Source: "cli"}))
 	}
 	stop := n.start(t)
 	start := func() { n.clocks = w.clocks(); n.restart(t, agents, o); stop = n.start(t) }
@@ -192,7 +192,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 	change(again)
 	advance(time.Until(d.start.Add(27 * time.Minute)))
 	for typ, in := range map[string]time.Duration{"busy again": 0, "after": 50 * time.Minute} {
-		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: strings.ReplaceAll(typ, " ", "-"), Type: typ, Data: []byte("{}"), Source: "cli", In: in}))
+		n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: strings.ReplaceAll(typ, " ", "-"), Type: typ, Data: []byte("{}"), Source: "cli", In: in}))
 	}
 	n.Wake()
 	advance(time.Until(d.start.Add(100*time.Minute + 30*time.Second)))
@@ -209,18 +209,18 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		want = append(want, at)
 	}
 	d.want(t, want...)
-	n.wantValue("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'",
+	n.WantValue("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'",
 		"late: expired before its step")
-	if got := n.value("SELECT expires_us - ? FROM outbox WHERE topic = 'lamp/set'", n.store.SteadyUS()); !strings.HasPrefix(got, "11") || len(got) != len("1180000000") {
+	if got := n.Value("SELECT expires_us - ? FROM outbox WHERE topic = 'lamp/set'", n.store.SteadyUS()); !strings.HasPrefix(got, "11") || len(got) != len("1180000000") {
 		t.Errorf("the message expires in %s µs, want about 19m30s", got)
 	}
 	if mode == "running" || mode == "restarted later" {
-		if got := n.value("SELECT count(*) FROM checkpoint a JOIN checkpoint b ON b.id = a.id + 1 WHERE a.committed_us - b.committed_us BETWEEN 1 AND 7200e6"); got != "0" {
+		if got := n.Value("SELECT count(*) FROM checkpoint a JOIN checkpoint b ON b.id = a.id + 1 WHERE a.committed_us - b.committed_us BETWEEN 1 AND 7200e6"); got != "0" {
 			t.Errorf("recorded time followed a small backward step %s times within one boot", got)
 		}
 	}
-	n.send("a", "dated", "", "{}")
-	if got := n.value("SELECT min(occurred_us, recorded_us) >= ?1 - 1e6 AND max(occurred_us, recorded_us) <= ?1 + 7200e6 FROM outbox ORDER BY id DESC LIMIT 1", w.now().UnixMicro()); got != "1" {
+	n.Send("a", "dated", "", "{}")
+	if got := n.Value("SELECT min(occurred_us, recorded_us) >= ?1 - 1e6 AND max(occurred_us, recorded_us) <= ?1 + 7200e6 FROM outbox ORDER BY id DESC LIMIT 1", w.now().UnixMicro()); got != "1" {
 		t.Error("a new event does not have the time of the wall clock")
 	}
 }
@@ -245,7 +245,7 @@ func TestTimersSurviveRestart(t *testing.T) {
 					if !at.IsZero() {
 						input.AtUS = at.UnixMicro()
 					}
-					n.must(Submit(t.Context(), n.store, input))
+					n.Must(Submit(t.Context(), n.store, input))
 				}
 				submit("r1", "in", time.Hour, time.Time{})
 				submit("r2", "at", 0, today.Add(time.Hour))
@@ -288,7 +288,7 @@ func TestTimerIsNotDueAtStartWhenTheClockWasSetBack(t *testing.T) {
 		})
 		o := Options{Poll: 10 * time.Second}
 		n := newNodeOn(t, w, dir, agents, o)
-		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", Type: "at", Data: []byte("{}"), Source: "cli", AtUS: today.Add(time.Hour).UnixMicro()}))
+		n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", Type: "at", Data: []byte("{}"), Source: "cli", AtUS: today.Add(time.Hour).UnixMicro()}))
 		stop := n.start(t)
 		advance(time.Minute)
 		stop()
@@ -314,11 +314,11 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	n.restart(t, map[string]agent.Agent{"a": agent.Func(scripted), "broken": n.agents["broken"]}, Options{})
 	at := func(agentName, run string, due time.Time) {
 		t.Helper()
-		n.must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: agentName, Run: run, Type: "t", Data: []byte("{}"), Source: "cli", AtUS: due.UnixMicro()}))
+		n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: agentName, Run: run, Type: "t", Data: []byte("{}"), Source: "cli", AtUS: due.UnixMicro()}))
 	}
 	hour := time.Now().Truncate(time.Millisecond).Add(time.Hour)
 	const many = 2*inbox.TimerBatchSize + 7
-	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		for i := 0; i < many && err == nil; i++ {
 			err = inbox.DeliverLocal(ctx, tx, inbox.Arrival{Tenant: "d", Agent: "a", Run: fmt.Sprint("r", i%20), ID: fmt.Sprint(i), Type: "t", Source: "cli",
 				Data: []byte("{}"), AtUS: hour.Add(time.Duration(i%3) * time.Second).UnixMicro()})
@@ -329,34 +329,34 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	at("broken", "paused", hour)
 	n.settle()
 	const inFlight = "SELECT wake_us || ' ' || due_us FROM run r JOIN inbox i ON i.id = r.claim_input WHERE r.name = 'paused'"
-	pausedBefore := n.value(inFlight)
+	pausedBefore := n.Value(inFlight)
 	if pausedBefore == "" {
 		t.Fatal("no run waits for its next attempt")
 	}
 	testkit.Must(t, n.watchClocks(t.Context())) // as at start-up
-	seqBefore := n.value("SELECT commit_seq FROM meta")
+	seqBefore := n.Value("SELECT commit_seq FROM meta")
 	look := func() {
 		t.Helper()
 		testkit.Must(t, n.watchClocks(t.Context()))
 	}
 	look()
-	if seq := n.value("SELECT commit_seq FROM meta"); seq != seqBefore {
+	if seq := n.Value("SELECT commit_seq FROM meta"); seq != seqBefore {
 		t.Errorf("commit_seq is %s, want %s: the clock did not change", seq, seqBefore)
 	}
 	for _, set := range []time.Duration{-3 * time.Hour, 30 * time.Minute, 0} {
 		ahead.Store(int64(set))
-		before := n.value("SELECT commit_seq FROM meta")
+		before := n.Value("SELECT commit_seq FROM meta")
 		look()
-		if n.value("SELECT commit_seq - ? FROM meta", before) != "3" {
-			t.Errorf("clock offset %v: commit_seq is %s, want 3 more than %s", set, n.value("SELECT commit_seq FROM meta"), before)
+		if n.Value("SELECT commit_seq - ? FROM meta", before) != "3" {
+			t.Errorf("clock offset %v: commit_seq is %s, want 3 more than %s", set, n.Value("SELECT commit_seq FROM meta"), before)
 		}
-		if got := n.value("SELECT count(*) FROM inbox WHERE agent = 'a' AND abs(due_us - at_us + ?) < 100000", set.Microseconds()); got != fmt.Sprint(many) {
+		if got := n.Value("SELECT count(*) FROM inbox WHERE agent = 'a' AND abs(due_us - at_us + ?) < 100000", set.Microseconds()); got != fmt.Sprint(many) {
 			t.Errorf("clock offset %v: %s of %d timers were rescheduled", set, got, many)
 		}
-		if got := n.value(`SELECT count(*) FROM run r WHERE agent = 'a' AND status = 'waiting' AND wake_us = (SELECT min(due_us) FROM inbox i WHERE i.run = r.id)`); got != "20" {
+		if got := n.Value(`SELECT count(*) FROM run r WHERE agent = 'a' AND status = 'waiting' AND wake_us = (SELECT min(due_us) FROM inbox i WHERE i.run = r.id)`); got != "20" {
 			t.Errorf("clock offset %v: %s of 20 runs wait for their first timer", set, got)
 		}
-		if got := n.value(inFlight); got != pausedBefore {
+		if got := n.Value(inFlight); got != pausedBefore {
 			t.Errorf("clock offset %v: got retry time and input due time %s, want them unchanged at %s", set, got, pausedBefore)
 		}
 	}
@@ -379,7 +379,7 @@ func TestOrderOfRescheduledTimers(t *testing.T) {
 		if !at.IsZero() {
 			input.AtUS = at.UnixMicro()
 		}
-		n.must(Submit(t.Context(), n.store, input))
+		n.Must(Submit(t.Context(), n.store, input))
 	}
 	submit("at 20m", 0, now.Add(20*time.Minute))
 	submit("at 2h", 0, now.Add(2*time.Hour))
@@ -392,7 +392,7 @@ func TestOrderOfRescheduledTimers(t *testing.T) {
 	testkit.Must(t, n.watchClocks(t.Context()))
 	n.settle()
 	// Timers that the clock jumped past follow the inputs that were due, in the order of their times.
-	if got, want := n.stepInputs("r"), []string{"past", "plain", "at 10m", "at 20m"}; !slices.Equal(got, want) {
+	if got, want := n.StepInputs("r"), []string{"past", "plain", "at 10m", "at 20m"}; !slices.Equal(got, want) {
 		t.Errorf("steps consumed %q, want %q", got, want)
 	}
 }
@@ -409,7 +409,7 @@ func TestDowntimeCountsAsAtMostOneDay(t *testing.T) {
 		const day = 24 * time.Hour
 		skipped := func() time.Duration {
 			t.Helper()
-			us := n.value("SELECT skip_us FROM meta")
+			us := n.Value("SELECT skip_us FROM meta")
 			d, err := time.ParseDuration(us + "us")
 			testkit.Must(t, err)
 			return d.Round(time.Hour)

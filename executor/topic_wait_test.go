@@ -50,9 +50,9 @@ func decodeFor(modes, topic, payload string, retained bool) []ingress.Inbound {
 
 // publish checks the outcomes of a live message.
 func (n *node) publish(modes, topic, payload, want string) {
-	n.t.Helper()
-	if got := fmt.Sprint(n.receive(decodeFor(modes, topic, payload, false)...)); got != "["+want+"]" {
-		n.t.Errorf("%s on %s: %s, want %s", payload, topic, got, want)
+	n.T.Helper()
+	if got := fmt.Sprint(n.Deliver(decodeFor(modes, topic, payload, false)...)); got != "["+want+"]" {
+		n.T.Errorf("%s on %s: %s, want %s", payload, topic, got, want)
 	}
 }
 
@@ -65,25 +65,25 @@ func waitFor(id, topic, due string) string {
 }
 
 func (n *node) mustHaveAwaited(want string) {
-	n.t.Helper()
-	got := n.value(`SELECT COALESCE(group_concat(run_name || (CAST(data AS TEXT) -> 'waits'), ' ' ORDER BY id), '')
+	n.T.Helper()
+	got := n.Value(`SELECT COALESCE(group_concat(run_name || (CAST(data AS TEXT) -> 'waits'), ' ' ORDER BY id), '')
 		FROM inbox WHERE type = ?`, journal.TypeMessage)
 	if got != want {
-		n.t.Errorf("the messages are for %s, want %s", got, want)
+		n.T.Errorf("the messages are for %s, want %s", got, want)
 	}
 }
 
 func TestMessageReachesTheWaitsThatPrecedeIt(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(obeying), "b": agent.Func(obeying)}, Options{})
-	n.send("a", "one", "", waitFor("exact", "v/1", ""))
-	n.send("a", "one", "", waitFor("any", "v/#", `,"in":"1h"`))
-	n.send("a", "two", "", waitFor("exact", "v/2", `,"at":"2999-01-01T00:00:00Z"`))
-	n.send("b", "other", "", waitFor("exact", "v/1", ""))
+	n.Send("a", "one", "", waitFor("exact", "v/1", ""))
+	n.Send("a", "one", "", waitFor("any", "v/#", `,"in":"1h"`))
+	n.Send("a", "two", "", waitFor("exact", "v/2", `,"at":"2999-01-01T00:00:00Z"`))
+	n.Send("b", "other", "", waitFor("exact", "v/1", ""))
 
-	commits := n.value("SELECT commit_seq FROM meta")
+	commits := n.Value("SELECT commit_seq FROM meta")
 	n.publish("{listen}", "v/1", "{}", "unawaited")
-	if n.value("SELECT commit_seq FROM meta") != commits {
+	if n.Value("SELECT commit_seq FROM meta") != commits {
 		t.Error("a message that no run awaits has caused a commit")
 	}
 
@@ -111,7 +111,7 @@ func TestMessageIsJudgedByItsArrivalAndNotByItsCommit(t *testing.T) {
 		in[0].Arrived = time.Now()
 		advance(time.Millisecond)
 
-		n.send("a", "r", "", waitFor("w", "v/1", `,"in":"100ms"`))
+		n.Send("a", "r", "", waitFor("w", "v/1", `,"in":"100ms"`))
 		n.settle()
 		in[1].Arrived = time.Now()
 		advance(time.Second)
@@ -119,7 +119,7 @@ func TestMessageIsJudgedByItsArrivalAndNotByItsCommit(t *testing.T) {
 		if out, err := n.Receive(t.Context(), in); fmt.Sprint(out) != "[unawaited stored]" {
 			t.Errorf("outcomes: %v, %v", out, err)
 		}
-		if last := n.value("SELECT type FROM inbox ORDER BY due_us DESC LIMIT 1"); last != "timeout" {
+		if last := n.Value("SELECT type FROM inbox ORDER BY due_us DESC LIMIT 1"); last != "timeout" {
 			t.Error("the message has not passed the timeout")
 		}
 	})
@@ -130,16 +130,16 @@ func TestWaitEndsWithItsTimer(t *testing.T) {
 	for _, delay := range []string{"0s", "10s"} {
 		runInBubble(t, delay, func(t *testing.T) {
 			n := newNode(t, singleAgent(obeying), Options{})
-			n.send("a", "r", "", waitFor("w", "v/1", `,"in":"`+delay+`"`))
+			n.Send("a", "r", "", waitFor("w", "v/1", `,"in":"`+delay+`"`))
 			n.settle()
 			advance(time.Minute)
 			n.publish("{listen}", "v/1", "{}", "unawaited")
 
 			queued := decodeFor("{listen}", "v/1", `{"cancel":["w"]}`, false)
 			queued[0].CatchingUp = true
-			n.receive(queued...)
+			n.Deliver(queued...)
 			n.settle()
-			if got := n.value("SELECT count(*) FROM inbox WHERE type = 'timeout' AND cancelled_step = 2"); got != "1" {
+			if got := n.Value("SELECT count(*) FROM inbox WHERE type = 'timeout' AND cancelled_step = 2"); got != "1" {
 				t.Error("a queued message has not passed the overdue timer")
 			}
 		})
@@ -149,24 +149,24 @@ func TestWaitEndsWithItsTimer(t *testing.T) {
 func TestWaitFollowsARewind(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(obeying), Options{})
-	n.send("a", "r", "", waitFor("w", "v/1", ""))
+	n.Send("a", "r", "", waitFor("w", "v/1", ""))
 	n.settle()
 
 	for range 2 {
 		n.publish("{listen}", "v/1", `{"cancel":["w"]}`, "stored")
 		n.settle()
 		n.publish("{listen}", "v/1", "{}", "unawaited")
-		n.rewind("r", 1)
+		n.Rewind("r", 1)
 	}
-	n.rewind("r", 0)
+	n.Rewind("r", 0)
 	n.publish("{listen}", "v/1", "{}", "unawaited")
 }
 
 func TestEndedRunKeepsNoAwaitedMessage(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(obeying), Options{})
-	n.send("a", "done", "", waitFor("w", "v/1", ""))
-	n.send("a", "forced", "", waitFor("w", "v/1", ""))
+	n.Send("a", "done", "", waitFor("w", "v/1", ""))
+	n.Send("a", "forced", "", waitFor("w", "v/1", ""))
 	n.settle()
 
 	n.publish("{listen}", "v/1", `{"next":"done"}`, "stored")
@@ -178,20 +178,20 @@ func TestEndedRunKeepsNoAwaitedMessage(t *testing.T) {
 	n.settle()
 
 	n.publish("{listen}", "v/1", "{}", "unawaited")
-	n.wantValue("SELECT count(*) FROM inbox WHERE outcome = 'dropped'", "3")
+	n.WantValue("SELECT count(*) FROM inbox WHERE outcome = 'dropped'", "3")
 }
 
 func TestRepeatedEventSatisfiesNoSecondWait(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(obeying), Options{})
 	n.publish("{listen}", "v/1", cloudEventWith("", "1"), "unawaited")
-	n.send("a", "r", "", waitFor("first", "v/1", ""))
+	n.Send("a", "r", "", waitFor("first", "v/1", ""))
 	n.settle()
 
 	event := cloudEventWith("1", waitFor("second", "v/1", ""))
 	n.publish("{listen}", "v/1", event, "stored")
 	n.settle()
-	n.send("a", "later", "", waitFor("w", "v/1", ""))
+	n.Send("a", "later", "", waitFor("w", "v/1", ""))
 	n.settle()
 	n.publish("{listen}", "v/1", event, "duplicate")
 	n.publish("{listen}", "v/1", cloudEventWith("", "1"), "dead")
@@ -202,7 +202,7 @@ func TestRepeatedEventSatisfiesNoSecondWait(t *testing.T) {
 func TestAnswerIsStoredDespiteAFullBacklog(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(obeying), Options{Limits: Limits{MaxBacklog: 1}})
-	n.send("a", "r", "", waitFor("w", "v/1", ""))
+	n.Send("a", "r", "", waitFor("w", "v/1", ""))
 	n.settle()
 
 	n.publish("{listen}", "v/1", "{}", "stored")
@@ -215,12 +215,12 @@ func TestMessagesForAPausedRunDoNotPileUp(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(obeying), Options{})
 	for _, run := range []string{"busy", "paused"} {
-		n.send("a", run, "", waitFor("w", "v/1", ""))
+		n.Send("a", run, "", waitFor("w", "v/1", ""))
 	}
-	n.send("a", "paused", "", `{"pause":"stuck"}`)
+	n.Send("a", "paused", "", `{"pause":"stuck"}`)
 	n.settle()
 
-	n.receive(slices.Repeat(decodeFor("{listen}", "v/1", "{}", false), 150)...)
+	n.Deliver(slices.Repeat(decodeFor("{listen}", "v/1", "{}", false), 150)...)
 	n.wantCount(150, "inbox WHERE type = 'workflow.message' AND run_name = 'busy'")
 	n.wantCount(100, "inbox WHERE type = 'workflow.message' AND run_name = 'paused'")
 }
@@ -229,11 +229,11 @@ func TestInvalidWaitIsRefused(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(obeying), Options{MaxAttempts: 1})
 	for i, reply := range []string{waitFor("w", "v/#/1", ""), waitFor("", "v/1", ""), waitFor("w", "v/1", `,"run":"other"`)} {
-		n.send("a", fmt.Sprint("r", i), "", reply)
+		n.Send("a", fmt.Sprint("r", i), "", reply)
 	}
 	n.settle()
 
-	if got := n.value("SELECT count(*) FROM run WHERE instr(last_error, 'topic: ')"); got != "3" {
+	if got := n.Value("SELECT count(*) FROM run WHERE instr(last_error, 'topic: ')"); got != "3" {
 		t.Errorf("%s waits are refused, want 3", got)
 	}
 }
@@ -249,13 +249,13 @@ func TestStartingNodeCreatesNoWaitBeforeTheQueueHasArrived(t *testing.T) {
 					Rules:   []setup.Rule{{Kind: setup.Subscribe, Agent: "a", Run: ingress.ModeListen}},
 				}, nil
 			}})
-			n.send("a", "without-input", "", `{"next":"continue","pause":"p","state":`+waitFor("w", "v/1", "")+`}`)
+			n.Send("a", "without-input", "", `{"next":"continue","pause":"p","state":`+waitFor("w", "v/1", "")+`}`)
 			n.settle()
-			n.exec("UPDATE run SET status = 'ready', wake_us = 0")
+			n.Exec("UPDATE run SET status = 'ready', wake_us = 0")
 
 			n.start(t)
 			advance(time.Second)
-			n.send("a", "r", "", waitFor("w", "v/1", ""))
+			n.Send("a", "r", "", waitFor("w", "v/1", ""))
 			advance(time.Second)
 			n.publish("{listen}", "v/1", "{}", "unawaited")
 

@@ -14,7 +14,7 @@ import (
 func TestUntracedStartIsReadOnce(t *testing.T) {
 	t.Parallel()
 	var reads atomic.Int64
-	n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
+	n := withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db")})
 	store := testkit.OpenStore(t, n.path, "n1", sqlite.Options{BeforeRead: func(query string) error {
 		if strings.HasPrefix(query, "SELECT COALESCE(i.trace, '')") {
 			reads.Add(1)
@@ -27,8 +27,8 @@ func TestUntracedStartIsReadOnce(t *testing.T) {
 	// The run takes two inputs in a row, and then rests.
 	const started = `{"state":{"postrider_journal":4,"journal":[{"step":1,"kind":"start"}]}}`
 	for range 3 {
-		n.send("a", "r", "", started)
-		n.send("a", "r", "", started)
+		n.Send("a", "r", "", started)
+		n.Send("a", "r", "", started)
 		n.settle()
 	}
 

@@ -38,9 +38,9 @@ func failingWith(code agent.Code) func() (agent.Effects, error) {
 }
 
 func (n *node) mustHaveBlocked(want string) {
-	n.t.Helper()
+	n.T.Helper()
 	if list, err := query.DescribeBlocked(context.Background(), n.store); err != nil || strings.Join(list, "; ") != want {
-		n.t.Errorf("blocked: %q, %v; want %q", list, err, want)
+		n.T.Errorf("blocked: %q, %v; want %q", list, err, want)
 	}
 }
 
@@ -75,20 +75,20 @@ func TestUnattendedRunContinuesAfterEveryFailure(t *testing.T) {
 			o.Logger, o.Pure = log.Logger(), o.Unattended
 			n := newNode(t, failsOnOdd(&attempts, c.fail), o)
 			for i := range inputs {
-				n.send("a", "r", fmt.Sprint("good", i), "{}")
-				n.send("a", "r", fmt.Sprint("odd", i), `"odd"`)
+				n.Send("a", "r", fmt.Sprint("good", i), "{}")
+				n.Send("a", "r", fmt.Sprint("odd", i), `"odd"`)
 			}
 			n.settle()
 
-			n.mustBe("r", "idle", fmt.Sprint(inputs))
-			if dead := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); dead != "20" || attempts != inputs+c.retries {
+			n.MustBe("r", "idle", fmt.Sprint(inputs))
+			if dead := n.Value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); dead != "20" || attempts != inputs+c.retries {
 				t.Errorf("%s dead letters after %d attempts", dead, attempts)
 			}
-			if got := n.value("SELECT error_detail FROM inbox WHERE input_id = 'odd9'"); c.cause == osError && got != "Traceback" {
+			if got := n.Value("SELECT error_detail FROM inbox WHERE input_id = 'odd9'"); c.cause == osError && got != "Traceback" {
 				t.Errorf("a dead letter has the traceback %q", got)
 			}
 
-			events := n.value("SELECT group_concat(data, '') FROM outbox WHERE type = 'postrider.agent.failure'")
+			events := n.Value("SELECT group_concat(data, '') FROM outbox WHERE type = 'postrider.agent.failure'")
 			lines := log.Count("\n")
 			if !strings.HasPrefix(events, `{"cause":"`+c.cause+`","count":1}`) || lines > 3 || lines != strings.Count(events, "{") {
 				t.Errorf("events: %s\nlog:\n%s", events, &log)
@@ -118,9 +118,9 @@ func TestFailureFollowsAReloadWithinItsStep(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{"a": reloadingAgent{step, &unattended}}, noBackoff)
 
 	for _, status := range []string{"idle", "paused"} {
-		n.send("a", "r", "", "{}")
+		n.Send("a", "r", "", "{}")
 		n.settle()
-		n.mustBe("r", status, "")
+		n.MustBe("r", status, "")
 	}
 }
 
@@ -128,8 +128,8 @@ func TestUnattendedTimerKeepsItsRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts int
 		n := newNode(t, failsOnOdd(&attempts, failingWith(agent.Retryable)), unattendedOptions())
-		n.send("a", "r", "1", `"odd"`)
-		n.send("a", "r", "2", `{"commands":[{"type":"close","in":"1s","data":"odd"}]}`)
+		n.Send("a", "r", "1", `"odd"`)
+		n.Send("a", "r", "2", `{"commands":[{"type":"close","in":"1s","data":"odd"}]}`)
 		n.settle()
 		<-time.After(time.Second)
 		n.settle()
@@ -151,12 +151,12 @@ func TestTimerOutlastsAnExhaustedProcess(t *testing.T) {
 			return agent.Effects{State: []byte(`"closed"`)}, nil
 		}), unattendedOptions())
 
-		n.send("a", "r", "1", `{"commands":[{"type":"close","in":"1s","data":"odd"}]}`)
+		n.Send("a", "r", "1", `{"commands":[{"type":"close","in":"1s","data":"odd"}]}`)
 		for range 70 {
 			n.settle()
 			<-time.After(time.Second)
 		}
-		n.mustBe("r", "idle", `"closed"`)
+		n.MustBe("r", "idle", `"closed"`)
 	})
 }
 
@@ -165,13 +165,13 @@ func TestBrokenCodeUsesUpNoInput(t *testing.T) {
 		var attempts int
 		fail := failingWith(agent.Broken)
 		n := newNode(t, failsOnOdd(&attempts, func() (agent.Effects, error) { return fail() }), Options{Unattended: []string{"a"}})
-		n.send("a", "r", "1", `{"commands":[{"type":"close","in":"1s","data":{}}]}`)
-		n.send("a", "r", "2", `"odd"`)
+		n.Send("a", "r", "1", `{"commands":[{"type":"close","in":"1s","data":{}}]}`)
+		n.Send("a", "r", "2", `"odd"`)
 		for range 120 {
 			n.settle()
 			<-time.After(10 * time.Second)
 		}
-		n.mustBe("r", "waiting", "1")
+		n.MustBe("r", "waiting", "1")
 		n.mustHaveBlocked(blockedTimer)
 		if attempts < 20 || attempts > 40 {
 			t.Errorf("%d attempts in 20 minutes", attempts)
@@ -180,7 +180,7 @@ func TestBrokenCodeUsesUpNoInput(t *testing.T) {
 		fail = func() (agent.Effects, error) { return agent.Effects{State: []byte("10")}, nil }
 		<-time.After(maxBrokenDelay)
 		n.settle()
-		n.mustBe("r", "idle", "11")
+		n.MustBe("r", "idle", "11")
 		n.mustHaveBlocked("")
 	})
 }
@@ -200,20 +200,20 @@ func TestUnattendedRunSkipsAFailingStepWithoutInput(t *testing.T) {
 				}
 				return scripted(ctx, s)
 			}), o)
-			n.send("a", "r", "1", `{"next":"continue"}`)
-			n.send("a", "r", "2", `{}`)
+			n.Send("a", "r", "1", `{"next":"continue"}`)
+			n.Send("a", "r", "2", `{}`)
 			n.settle()
-			n.mustBe("r", "idle", "2")
+			n.MustBe("r", "idle", "2")
 
 			report, err := Replay(t.Context(), n.store, replay.Options{Code: map[string]replay.Code{"a": {Agent: n.agents["a"]}}})
 			if err != nil || report.Differing > 0 || len(n.Failures()) != 1 {
 				t.Errorf("replay: %+v, %v; failures: %q", report, err, n.Failures())
 			}
 
-			n.rewind("r", 2)
-			n.send("a", "r", "3", `{}`)
+			n.Rewind("r", 2)
+			n.Send("a", "r", "3", `{}`)
 			n.settle()
-			n.mustBe("r", "idle", "2")
+			n.MustBe("r", "idle", "2")
 		})
 	}
 }
@@ -223,12 +223,12 @@ func TestDeclarationResumesOnlyTheRunsThatAFailurePaused(t *testing.T) {
 		var attempts int
 		agents := failsOnOdd(&attempts, failingWith(agent.Pause))
 		n := newNode(t, agents, Options{MaxContinue: 1})
-		n.send("a", "loop", "1", `{"next":"continue"}`)
+		n.Send("a", "loop", "1", `{"next":"continue"}`)
 		const timer = `"commands":[{"type":"close","in":"1s","data":{}}]`
-		n.send("a", "r", "1", "{"+timer+"}")
-		n.send("a", "r", "2", `"odd"`)
-		n.send("a", "asked", "1", `{"pause":"look",`+timer+"}")
-		n.send("a", "held", "1", `"odd"`)
+		n.Send("a", "r", "1", "{"+timer+"}")
+		n.Send("a", "r", "2", `"odd"`)
+		n.Send("a", "asked", "1", `{"pause":"look",`+timer+"}")
+		n.Send("a", "held", "1", `"odd"`)
 		n.settle()
 		if _, err := admin.Pause(t.Context(), n.store, "d", "held", "look"); err != nil {
 			t.Fatal(err)
@@ -240,10 +240,10 @@ func TestDeclarationResumesOnlyTheRunsThatAFailurePaused(t *testing.T) {
 		n.restart(t, agents, unattendedOptions())
 		n.maintain(t.Context())
 		n.settle()
-		n.mustBe("r", "idle", "2")
-		n.mustBe("loop", "idle", "2")
-		n.mustBe("asked", "paused", "1")
-		n.mustBe("held", "paused", "")
+		n.MustBe("r", "idle", "2")
+		n.MustBe("loop", "idle", "2")
+		n.MustBe("asked", "paused", "1")
+		n.MustBe("held", "paused", "")
 		n.mustHaveBlocked("")
 	})
 }

@@ -21,16 +21,16 @@ const (
 
 // mustReport lets time pass, and checks the data of all events about expired records.
 func (n *expiringNode) mustReport(after time.Duration, want ...string) {
-	n.t.Helper()
+	n.T.Helper()
 	n.clock.Advance(after)
 	for more := true; more; {
 		var err error
 		if more, err = n.unsent.runBatch(context.Background()); err != nil {
-			n.t.Fatalf("%v", err)
+			n.T.Fatalf("%v", err)
 		}
 	}
-	if got := n.value(reportsQuery); got != strings.Join(want, " ") {
-		n.t.Fatalf("the reports are %s, want %s", got, want)
+	if got := n.Value(reportsQuery); got != strings.Join(want, " ") {
+		n.T.Fatalf("the reports are %s, want %s", got, want)
 	}
 }
 
@@ -43,7 +43,7 @@ func (n *expiringNode) skipExpired() {
 		if box.Expired(&it.Record) {
 			s.Expired = []int64{it.LSN}
 		}
-		testkit.Must(n.t, box.Ack(context.Background(), n.fence, []outbox.Shipped{s}))
+		testkit.Must(n.T, box.Ack(context.Background(), n.fence, []outbox.Shipped{s}))
 	}
 	n.session()
 }
@@ -57,7 +57,7 @@ func TestExpiredMessageIsReportedOnce(t *testing.T) {
 	n.do("rewound", "1", "{"+expiringOff+"}")
 	n.do("r", "1", "{"+expiringOff+"}")
 	n.mustReport(30 * time.Minute)
-	n.rewind("rewound", 0)
+	n.Rewind("rewound", 0)
 	n.mustReport(time.Hour, valveReport)
 
 	restart()
@@ -84,7 +84,7 @@ func TestExpiryReportsReachTheFold(t *testing.T) {
 		n := newExpiringNode(t)
 		f := newExpiryFold(t, n)
 		if handOver { // the branch of ~node then starts with a command
-			n.send("b@n2", "x", "1", "{}")
+			n.Send("b@n2", "x", "1", "{}")
 		}
 		n.do("r", "1", `{"commands": [{"agent": "b@n2", "run": "y", "type": "t", "expires_in": "1h"}], `+expiringOff+"}")
 		n.mustReport(2*time.Hour, `{"run":"r","to":"b@n2","count":1}`, valveReport)
@@ -92,7 +92,7 @@ func TestExpiryReportsReachTheFold(t *testing.T) {
 		for i, change := range []func(){
 			func() { n.takeBackup(t) },
 			func() { n.restore(t) }, // the reports are pending again
-			func() { n.rewind("r", 0) },
+			func() { n.Rewind("r", 0) },
 			func() { n.takeBackup(t); n.restore(t) },
 			func() { n.age(2) },
 		} {
@@ -120,12 +120,12 @@ func TestExpiryReportsAreBoundedAndLeaveStepsAlone(t *testing.T) {
 			}
 			return e, nil
 		}), Options{Logger: log.Logger(), Poll: time.Second})
-		n.sendMany(3, 1)
+		n.SendMany(3, 1)
 		n.start(t)
 
 		for _, want := range []string{"21 200", "42 600"} {
 			advance(50 * time.Second)
-			got := n.value(`SELECT count(*) || ' ' || sum(CAST(data AS TEXT) ->> 'count')
+			got := n.Value(`SELECT count(*) || ' ' || sum(CAST(data AS TEXT) ->> 'count')
 				FROM outbox WHERE type = 'postrider.message.expired'`)
 			if got != want {
 				t.Errorf("events and their total count are %s, want %s", got, want)

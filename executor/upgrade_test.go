@@ -33,27 +33,27 @@ func TestNodeContinuesFromASchema1Database(t *testing.T) {
 		}
 		o := Options{Poll: 10 * time.Second}
 		n := newNodeOn(t, w, dir, agents, o)
-		if got := n.value("SELECT node || ' ' || epoch || ' ' || client_id FROM meta"); got != "n1 1796058085 postrider-n1-PI2DGVHAEZ" {
+		if got := n.Value("SELECT node || ' ' || epoch || ' ' || client_id FROM meta"); got != "n1 1796058085 postrider-n1-PI2DGVHAEZ" {
 			t.Errorf("got node, epoch and client ID %s, want those of the old database", got)
 		}
-		paused, plain := n.show("paused"), n.exported("plain")
+		paused, plain := n.Show("paused"), n.Exported("plain")
 		if paused.Status != "paused" || paused.LastError != "no such luck" || len(plain) != 4 {
 			t.Errorf("paused run %+v, records %q", paused.RunInfo, plain)
 		}
 		n.start(t)
 		advance(time.Minute)
 		d.want(t, "pending 1 0s", "hand 1 0s")
-		n.mustBe("pending", "idle", `{"kept": 12345678901234567890}`)
+		n.MustBe("pending", "idle", `{"kept": 12345678901234567890}`)
 		for id, dup := range map[string]bool{"3": true, "4": false} {
 			data := map[string]string{
 				"3": `{"commands":[{"agent":"billing@hq","run":"inv-7","type":"charge","id":"c-1","data":{"sum":0.10}}]}`,
 				"4": `{"state": 5}`,
 			}[id]
-			if out, err := n.trySend("a", "plain", id, data); err != nil || out.Duplicate != dup {
+			if out, err := n.TrySend("a", "plain", id, data); err != nil || out.Duplicate != dup {
 				t.Errorf("input %s sent again: %+v, %v", id, out, err)
 			}
 		}
-		if _, err := n.trySend("a", "done", "2", "{}"); err == nil {
+		if _, err := n.TrySend("a", "done", "2", "{}"); err == nil {
 			t.Error("a done run accepted an input")
 		}
 		advance(57 * time.Minute) // the hour began a minute before the bubble did
@@ -61,21 +61,21 @@ func TestNodeContinuesFromASchema1Database(t *testing.T) {
 		advance(2 * time.Minute)
 		d.want(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s", "timers pr:n1/d/timers/soon 58m0s", "busy 1 58m0s")
 		advance(time.Hour)
-		dead := n.value(`SELECT group_concat(run_name || ' ' || input_id || ' ' || reason, ', ')
+		dead := n.Value(`SELECT group_concat(run_name || ' ' || input_id || ' ' || reason, ', ')
 			FROM inbox WHERE outcome = 'dead' AND ended_us > ?`, int64(last))
 		if dead != "timers pr:n1/d/timers/brief expired before its step" {
 			t.Errorf("dead letters: %s", dead)
 		}
-		if got := n.show("paused"); got.Status != "paused" || got.Pending != 1 {
+		if got := n.Show("paused"); got.Status != "paused" || got.Pending != 1 {
 			t.Errorf("the paused run is %s with %d inputs", got.Status, got.Pending)
 		}
-		if in := n.show("timers"); in.Status != "waiting" || in.Pending != 1 {
+		if in := n.Show("timers"); in.Status != "waiting" || in.Pending != 1 {
 			t.Errorf("run timers: %+v", in.RunInfo)
 		}
-		if got := n.rewind("rewound", 1); got.Gen != 3 {
+		if got := n.Rewind("rewound", 1); got.Gen != 3 {
 			t.Errorf("a rewind opened gen %d, want 3", got.Gen)
 		}
-		if got := n.value("SELECT min(id) FROM inbox WHERE id > 17"); got != "31" {
+		if got := n.Value("SELECT min(id) FROM inbox WHERE id > 17"); got != "31" {
 			t.Errorf("the first new input has row %s, want 31: row IDs must not be reused", got)
 		}
 	})

@@ -130,6 +130,10 @@ var arrows = map[string][]string{
 		"executor/internal/history", "executor/internal/runstate", "internal/record", "internal/sqlite",
 		"internal/sqlite/chain", "outbox", "executor/internal/callorder", "executor/internal/inbox",
 	},
+	"executor/internal/test/storetest": {
+		"agent", "executor/admin", "executor/internal/inbox", "executor/query", "internal/record",
+		"internal/record/ingress", "internal/sqlite", "internal/test/testkit", "outbox",
+	},
 	"executor/internal/ticker": {
 		"executor/internal/inbox", "internal/record", "internal/schedule", "internal/setup", "internal/sqlite",
 		"executor/internal/validate", "internal/record/ingress", "internal/record/journal",
