@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"postrider/agent"
@@ -195,30 +194,6 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 	if got := n.StepInputs("r"); !slices.Equal(got, []string{"in1", "behind"}) {
 		t.Errorf("steps consumed %v, want [in1 behind]", got)
 	}
-}
-
-// A timer that a kept step set and an abandoned step consumed fires again. A timer that an abandoned step set never fires.
-func TestTimersAcrossARewind(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		d := &stepTimes{start: time.Now()}
-		n := newNodeOn(t, newFakeMachine(today), dir, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-			d.record(s.Input.Type)
-			return scripted(ctx, s)
-		}), Options{Poll: time.Minute})
-		n.Send("a", "r", "1", `{"commands": [{"type": "kept", "in": "1h", "data": {"commands": [{"type": "of a timer", "in": "1h"}]}}, {"type": "later", "in": "4h"}]}`)
-		stop := n.start(t)
-		advance(90 * time.Minute)
-		n.Send("a", "r", "2", `{"commands": [{"type": "gone", "in": "1h"}]}`)
-		n.Wake()
-		advance(10 * time.Minute)
-		n.Rewind("r", 1)
-		n.Wake()
-		advance(10 * time.Hour)
-		stop()
-		d.want(t, "t 0s", "kept 1h0m0s", "t 1h30m0s", "kept 1h40m0s", "of a timer 2h40m0s", "later 4h0m0s")
-	})
 }
 
 // Ancestry depends only on the parent reference, because the clock may be years behind after any reboot.

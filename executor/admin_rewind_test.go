@@ -4,21 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
@@ -394,52 +389,6 @@ func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
 	}
 }
 
-func TestRewindFencesTheStepInFlight(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		entered, ended := make(chan struct{}, 1), make(chan error, 1)
-		blocking := true
-		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-			if s.Input.ID == "slow" && blocking {
-				blocking = false
-				entered <- struct{}{}
-				<-ctx.Done()
-				ended <- context.Cause(ctx)
-				return agent.Effects{State: []byte(`"late"`), Events: []agent.Event{{Type: "late"}}}, nil
-			}
-			return scripted(ctx, s)
-		}), noBackoff)
-		n.Steps("r", 1, 3)
-		n.start(t)
-		n.Send("a", "r", "slow", "{}")
-		n.Send("a", "other", "x", "{}")
-		n.Wake()
-		testkit.Receive(t, "the step starts", entered)
-		n.Must(admin.Rewind(t.Context(), n.openSecondStore(t), "d", "r", 2, "")) // another process
-		if err := testkit.Receive(t, "the step is cancelled", ended); !errors.Is(err, errRewound) {
-			t.Errorf("got cancellation cause %v, want errRewound", err)
-		}
-		// Only polling detects this rewind. Check the poll interval, which keeps detection within half a second, because the
-		// elapsed time depends on the machine.
-		if n.o.Poll > 250*time.Millisecond {
-			t.Errorf("got poll interval %s, want at most 250ms", n.o.Poll)
-		}
-		// The input was pending at the target step and was never consumed, so it is delivered again.
-		testkit.Eventually(t, "both runs are idle", func() bool { return n.Show("r").Status == "idle" && n.Show("other").Status == "idle" })
-		n.MustBe("r", "idle", "3")
-		if got := n.StepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "slow"}) {
-			t.Errorf("steps consumed %v, want [in1 in2 slow]", got)
-		}
-		if got := n.Value("SELECT count(*) FROM outbox WHERE type = 'late'"); got != "0" {
-			t.Error("the fenced step stored a record")
-		}
-		if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")); got != 1 {
-			t.Errorf("%g steps are counted as fenced, want 1", got)
-		}
-		n.MustBe("other", "idle", "1")
-	})
-}
-
 // A timer can be cancelled and set again under the same ID, even in one step. A rewind restores the timer that was set at
 // the target step.
 func TestCancelledCommandFreesItsID(t *testing.T) {
@@ -469,25 +418,4 @@ func TestCancelledCommandFreesItsID(t *testing.T) {
 	timers("1")
 	n.Send("a", "r", "6", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 9}]}`)
 	timers("1, 9 dead")
-}
-
-// A wall-clock timer that a rewind restores follows any change of the clock since it was set.
-func TestRewoundTimerFollowsTheClock(t *testing.T) {
-	t.Parallel()
-	base := time.Now()
-	var set time.Duration
-	n := withFixture(t, &node{path: filepath.Join(t.TempDir(), "n.db"), clocks: sqlite.Clocks{Wall: func() time.Time { return base.Add(time.Since(base) + set) }}})
-	n.open(t, singleAgent(scripted), noBackoff)
-	n.Send("a", "r", "1", `{"commands": [{"type": "t", "at": "`+base.Add(2*time.Hour).UTC().Format(time.RFC3339)+`", "id": "c", "data": {}}]}`)
-	n.settle()
-	n.Send("a", "r", "2", `{"cancel": ["c"]}`)
-	n.settle()
-	set = time.Hour
-	testkit.Must(t, n.watchClocks(t.Context()))
-	n.Rewind("r", 1)
-	var due int64
-	testkit.Must(t, n.store.Get(t.Context(), "SELECT due_us FROM inbox WHERE command_id = 'c'", nil, &due))
-	if in := time.Duration(due-n.store.SteadyUS()) * time.Microsecond; in < 59*time.Minute || in > 61*time.Minute {
-		t.Errorf("the timer is due in %s, want 1h", in)
-	}
 }

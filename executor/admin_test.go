@@ -23,11 +23,6 @@ import (
 // TestKilledRequeueAndDropHandleEachDeadLetterOnce checks where the transactions end.
 const adminBatchSize = 200
 
-func newFailingNode(t *testing.T, m failByID, o Options) *node {
-	t.Helper()
-	return newNode(t, map[string]agent.Agent{"a": m, "b": agent.Func(scripted)}, o)
-}
-
 // Operator actions do not treat the reserved run ~node as a run.
 func TestReservedNodeRunIsHidden(t *testing.T) {
 	t.Parallel()

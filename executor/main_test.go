@@ -232,3 +232,8 @@ func adder(_ context.Context, s agent.Step) (agent.Effects, error) {
 	fmt.Sscan(string(s.State), &n)
 	return agent.Effects{State: fmt.Append(nil, n+1), Events: []agent.Event{{Type: "added"}}}, nil
 }
+
+func newFailingNode(t *testing.T, m failByID, o Options) *node {
+	t.Helper()
+	return newNode(t, map[string]agent.Agent{"a": m, "b": agent.Func(scripted)}, o)
+}

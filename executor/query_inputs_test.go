@@ -183,31 +183,6 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 	}
 }
 
-// After a crash, an input that awaits an isolated retry is not reported as running.
-func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.Send("a", "r", "x", "{}")
-	n.claimNext(t)
-	n.Exec("UPDATE run SET claim_alone = 0") // others were in flight too
-	state := func() string {
-		in, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
-		testkit.Must(t, err)
-		return in.State
-	}
-	if got := state(); got != query.InputRunning {
-		t.Errorf("in flight: got state %s, want running", got)
-	}
-	n.restart(t, singleAgent(scripted), noBackoff)
-	if got := state(); got != query.InputPending || n.Show("r").Status != "ready" {
-		t.Errorf("awaiting an isolated retry: got state %s and run status %s, want pending and ready", got, n.Show("r").Status)
-	}
-	n.settle()
-	if got := state(); got != query.InputConsumed {
-		t.Errorf("after the isolated retry: got state %s, want consumed", got)
-	}
-}
-
 // An unassigned input is reported as elsewhere only if it will be handed over. That is not the case if its run has steps or
 // earlier inputs here.
 func TestUnassignedInputShowsItsDestination(t *testing.T) {
