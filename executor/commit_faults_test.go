@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"testing"
 
+	"postrider/agent"
+	"postrider/executor/internal/test/storetest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
@@ -42,7 +44,7 @@ func inputsChild(path string) {
 		}
 		if i++; i == at {
 			fmt.Fprint(os.Stderr, query)
-			kill()
+			storetest.Kill()
 		}
 		return nil
 	}})
@@ -83,7 +85,7 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	n := withFixture(t, &node{path: filepath.Join(t.TempDir(), "node.db")})
 	kills := 0
 	for at := 1; ; at = at%90 + 1 {
-		killed, last := n.spawn(t, "inputs", "POSTRIDER_TEST_KILL_AT="+strconv.Itoa(at))
+		killed, last := storetest.Spawn(t, n.path, "inputs", "POSTRIDER_TEST_KILL_AT="+strconv.Itoa(at))
 		if !killed {
 			break
 		}
@@ -119,7 +121,7 @@ func transactionChild(path, role string) {
 	armed, i := false, 0
 	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(string) error {
 		if i++; armed && i == at {
-			kill()
+			storetest.Kill()
 		}
 		return nil
 	}})
@@ -152,7 +154,7 @@ func killAtEach(t *testing.T, template *node, what string, look func(n *node, wh
 	image := template.snapshot(t)
 	for k := 1; ; k++ {
 		n := image.clone(t)
-		if killed, _ := n.spawn(t, what, "POSTRIDER_TEST_KILL_AT="+strconv.Itoa(k)); !killed {
+		if killed, _ := storetest.Spawn(t, n.path, what, "POSTRIDER_TEST_KILL_AT="+strconv.Itoa(k)); !killed {
 			if k < 10 {
 				t.Fatalf("only %d statements", k-1)
 			}
@@ -191,7 +193,8 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 // A rewind is also atomic, when a process other than the node runs it and is killed.
 func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
 	t.Parallel()
-	template := rewindFixture(t)
+	template := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
+	template.PrepareRewind()
 	template.AckPending(0, nil) // takes the relay lease
 	before := dump(t, template.store, false)
 	killAtEach(t, template, "rewind", func(n *node, when string) {

@@ -18,18 +18,6 @@ import (
 	"postrider/outbox"
 )
 
-// routed returns noBackoff with the given routes, each AGENT=NODE or AGENT=NODE,best-effort.
-func routed(routes ...string) Options {
-	o := noBackoff
-	o.Routes = map[string]Route{}
-	for _, r := range routes {
-		name, to, _ := strings.Cut(r, "=")
-		to, _, best := strings.Cut(to, ",")
-		o.Routes[name] = Route{Node: to, BestEffort: best}
-	}
-	return o
-}
-
 func TestInputRouting(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -237,3 +237,10 @@ func newFailingNode(t *testing.T, m failByID, o Options) *node {
 	t.Helper()
 	return newNode(t, map[string]agent.Agent{"a": m, "b": agent.Func(scripted)}, o)
 }
+
+// routed returns noBackoff with the given routes; see storetest.Routes.
+func routed(routes ...string) Options {
+	o := noBackoff
+	o.Routes = storetest.Routes(routes...)
+	return o
+}

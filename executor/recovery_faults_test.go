@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/internal/test/storetest"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -22,7 +23,7 @@ import (
 // recoveryChild.
 func (n *node) runInChild(t *testing.T, env ...string) (died bool) {
 	t.Helper()
-	died, _ = n.spawn(t, "recovery", env...)
+	died, _ = storetest.Spawn(t, n.path, "recovery", env...)
 	return died
 }
 
@@ -51,9 +52,9 @@ func recoveryChild(path string) {
 		switch {
 		case s.Run == "poison" && os.Getenv("LAST") != "":
 			testkit.Eventually(n.T, "all other runs are idle", func() bool { return n.Value("SELECT count(*) FROM run WHERE status <> 'idle'") == "1" })
-			kill()
+			storetest.Kill()
 		case s.Run == "poison", s.Run == os.Getenv("VICTIM"):
-			kill()
+			storetest.Kill()
 		case together > 0:
 			<-ctx.Done()
 			return agent.Effects{}, context.Cause(ctx)
@@ -64,7 +65,7 @@ func recoveryChild(path string) {
 		Clocks: sqlite.Clocks{Boot: os.Getenv("BOOT")},
 		BeforeStatement: func(string) error {
 			if statements.Add(1) == at {
-				kill()
+				storetest.Kill()
 			}
 			return nil
 		}})

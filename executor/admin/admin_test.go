@@ -1,4 +1,4 @@
-package executor
+package admin_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/query"
@@ -19,47 +20,47 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// adminBatchSize is the number of dead letters that package admin handles in one transaction.
+// batchSize is the number of dead letters that package admin handles in one transaction.
 // TestKilledRequeueAndDropHandleEachDeadLetterOnce checks where the transactions end.
-const adminBatchSize = 200
+const batchSize = 200
 
 // Operator actions do not treat the reserved run ~node as a run.
 func TestReservedNodeRunIsHidden(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.Send("a", "r", "1", "{}")
-	n.settle()
+	n.Settle()
 	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
 		_, err := runstate.NodeHead(ctx, tx, "d")
 		return err
 	})
-	list, err := query.Runs(t.Context(), n.store, "", "", "", 10)
+	list, err := query.Runs(t.Context(), n.Store(), "", "", "", 10)
 	if err != nil || len(list) != 1 {
 		t.Errorf("runs: %+v, %v", list, err)
 	}
 	for _, prefix := range []string{"", "~", "~n"} {
-		names, err := query.RunNames(t.Context(), n.store, "d", "", prefix, 10)
+		names, err := query.RunNames(t.Context(), n.Store(), "d", "", prefix, 10)
 		if err != nil || slices.Contains(names, record.NodeRun) {
 			t.Errorf("names with %q: %v, %v", prefix, names, err)
 		}
 	}
 	var at query.TailCursor
 	for name, do := range map[string]func() error{
-		"show":  func() error { _, err := query.Show(t.Context(), n.store, "d", record.NodeRun); return err },
-		"steps": func() error { _, err := query.Steps(t.Context(), n.store, "d", record.NodeRun, 0, 1); return err },
-		"chain": func() error { _, err := query.Chain(t.Context(), n.store, "d", record.NodeRun, 1); return err },
+		"show":  func() error { _, err := query.Show(t.Context(), n.Store(), "d", record.NodeRun); return err },
+		"steps": func() error { _, err := query.Steps(t.Context(), n.Store(), "d", record.NodeRun, 0, 1); return err },
+		"chain": func() error { _, err := query.Chain(t.Context(), n.Store(), "d", record.NodeRun, 1); return err },
 		"tail": func() error {
-			_, err := query.Tail(t.Context(), n.store, "d", record.NodeRun, &at, 1, false)
+			_, err := query.Tail(t.Context(), n.Store(), "d", record.NodeRun, &at, 1, false)
 			return err
 		},
-		"from": func() error { _, err := query.TailFrom(t.Context(), n.store, "d", record.NodeRun, 1); return err },
+		"from": func() error { _, err := query.TailFrom(t.Context(), n.Store(), "d", record.NodeRun, 1); return err },
 		"rewind": func() error {
-			_, err := admin.Rewind(t.Context(), n.store, "d", record.NodeRun, 0, "")
+			_, err := admin.Rewind(t.Context(), n.Store(), "d", record.NodeRun, 0, "")
 			return err
 		},
-		"find": func() error { _, err := query.FindInput(t.Context(), n.store, "d", record.NodeRun, "1"); return err },
+		"find": func() error { _, err := query.FindInput(t.Context(), n.Store(), "d", record.NodeRun, "1"); return err },
 	} {
-		if err := do(); !errors.Is(err, ErrNotFound) {
+		if err := do(); !errors.Is(err, executor.ErrNotFound) {
 			t.Errorf("%s: %v, want ErrNotFound", name, err)
 		}
 	}
@@ -85,8 +86,8 @@ func TestOperatorActionsOnARunningNode(t *testing.T) {
 	for i := range runs * each {
 		n.Send("a", fmt.Sprint("r", i%runs), fmt.Sprint(i), "{}")
 	}
-	stop := n.start(t)
-	other := n.openSecondStore(t)
+	stop := n.Start(t)
+	other := n.OpenSecondStore(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	testkit.Eventually(t, "all inputs are consumed or dropped", func() bool {
 		list, _, err := query.Inputs(t.Context(), other, query.InputFilter{Tenant: "d", States: append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), Limit: 1000})
@@ -101,7 +102,7 @@ func TestOperatorActionsOnARunningNode(t *testing.T) {
 			case in.State == query.InputPaused:
 				_, err = admin.Resume(t.Context(), other, "d", in.Run, "")
 			}
-			if err != nil && !errors.Is(err, ErrConflict) { // a conflict means that the node was faster
+			if err != nil && !errors.Is(err, executor.ErrConflict) { // a conflict means that the node was faster
 				t.Fatalf("input %d: %v", in.Row, err)
 			}
 		}

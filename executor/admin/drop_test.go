@@ -1,4 +1,4 @@
-package executor
+package admin_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"postrider/agent"
+	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
 )
@@ -18,19 +19,19 @@ func TestDroppedInputIsNeverDelivered(t *testing.T) {
 	for _, id := range []string{"0", "dead", "stuck", "next"} {
 		n.Send("a", "r", id, "{}")
 	}
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "paused", "1")
 	if got := n.Inputs("r"); got != "0 consumed, dead dead, stuck paused, next pending" {
 		t.Fatalf("inputs: %s", got)
 	}
-	_, err := admin.Drop(t.Context(), n.store, admin.Selection{Rows: []int64{n.Row("r", "next"), n.Row("r", "0")}}, "")
-	if !errors.Is(err, ErrConflict) {
+	_, err := admin.Drop(t.Context(), n.Store(), admin.Selection{Rows: []int64{n.Row("r", "next"), n.Row("r", "0")}}, "")
+	if !errors.Is(err, executor.ErrConflict) {
 		t.Errorf("drop of a consumed input: %v", err)
 	}
 	n.Drop(n.Row("r", "dead"))
-	n.Must(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.Row("r", "stuck")}}, "broken"))
+	n.Must(admin.Drop(t.Context(), n.Store(), admin.Selection{Tenant: "d", Rows: []int64{n.Row("r", "stuck")}}, "broken"))
 	n.Drop(n.Row("r", "stuck"))
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "2")
 	if got := n.Inputs("r"); got != "0 consumed, dead dropped, stuck dropped, next consumed" {
 		t.Errorf("inputs: %s", got)
@@ -44,12 +45,12 @@ func TestDroppedInputIsNeverDelivered(t *testing.T) {
 		if out := n.Send("a", "r", id, "{}"); !out.Duplicate {
 			t.Errorf("the ID of dropped input %s was not reported as a duplicate", id)
 		}
-		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != query.InputDropped || in.Reason == "" {
+		if in, err := query.FindInput(t.Context(), n.Store(), "d", "r", id); err != nil || in.State != query.InputDropped || in.Reason == "" {
 			t.Errorf("%+v, %v", in, err)
 		}
 	}
 	n.Rewind("r", 0)
-	n.settle()
+	n.Settle()
 	if got := n.Inputs("r"); got != "0 consumed, dead dropped, stuck dropped, next consumed" {
 		t.Errorf("after a rewind: %s", got)
 	}

@@ -1,6 +1,6 @@
 //go:build faults
 
-package executor
+package admin_test
 
 import (
 	"context"
@@ -9,10 +9,19 @@ import (
 	"testing"
 
 	"postrider/executor/admin"
+	"postrider/executor/internal/test/storetest"
 	"postrider/internal/sqlite"
 )
 
 var recordActions = map[string]func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error){"requeue": admin.RequeueRecords, "drop": admin.DropRecords}
+
+func init() {
+	runChild = func() {
+		if path, action := storetest.Child(); action != "" {
+			adminChild(path, action)
+		}
+	}
+}
 
 // adminChild is the child process of the test below. It kills itself after changing the 500th dead letter and before writing
 // that audit row.
@@ -21,7 +30,7 @@ func adminChild(path, action string) {
 	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(query string) error {
 		if strings.Contains(query, "INTO audit") {
 			if lines++; lines == 500 {
-				kill()
+				storetest.Kill()
 			}
 		}
 		return nil
@@ -40,7 +49,7 @@ func TestKilledRequeueAndDropHandleEachDeadLetterOnce(t *testing.T) {
 	for _, run := range []string{"r1", "r2"} {
 		n.Send("a", run, "", `{"events":[`+strings.Repeat(`{"type":"e"},`, 499)+`{"type":"e"}]}`)
 	}
-	n.settle()
+	n.Settle()
 	n.Exec("UPDATE branch SET shipped = exportable")
 	n.Exec("INSERT INTO dead (branch, lsn, record, reason, attempts, first_us, last_us) SELECT branch, lsn, id, 'poison', 3, 1, 1 FROM outbox WHERE type = 'e'")
 	for _, c := range []struct{ action, column string }{{"requeue", "requeued_us"}, {"drop", "dropped_us"}} {
@@ -52,11 +61,11 @@ func TestKilledRequeueAndDropHandleEachDeadLetterOnce(t *testing.T) {
 				t.Errorf("%s: %s dead letters were handled, want %d; got audit rows %q (rows for distinct subjects)", c.action, letters, want, lines)
 			}
 		}
-		if killed, out := n.spawn(t, c.action); !killed {
+		if killed, out := storetest.Spawn(t, n.Store().Path(), c.action); !killed {
 			t.Fatalf("the child was not killed:\n%s", out)
 		}
-		handled(499 / adminBatchSize * adminBatchSize)
-		if _, err := recordActions[c.action](t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {
+		handled(499 / batchSize * batchSize)
+		if _, err := recordActions[c.action](t.Context(), n.Store(), admin.Selection{All: true}, ""); err != nil {
 			t.Fatal(err)
 		}
 		handled(1000)

@@ -1,9 +1,10 @@
-package executor
+package admin_test
 
 import (
 	"errors"
 	"testing"
 
+	"postrider/executor"
 	"postrider/executor/admin"
 )
 
@@ -13,9 +14,9 @@ func TestEveryRemovedRunOfANameKeepsItsBranches(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for range 2 {
 		n.Send("a", "r", "", `{"next": "done"}`)
-		n.settle()
+		n.Settle()
 		n.AckPending(1000, nil)
-		n.Must(admin.RemoveRun(t.Context(), n.store, "d", "r", ""))
+		n.Must(admin.RemoveRun(t.Context(), n.Store(), "d", "r", ""))
 	}
 	n.WantValue("SELECT group_concat(gen ORDER BY gen) FROM removed_branch", "1,2")
 }
@@ -32,13 +33,13 @@ func TestRunIsNotRemovedWhileItIsNeeded(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
 			n.FinishAndShipRun()
 			n.Exec(c.do)
-			before := dump(t, n.store, false)
-			_, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "")
+			before := dump(t, n.Store(), false)
+			_, err := admin.RemoveRun(t.Context(), n.Store(), "d", "r", "")
 			kept, ok := errors.AsType[*admin.Kept](err)
-			if !errors.Is(err, ErrConflict) || ok != (c.state != "-") || ok && kept.State != c.state {
+			if !errors.Is(err, executor.ErrConflict) || ok != (c.state != "-") || ok && kept.State != c.state {
 				t.Errorf("error %v", err)
 			}
-			mustEqual(t, name, dump(t, n.store, false), before)
+			mustEqual(t, name, dump(t, n.Store(), false), before)
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package executor
+package admin_test
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
@@ -27,26 +28,6 @@ func inputOutcomes(out admin.Rewound) map[string]string {
 		all[in.ID[strings.LastIndex(in.ID, "/")+1:]] = in.Becomes
 	}
 	return all
-}
-
-// rewindFixture returns a node with every kind of input that a rewind of run r to step 1 must handle.
-func rewindFixture(t *testing.T) *node {
-	t.Helper()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
-	n.Send("a", "r", "first", `{"commands": [{"type": "t", "id": "untouched", "in": "1h"}, {"type": "t", "id": "cancelled", "in": "1h"}, {"type": "t", "id": "done", "data": {}}]}`)
-	n.settle() // step 2 consumes the command "done"
-	n.Send("b", "sender", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-peer", "data": {}}]}`)
-	n.Send("b", "fickle", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-nobody", "data": {}}]}`)
-	n.settle()
-	n.Rewind("fickle", 0)
-	n.Send("a", "r", "late", `{"cancel": ["cancelled"], "commands": [{"type": "t", "id": "waits", "in": "1h"}, {"type": "t", "id": "chain", "data": {}},
-		{"agent": "b", "run": "peer", "type": "t", "id": "taken", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "not-yet", "in": "1h"},
-		{"agent": "x@far", "run": "z", "type": "t", "id": "afar", "in": "1h"}]}`)
-	n.settle()
-	n.Exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
-	n.settle() // the command "afar" is handed over
-	n.MustBe("r", "waiting", "6")
-	return n
 }
 
 // For each row of the table at admin.inboxRewind, both the reported outcome and the resulting inbox must match.
@@ -68,13 +49,14 @@ func TestRewindHandlesEachKindOfInput(t *testing.T) {
 		{"list", admin.Rewinding{Inputs: []string{"late,pr:n1/d/sender/from-peer"}}, []string{"from-peer", "late"}, "done from-peer late untouched cancelled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			n := rewindFixture(t)
-			before := dump(t, n.store, false)
+			n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
+			n.PrepareRewind()
+			before := dump(t, n.Store(), false)
 			c.how.Run, c.how.To = "r", 1
 			dry := c.how
 			dry.DryRun = true
 			would := n.RewindWith(dry)
-			mustEqual(t, "after a dry run", dump(t, n.store, false), before)
+			mustEqual(t, "after a dry run", dump(t, n.Store(), false), before)
 			want := maps.Clone(want)
 			for _, id := range c.given {
 				want[id] = admin.GivenAgain
@@ -93,7 +75,7 @@ func TestRewindHandlesEachKindOfInput(t *testing.T) {
 			if got := strings.Join(ids, " "); got != c.pending {
 				t.Errorf("pending: %s, want %s", got, c.pending)
 			}
-			n.settle()
+			n.Settle()
 			if d := n.Show("r"); d.Status != "waiting" || d.Attempts != 0 {
 				t.Errorf("got run %+v, want it waiting with no failed attempts", d.RunInfo)
 			}
@@ -103,32 +85,33 @@ func TestRewindHandlesEachKindOfInput(t *testing.T) {
 
 func TestRejectedRewindChangesNothing(t *testing.T) {
 	t.Parallel()
-	n := rewindFixture(t)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
+	n.PrepareRewind()
 	n.Send("a", "over", "end", `{"next": "done"}`)
-	n.settle()
-	before := dump(t, n.store, false)
-	three, hint := int64(3), &Input{Type: "t", Data: []byte("{}")}
+	n.Settle()
+	before := dump(t, n.Store(), false)
+	three, hint := int64(3), &executor.Input{Type: "t", Data: []byte("{}")}
 	for _, c := range []struct {
 		how      admin.Rewinding
 		want     error
 		wantText string
 	}{
-		{admin.Rewinding{To: 1, Expect: &three}, ErrConflict, "run r is at step 6, not 3"},
-		{admin.Rewinding{To: 1, Inputs: []string{"late", "nobody"}}, ErrNotFound, `no step after 1 consumed an input "nobody"`},
-		{admin.Rewinding{To: 5, Inputs: []string{"late"}}, ErrNotFound, `no step after 5 consumed an input "late"`},
-		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/fickle/from-nobody"}}, ErrConflict, "the step that sent it is abandoned"},
-		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/r/chain"}}, ErrConflict, "the step that sent it is abandoned"},
-		{admin.Rewinding{To: 1, Inject: &Input{Type: "t", Data: []byte("{")}}, ErrInvalid, "injected data: is not JSON"},
-		{admin.Rewinding{To: 1, Inject: &Input{Data: []byte("{}")}}, ErrInvalid, "injected type: has 0 bytes"},
-		{admin.Rewinding{Run: "over", To: 1, Inject: hint}, ErrConflict, "run over is done at step 1 and accepts no input there"},
-		{admin.Rewinding{Run: record.NodeRun}, ErrNotFound, "has no run ~node"},
+		{admin.Rewinding{To: 1, Expect: &three}, executor.ErrConflict, "run r is at step 6, not 3"},
+		{admin.Rewinding{To: 1, Inputs: []string{"late", "nobody"}}, executor.ErrNotFound, `no step after 1 consumed an input "nobody"`},
+		{admin.Rewinding{To: 5, Inputs: []string{"late"}}, executor.ErrNotFound, `no step after 5 consumed an input "late"`},
+		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/fickle/from-nobody"}}, executor.ErrConflict, "the step that sent it is abandoned"},
+		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/r/chain"}}, executor.ErrConflict, "the step that sent it is abandoned"},
+		{admin.Rewinding{To: 1, Inject: &executor.Input{Type: "t", Data: []byte("{")}}, executor.ErrInvalid, "injected data: is not JSON"},
+		{admin.Rewinding{To: 1, Inject: &executor.Input{Data: []byte("{}")}}, executor.ErrInvalid, "injected type: has 0 bytes"},
+		{admin.Rewinding{Run: "over", To: 1, Inject: hint}, executor.ErrConflict, "run over is done at step 1 and accepts no input there"},
+		{admin.Rewinding{Run: record.NodeRun}, executor.ErrNotFound, "has no run ~node"},
 	} {
 		c.how.Tenant, c.how.Run = "d", cmp.Or(c.how.Run, "r")
-		if _, err := c.how.Do(t.Context(), n.store); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.wantText) {
+		if _, err := c.how.Do(t.Context(), n.Store()); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.wantText) {
 			t.Errorf("%+v: %v, want %q", c.how, err, c.wantText)
 		}
 	}
-	mustEqual(t, "after rejected rewinds", dump(t, n.store, false), before)
+	mustEqual(t, "after rejected rewinds", dump(t, n.Store(), false), before)
 }
 
 // A rewind to a step that retention has pruned fails with an error that names the oldest step.
@@ -137,11 +120,11 @@ func TestRewindNamesTheOldestStep(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.Steps("r", 1, 5)
 	n.Exec("UPDATE run SET oldest = 3")
-	if _, err := admin.Rewind(t.Context(), n.store, "d", "r", 2, ""); !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "step 2 of run r is no longer kept; the oldest is 3") {
+	if _, err := admin.Rewind(t.Context(), n.Store(), "d", "r", 2, ""); !errors.Is(err, executor.ErrNotFound) || !strings.Contains(err.Error(), "step 2 of run r is no longer kept; the oldest is 3") {
 		t.Errorf("%v", err)
 	}
 	n.Rewind("r", 3)
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "3")
 }
 
@@ -152,11 +135,11 @@ func TestInjectedInputComesFirst(t *testing.T) {
 	n.Steps("r", 1, 3)
 	n.Send("a", "r", "waits", "{}")
 	hint := func(to int64) string {
-		return n.RewindWith(admin.Rewinding{Run: "r", To: to, Reason: "a hint", AllInputs: true, Inject: &Input{Type: "hint", Data: []byte(`{"events": [{"type": "hinted"}]}`), Source: "cli"}}).Injected
+		return n.RewindWith(admin.Rewinding{Run: "r", To: to, Reason: "a hint", AllInputs: true, Inject: &executor.Input{Type: "hint", Data: []byte(`{"events": [{"type": "hinted"}]}`), Source: "cli"}}).Injected
 	}
 	first := hint(2)
 	second := hint(1)
-	n.settle()
+	n.Settle()
 	if got, want := n.StepInputs("r"), []string{"in1", second, "in2", first, "in3", "waits"}; !slices.Equal(got, want) {
 		t.Errorf("steps consumed %v, want %v", got, want)
 	}
@@ -180,16 +163,16 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 	}), o)
 	n.Steps("r", 1, 1)
 	n.Send("a", "r", "cause", `{"commands": [{"type": "poison", "id": "p"}]}`)
-	n.settle()
+	n.Settle()
 	n.Send("a", "r", "behind", "{}")
 	n.MustBe("r", "paused", "2")
 	n.Rewind("r", 2) // the step at which the run is paused
 	n.MustBe("r", "ready", "2")
 	n.WantValue("SELECT attempts || COALESCE(last_error, '') FROM inbox WHERE type = 'poison'", "0")
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "paused", "2")
 	n.Rewind("r", 1)
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "2")
 	if got := n.StepInputs("r"); !slices.Equal(got, []string{"in1", "behind"}) {
 		t.Errorf("steps consumed %v, want [in1 behind]", got)
@@ -204,14 +187,14 @@ func TestLineageIgnoresTheWallClock(t *testing.T) {
 	var parents []string
 	for i, to := range []int64{3, 3, 2, 4, 0, 1} { // a fork step twice, an ancestor's step, the head, the start
 		behind, booted := -time.Duration(i+1)*365*24*time.Hour, time.Now()
-		n.clocks = sqlite.Clocks{Wall: func() time.Time { return time.Now().Add(behind) }, Uptime: func() time.Duration { return time.Since(booted) }, Boot: fmt.Sprint("boot ", i)}
-		n.restart(t, singleAgent(scripted), noBackoff)
+		n.Clocks = sqlite.Clocks{Wall: func() time.Time { return time.Now().Add(behind) }, Uptime: func() time.Duration { return time.Since(booted) }, Boot: fmt.Sprint("boot ", i)}
+		n.Restart(t, singleAgent(scripted), noBackoff)
 		out := n.Rewind("r", to)
 		parents = append(parents, n.Value("SELECT gen FROM branch WHERE ulid = ?", out.Parent))
 		if out.Gen != int64(i+2) || n.Show("r").Branch != out.Branch {
 			t.Errorf("rewind %d: %+v, and branch %s is live", i+1, out, n.Show("r").Branch)
 		}
-		n.settle()
+		n.Settle()
 		n.Steps("r", 10*(i+1)+1, 10*(i+1)+2)
 	}
 	if n.Value("SELECT count(*) FROM branch b JOIN branch next ON next.gen = b.gen + 1 WHERE next.opened_us > b.opened_us") != "0" {
@@ -237,7 +220,7 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 	for i := range 3 {
 		n.Send("a", "r", fmt.Sprint("m", i), fmt.Sprintf(`{"events": [{"type": "e"}], "messages": [{"topic": "lamp/%d", "data": 1}], "commands": [{"agent": "x@far", "run": "z", "type": "go"}]}`, i))
 	}
-	n.settle() // LSNs 3 to 11
+	n.Settle() // LSNs 3 to 11
 	n.MustBe("r", "idle", "4")
 	branch := n.Show("r").Branch
 	n.Ship(branch, 6)
@@ -255,7 +238,7 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 	certain := []string{"4 command x@far false", "5 message lamp/0 false"}
 	all := append(slices.Clone(certain), "7 command x@far true", "8 message lamp/1 true", "10 command x@far true", "11 message lamp/2 true")
 	sent(5, 0, 4, certain...) // no relay
-	lock, err := outbox.New(n.store, "n1").Exclude("a relay")
+	lock, err := outbox.New(n.Store(), "n1").Exclude("a relay")
 	testkit.Must(t, err)
 	sent(5, 5, 4, all...)
 	n.Exec("UPDATE relay_lease SET last_error = 'no broker'")
@@ -274,10 +257,10 @@ func TestRewindListsSentCommandsWithoutAReceipt(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	// The timer leaves through the run ~node, and the other command through the step's own branch.
 	n.Send("a", "r", "m", `{"commands": [{"agent": "x@far", "run": "z", "type": "now"}, {"agent": "x@far", "run": "z", "type": "timer", "in": "1us"}]}`)
-	box := outbox.New(n.store, "n1")
+	box := outbox.New(n.Store(), "n1")
 	var commands []outbox.Item
 	testkit.Eventually(t, "both commands are in the outbox", func() bool {
-		n.settle()
+		n.Settle()
 		items, err := box.Drain(t.Context(), "", new(outbox.Cursor), 10)
 		commands = slices.DeleteFunc(items, func(it outbox.Item) bool { return it.Kind != record.Command })
 		return err == nil && len(commands) == 2
@@ -302,7 +285,7 @@ func TestRewindListsSentCommandsWithoutAReceipt(t *testing.T) {
 	if err != nil || len(records) != 2 {
 		t.Fatalf("got %d unreceipted records, want 2: %v", len(records), err)
 	}
-	n.Must(admin.DropRecords(t.Context(), n.store, admin.Selection{Rows: []int64{records[0].ID, records[1].ID}}, ""))
+	n.Must(admin.DropRecords(t.Context(), n.Store(), admin.Selection{Rows: []int64{records[0].ID, records[1].ID}}, ""))
 	listed("dropped", "now", "timer")
 
 	n.Exec("UPDATE dead SET attempts = 3, first_error = 'connection closed'")

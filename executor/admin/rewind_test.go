@@ -1,4 +1,4 @@
-package executor
+package admin_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/record"
@@ -31,7 +32,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 	if !reflect.DeepEqual(out, want) || out.Branch == root || record.CheckBranch(out.Branch) != nil {
 		t.Errorf("rewound %+v, want %+v", out, want)
 	}
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "10")
 	d := n.Show("r")
 	if d.Branch != out.Branch || d.Step != 10 || d.LSN != 12 || d.Gen != 2 || d.Pending != 0 {
@@ -56,7 +57,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 	if got := n.Exported("r"); len(got) != 14 || !slices.Equal(got[10:], []string{"11 e10", "12 postrider.branch.opened", "13 e101", "14 e102"}) {
 		t.Errorf("exported lineage %v", got)
 	}
-	stats, err := outbox.New(n.store, "n1").Stats(t.Context(), "")
+	stats, err := outbox.New(n.Store(), "n1").Stats(t.Context(), "")
 	testkit.Must(t, err)
 	if stats.Pending != 3 || stats.Shipped != 13 || stats.Withheld != 8 {
 		t.Errorf("stats %+v", stats)
@@ -69,10 +70,10 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 	n.Steps("r", 1, 40)
 	a := n.Show("r").Branch
 	b := n.Rewind("r", 20).Branch
-	n.settle()
+	n.Settle()
 	n.Steps("r", 41, 60) // b: steps 21 to 40
 	c := n.Rewind("r", 30).Branch
-	n.settle()
+	n.Settle()
 	for _, s := range []struct {
 		to     int64
 		parent string
@@ -84,7 +85,7 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 		{16, ""}, // beyond the head by now
 	} {
 		if s.parent == "" {
-			if _, err := admin.Rewind(t.Context(), n.store, "d", "r", s.to, ""); !errors.Is(err, ErrNotFound) {
+			if _, err := admin.Rewind(t.Context(), n.Store(), "d", "r", s.to, ""); !errors.Is(err, executor.ErrNotFound) {
 				t.Errorf("rewind to %d: %v, want ErrNotFound", s.to, err)
 			}
 			continue
@@ -93,7 +94,7 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 		if out.Parent != s.parent || out.ForkStep != s.to {
 			t.Errorf("rewind to %d: %+v, want parent %s", s.to, out, s.parent)
 		}
-		n.settle()
+		n.Settle()
 		n.MustBe("r", "idle", fmt.Sprint(s.to))
 	}
 	_ = c
@@ -103,28 +104,28 @@ func TestRewindToStepZeroHeadAndInvalidTargets(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.Steps("r", 1, 3)
-	before := dump(t, n.store, false)
+	before := dump(t, n.Store(), false)
 	for _, c := range []struct {
 		run    string
 		to     int64
 		reason string
 		want   error
-	}{{"r", 4, "", ErrNotFound}, {"r", -1, "", ErrNotFound}, {"nobody", 0, "", ErrNotFound}, {"r", 1, "a\nb", ErrInvalid}, {"r", 1, strings.Repeat("x", 1025), ErrInvalid}} {
-		if _, err := admin.Rewind(t.Context(), n.store, "d", c.run, c.to, c.reason); !errors.Is(err, c.want) {
+	}{{"r", 4, "", executor.ErrNotFound}, {"r", -1, "", executor.ErrNotFound}, {"nobody", 0, "", executor.ErrNotFound}, {"r", 1, "a\nb", executor.ErrInvalid}, {"r", 1, strings.Repeat("x", 1025), executor.ErrInvalid}} {
+		if _, err := admin.Rewind(t.Context(), n.Store(), "d", c.run, c.to, c.reason); !errors.Is(err, c.want) {
 			t.Errorf("run %s to %d for %.10q: %v, want %v", c.run, c.to, c.reason, err, c.want)
 		}
 	}
-	mustEqual(t, "after rejected rewinds", dump(t, n.store, false), before)
+	mustEqual(t, "after rejected rewinds", dump(t, n.Store(), false), before)
 
 	if out := n.Rewind("r", 3); out.Withheld != 0 || out.ForkLSN != 4 {
 		t.Errorf("rewind to the head: %+v", out)
 	}
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "3")
 	if out := n.Rewind("r", 0); out.ForkLSN != 1 || out.Withheld != 4 {
 		t.Errorf("rewind to step 0: %+v", out)
 	}
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "null")
 	n.Steps("r", 4, 4)
 	n.MustBe("r", "idle", "1")
@@ -140,13 +141,13 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 	n.Steps("r", 1, 10) // LSN 11
 	n.Ship(n.Show("r").Branch, 9)
 	first := n.Rewind("r", 7) // keeps 8; 9 is shipped, 10 and 11 withheld
-	n.settle()
+	n.Settle()
 	n.Steps("r", 11, 13) // LSNs 9 (opened) to 12
 	second := n.Rewind("r", 9)
-	n.settle()
+	n.Settle()
 	n.Steps("r", 14, 14)
 	third := n.Rewind("r", 5)
-	n.settle()
+	n.Settle()
 	for i, c := range []struct {
 		out               admin.Rewound
 		withheld, shipped int64
@@ -163,7 +164,7 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 	if got := n.Exported("r"); len(got) != 7 || got[6] != "7 postrider.branch.opened" {
 		t.Errorf("records %v", got)
 	}
-	stats, err := outbox.New(n.store, "n1").Stats(t.Context(), "")
+	stats, err := outbox.New(n.Store(), "n1").Stats(t.Context(), "")
 	testkit.Must(t, err)
 	if stats.Pending != 1 || stats.Withheld != 2+4+2 {
 		t.Errorf("stats %+v", stats)
@@ -181,10 +182,10 @@ func TestRewindToAContinueStepResumesImmediately(t *testing.T) {
 		return scripted(ctx, s)
 	}), noBackoff)
 	n.Send("a", "r", "x", `{"next": "continue"}`)
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "20")
 	n.Rewind("r", 1)
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "20")
 	if !slices.Equal(inputs, []bool{true, false, false}) {
 		t.Errorf("steps with an input: got %v, want [true false false]", inputs)
@@ -197,13 +198,13 @@ func TestRewindOfADoneRun(t *testing.T) {
 	n.Steps("r", 1, 2)
 	n.Send("a", "r", "end", `{"next": "done"}`)
 	n.Send("a", "r", "behind", `{}`)
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "done", "3")
 	n.Rewind("r", 3) // to its last step, so the run stays done
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "done", "3")
 	n.Rewind("r", 2)
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "3") // step 3 consumed the input that was left pending
 	if got := n.StepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "behind"}) {
 		t.Errorf("steps consumed %v, want [in1 in2 behind]", got)
@@ -226,13 +227,13 @@ func TestRewindResumesAPausedRun(t *testing.T) {
 	}), o)
 	n.Steps("r", 1, 2)
 	n.Send("a", "r", "bad", "{}")
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "paused", "2")
 	broken = false
 	if out := n.Rewind("r", 2); out.Withheld != 1 { // run.paused came after the step
 		t.Errorf("%+v", out)
 	}
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "3")
 	if got := strings.Join(n.Exported("r"), ", "); got != "1 postrider.run.started, 2 e1, 3 e2, 4 postrider.branch.opened" {
 		t.Errorf("records %s", got)
@@ -246,16 +247,16 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	// Step 1 leaves a command for later, a timer, and one for another run.
 	n.Send("a", "r", "1", `{"commands": [{"type": "t", "id": "kept", "in": "1h", "data": {}}, {"type": "t", "id": "timer", "in": "2h", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "peer-timer", "in": "1h", "data": {}}]}`)
-	n.settle()
+	n.Settle()
 	// Step 2 creates more commands and cancels two. Step 3 consumes the first command of step 1, and step 4 one of step 2.
 	n.Send("a", "r", "2", `{"cancel": ["timer", "peer-timer"], "commands": [{"type": "t", "id": "gone", "in": "1h", "data": {}}, {"type": "t", "id": "used", "in": "1m", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "consumed", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "unread", "in": "1h", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {"state": 9}}]}`)
-	n.settle()
+	n.Settle()
 	for _, id := range []string{"kept", "used"} {
 		n.Exec("UPDATE inbox SET due_us = arrived_us WHERE command_id = ?", id)
 		n.Exec("UPDATE run SET wake_us = 1 WHERE name = 'r'")
-		n.settle()
+		n.Settle()
 	}
 	n.MustBe("r", "waiting", "4")
 	n.MustBe("peer", "waiting", "2")
@@ -274,7 +275,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	if peer.Pending != 1 || peer.WakeUS == 0 || peer.Status != "waiting" {
 		t.Errorf("got peer %+v, want it waiting for one pending timer", peer.RunInfo)
 	}
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "waiting", "2") // the command "kept" is due and is consumed again
 	if got := n.StepInputs("r"); !slices.Equal(got, []string{"1", "pr:n1/d/r/kept"}) {
 		t.Errorf("steps consumed %v, want input 1 and the kept command", got)
@@ -287,7 +288,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	// cannot.
 	n.Send("a", "r", "3", `{"commands": [{"type": "t", "id": "gone", "data": {"state": "again"}}, {"agent": "b", "run": "peer", "type": "t", "id": "consumed", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "unread", "data": {"state": "read"}}]}`)
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "waiting", `"again"`)
 	n.MustBe("peer", "waiting", `"read"`)
 	if d := n.Show("peer"); d.Step != 3 {
@@ -301,14 +302,14 @@ func TestRewindFreesCommandIDWhenItsConsumerIsAbandoned(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
 	n.Send("a", "r", "1", send)
-	n.settle()
+	n.Settle()
 	n.MustBe("peer", "idle", "1")
 	n.Rewind("peer", 0)
-	n.settle()
+	n.Settle()
 	n.MustBe("peer", "idle", "null") // the command came from another run, so it is not redelivered
 	n.Rewind("r", 0)
 	n.Send("a", "r", "2", send)
-	n.settle()
+	n.Settle()
 	n.MustBe("peer", "idle", "1")
 }
 
@@ -320,12 +321,12 @@ func TestLaterRewindsDoNotUndoAStepAgain(t *testing.T) {
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
 	n.Send("a", "r", "1", "{}")
 	n.Send("a", "r", "2", send)
-	n.settle()
+	n.Settle()
 	n.Rewind("r", 1) // while the peer's step is live
 	n.Rewind("peer", 0)
 	n.Rewind("r", 0)
 	n.Send("a", "r", "3", send)
-	n.settle()
+	n.Settle()
 	n.MustBe("peer", "idle", "null")
 }
 
@@ -334,18 +335,18 @@ func TestRewindRestoresAnInputOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.Send("a", "r", "1", `{"commands": [{"type": "t", "data": {}}]}`)
-	n.settle()
+	n.Settle()
 	for range 3 {
 		if out := n.Rewind("r", 1); out.Restored != 1 {
 			t.Errorf("restored %d, want 1", out.Restored)
 		}
-		n.settle()
+		n.Settle()
 		n.MustBe("r", "idle", "2")
 	}
 	if out := n.Rewind("r", 0); out.Restored != 0 || out.Removed != 0 {
 		t.Errorf("got %+v, want nothing restored or removed: the step that created the command is abandoned", out)
 	}
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "idle", "null")
 }
 
@@ -354,11 +355,11 @@ func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.Send("a", "r", "1", `{"commands": [{"run": "peer", "type": "t", "in": "1h", "id": "timer", "data": {}}]}`)
-	n.settle()
+	n.Settle()
 	n.Send("a", "r", "2", `{"cancel": ["timer"]}`)
-	n.settle()
+	n.Settle()
 	n.Exec("UPDATE run SET wake_us = 1 WHERE name = 'peer'")
-	n.settle()
+	n.Settle()
 	n.MustBe("peer", "idle", "null")
 	n.Rewind("r", 1)
 	n.MustBe("peer", "waiting", "null")
@@ -370,7 +371,7 @@ func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
 // When a rewind removes another run's input, that run may be processing it, waiting to retry it, or paused at it.
 func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
 	t.Parallel()
-	o := Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 1}
+	o := executor.Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 1}
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "poison" {
 			return agent.Effects{}, errors.New("no")
@@ -378,11 +379,11 @@ func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
 		return scripted(ctx, s)
 	})}, o)
 	n.Send("a", "r", "x", `{"commands": [{"agent": "b", "run": "peer", "type": "poison", "data": {}}]}`)
-	n.settle()
+	n.Settle()
 	n.Send("b", "peer", "next", `{}`)
 	n.MustBe("peer", "paused", "null")
 	n.Rewind("r", 0)
-	n.settle()
+	n.Settle()
 	n.MustBe("peer", "idle", "1")
 	if got := strings.Join(n.Exported("peer"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused, 3 postrider.run.resumed" {
 		t.Errorf("records %s", got)
@@ -396,7 +397,7 @@ func TestCancelledCommandFreesItsID(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	timers := func(want string) {
 		t.Helper()
-		n.settle()
+		n.Settle()
 		got := n.Value("SELECT group_concat(CAST(data AS TEXT) || iif(cancelled_step IS NULL, '', ' cancelled') || COALESCE(' ' || outcome, ''), ', ') FROM (SELECT * FROM inbox WHERE command_id = 'k' ORDER BY id)")
 		if got != want {
 			t.Errorf("timers: %s, want %s", got, want)

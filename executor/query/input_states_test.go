@@ -1,6 +1,7 @@
-package executor
+package query_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,40 +10,51 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
+	"postrider/executor/internal/test/executortest"
 	"postrider/executor/internal/validate"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
 
 // everyState returns a node with an input in every state, and the state of each input by ID.
-func everyState(t *testing.T) (*node, map[string]string) {
+func everyState(t *testing.T) (*executortest.Node, map[string]string) {
 	t.Helper()
 	m := failByID{"dead": agent.Terminal, "stuck": agent.Retryable}
 	n := newNode(t, map[string]agent.Agent{"a": m, "gone": agent.Func(scripted)}, noBackoff)
 	n.Send("gone", "g", "first", "{}")
 	n.Send("a", "r", "first", `{"commands": [{"type": "t", "in": "1h", "id": "c", "data": {}}, {"run": "w", "type": "t", "id": "w", "data": {"commands": []}}]}`)
-	n.settle()
+	n.Settle()
 	n.Send("a", "r", "dead", "{}")
 	n.Send("a", "r", "cancels", `{"cancel": ["c"]}`)
 	n.Send("a", "r", "given-up", "{}")
 	n.Drop(n.Row("r", "given-up"))
 	n.Send("a", "p", "stuck", "{}")
 	n.Send("a", "p", "behind", "{}")
-	n.settle()
+	n.Settle()
 	o := noBackoff
-	o.Routes = map[string]Route{"far": {Node: "n2"}}
-	n.restart(t, map[string]agent.Agent{"a": m}, o)
+	o.Routes = map[string]executor.Route{"far": {Node: "n2"}}
+	n.Restart(t, map[string]agent.Agent{"a": m}, o)
 	n.Send("gone", "g", "unhosted", "{}")
-	n.settle()
+	n.Settle()
 	n.Must(n.TrySend("far", "f", "handed", "{}"))
-	n.Must(n.router.RouteBatch(t.Context()))
+	n.Must(inbox.NewRouter(n.Store(), func() {}).RouteBatch(t.Context()))
 	n.Must(n.TrySend("far", "f", "elsewhere", "{}"))
 	n.Must(n.TrySend("far@n3", "f", "addressed", "{}"))
-	n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
+	n.Must(executor.Submit(t.Context(), n.Store(), executor.Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
 	n.Send("a", "r", "running", "{}") // stored after the timer, due before it
-	n.claimNext(t)
+	next := n.Show("r").Step + 1
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
+		token, step := runstate.Token{}, runstate.Step{Number: next, Alone: true}
+		err := tx.Get(ctx, `SELECT r.id, r.live, r.claim + 1, i.id FROM run r JOIN inbox i ON i.run = r.id
+			WHERE i.input_id = 'running'`, nil, &token.Run, &token.Branch, &token.Number, &step.Input)
+		return errors.Join(err, runstate.Claim(ctx, tx, token, step, n.Store().Boot()))
+	})
 	return n, map[string]string{"first": query.InputConsumed, "cancels": query.InputConsumed, validate.CommandIDPrefix + "n1/d/r/c": query.InputCancelled, "dead": query.InputDead, "given-up": query.InputDropped,
 		"stuck": query.InputPaused, "behind": query.InputPending, "unhosted": query.InputUnhosted, "handed": query.InputHanded, "elsewhere": query.InputElsewhere, "addressed": query.InputElsewhere,
 		"running": query.InputRunning, "timer": query.InputWaiting, validate.CommandIDPrefix + "n1/d/r/w": query.InputConsumed}
@@ -53,7 +65,7 @@ func TestInputsCanBeListedByEachSingleState(t *testing.T) {
 	n, _ := everyState(t)
 	list := func(run string, states ...string) []query.InputInfo {
 		t.Helper()
-		inputs, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{Run: run, States: states, Limit: 100})
+		inputs, _, err := query.Inputs(t.Context(), n.Store(), query.InputFilter{Run: run, States: states, Limit: 100})
 		if err != nil {
 			t.Fatalf("run %s, states %v: %v", run, states, err)
 		}
@@ -74,7 +86,7 @@ func TestInputsReportsStateAndReason(t *testing.T) {
 	n, want := everyState(t)
 	got, why := map[string]string{}, map[string]string{}
 	for _, run := range []string{"r", "p", "g", "f", "w"} {
-		list, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{Run: run, States: query.InputStates, Limit: 100})
+		list, _, err := query.Inputs(t.Context(), n.Store(), query.InputFilter{Run: run, States: query.InputStates, Limit: 100})
 		testkit.Must(t, err)
 		for _, in := range list {
 			if in.Run != run || in.Data != nil {
@@ -87,7 +99,7 @@ func TestInputsReportsStateAndReason(t *testing.T) {
 		if got[id] != state {
 			t.Errorf("%s is %q, want %s", id, got[id], state)
 		}
-		in, err := query.FindInput(t.Context(), n.store, "d", map[string]string{"stuck": "p", "behind": "p", "unhosted": "g", "handed": "f", "elsewhere": "f", "addressed": "f",
+		in, err := query.FindInput(t.Context(), n.Store(), "d", map[string]string{"stuck": "p", "behind": "p", "unhosted": "g", "handed": "f", "elsewhere": "f", "addressed": "f",
 			validate.CommandIDPrefix + "n1/d/r/w": "w"}[id]+map[bool]string{true: "r"}[n.Value("SELECT run_name FROM inbox WHERE input_id = ?", id) == "r" || id == "first"], id)
 		if err != nil || in.State != state || in.Data == nil {
 			t.Errorf("find %s: %+v, %v", id, in, err)
@@ -114,7 +126,7 @@ func TestInputsReportsStateAndReason(t *testing.T) {
 		for more := true; more; {
 			var page []query.InputInfo
 			var err error
-			if page, more, err = query.Inputs(t.Context(), n.store, f); err != nil {
+			if page, more, err = query.Inputs(t.Context(), n.Store(), f); err != nil {
 				t.Fatal(err)
 			}
 			for _, in := range page {
@@ -142,7 +154,7 @@ func TestInputsReportsStateAndReason(t *testing.T) {
 		"both":   {query.InputFilter{Run: "f", Agent: "a", States: query.InputStates}, ""},
 	} {
 		c.f.Limit = 10
-		list, _, err := query.Inputs(t.Context(), n.store, c.f)
+		list, _, err := query.Inputs(t.Context(), n.Store(), c.f)
 		var ids []string
 		for _, in := range list {
 			ids = append(ids, in.ID)
@@ -151,10 +163,10 @@ func TestInputsReportsStateAndReason(t *testing.T) {
 			t.Errorf("%s: %s, %v, want %s", name, got, err, c.want)
 		}
 	}
-	if _, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{States: query.InputStates, Limit: 1}); !errors.Is(err, ErrInvalid) {
+	if _, _, err := query.Inputs(t.Context(), n.Store(), query.InputFilter{States: query.InputStates, Limit: 1}); !errors.Is(err, executor.ErrInvalid) {
 		t.Errorf("consumed inputs of all runs: got %v, want ErrInvalid", err)
 	}
-	if _, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{States: query.InputStates[:1], Limit: 1, After: 1 << 40}); !errors.Is(err, ErrNotFound) {
+	if _, _, err := query.Inputs(t.Context(), n.Store(), query.InputFilter{States: query.InputStates[:1], Limit: 1, After: 1 << 40}); !errors.Is(err, executor.ErrNotFound) {
 		t.Errorf("page after an unknown input: got %v, want ErrNotFound", err)
 	}
 }
@@ -164,17 +176,17 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	named := n.Send("b", "r", "x", "{}")
-	unnamed, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "b", Run: "r", Type: "t", Data: []byte("{}")})
+	unnamed, err := executor.Submit(t.Context(), n.Store(), executor.Input{Tenant: "d", Agent: "b", Run: "r", Type: "t", Data: []byte("{}")})
 	testkit.Must(t, err)
-	n.settle()
+	n.Settle()
 	for _, id := range []string{named.ID, unnamed.ID} {
-		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != query.InputHanded || in.Node != "n2" {
+		if in, err := query.FindInput(t.Context(), n.Store(), "d", "r", id); err != nil || in.State != query.InputHanded || in.Node != "n2" {
 			t.Errorf("%s: %+v, %v", id, in, err)
 		}
 	}
 	n.Exec("DELETE FROM seen") // simulate the end of the deduplication window
 	for _, id := range []string{named.ID, unnamed.ID} {
-		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); !errors.Is(err, ErrNotFound) {
+		if in, err := query.FindInput(t.Context(), n.Store(), "d", "r", id); !errors.Is(err, executor.ErrNotFound) {
 			t.Errorf("%s: %+v, %v", id, in, err)
 		}
 	}
@@ -189,16 +201,16 @@ func TestUnassignedInputShowsItsDestination(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
 	n.Send("b", "began", "1", "{}")
-	n.settle()
+	n.Settle()
 	n.Send("b", "waits", "1", "{}")
-	n.restart(t, singleAgent(scripted), routed("b=n2"))
+	n.Restart(t, singleAgent(scripted), routed("b=n2"))
 	for _, run := range []string{"began", "waits", "new"} {
 		n.Exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
 			VALUES ('d', ?, 'b', 'stray', 't', 'cli', 1, 1, x'7b7d')`, run)
 	}
 	check := func(run, state, node, why string) {
 		t.Helper()
-		in, err := query.FindInput(t.Context(), n.store, "d", run, "stray")
+		in, err := query.FindInput(t.Context(), n.Store(), "d", run, "stray")
 		if err != nil || in.State != state || in.Node != node || !strings.Contains(in.Reason, why) {
 			t.Errorf("unassigned input of run %s: got %+v, %v; want %s", run, in, err, state)
 		}
@@ -206,7 +218,7 @@ func TestUnassignedInputShowsItsDestination(t *testing.T) {
 	check("began", query.InputUnhosted, "", "agent b is not hosted here")
 	check("waits", query.InputUnhosted, "", "agent b is not hosted here")
 	check("new", query.InputElsewhere, "n2", "routed to node n2")
-	n.settle()
+	n.Settle()
 	check("began", query.InputUnhosted, "", "agent b is not hosted here")
 	if got := n.Inputs("waits") + "; " + n.Inputs("new"); got != "stray handed-over, 1 handed-over; stray handed-over" && got != "1 handed-over, stray handed-over; stray handed-over" {
 		t.Errorf("inputs: %s", got)
@@ -219,14 +231,14 @@ func TestFindInputReturnsTheOwnerOfAnID(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.Send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {}}, {"type": "t", "run": "r", "data": {}}]}`)
-	n.settle()
+	n.Settle()
 	n.Send("a", "s", "2", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {"next": "wait"}}]}`)
-	n.settle()
+	n.Settle()
 	id := validate.CommandIDPrefix + "n1/d/s/c"
 	if got := n.Inputs("r"); !strings.Contains(got, id+" consumed") || !strings.Contains(got, id+" dead") {
 		t.Fatalf("inputs: %s", got)
 	}
-	in, err := query.FindInput(t.Context(), n.store, "d", "r", id)
+	in, err := query.FindInput(t.Context(), n.Store(), "d", "r", id)
 	if err != nil || in.State != query.InputConsumed || in.Step == 0 || in.Branch != n.Show("r").Branch || string(in.Data) != "{}" {
 		t.Errorf("%+v, %v", in, err)
 	}
@@ -234,16 +246,16 @@ func TestFindInputReturnsTheOwnerOfAnID(t *testing.T) {
 	for i := range 40 {
 		n.Send("a", "r", fmt.Sprint(i), "{}")
 	}
-	n.settle()
+	n.Settle()
 	unnamed := n.Value("SELECT input_id FROM inbox WHERE run_name = 'r' AND input_id LIKE 'pr:%/1/1'")
 	for range 2 {
-		if in, err := query.FindInput(t.Context(), n.store, "d", "r", unnamed); err != nil || in.State != query.InputConsumed || in.ID != unnamed {
+		if in, err := query.FindInput(t.Context(), n.Store(), "d", "r", unnamed); err != nil || in.State != query.InputConsumed || in.ID != unnamed {
 			t.Errorf("%+v, %v", in, err)
 		}
 		n.Rewind("r", 0)
 	}
 	for _, c := range [][3]string{{"d", "r", "nothing"}, {"d", "nobody", id}, {"e", "r", id}, {"d", record.NodeRun, id}} {
-		if in, err := query.FindInput(t.Context(), n.store, c[0], c[1], c[2]); !errors.Is(err, ErrNotFound) {
+		if in, err := query.FindInput(t.Context(), n.Store(), c[0], c[1], c[2]); !errors.Is(err, executor.ErrNotFound) {
 			t.Errorf("%v: %+v, %v", c, in, err)
 		}
 	}
@@ -252,17 +264,17 @@ func TestFindInputReturnsTheOwnerOfAnID(t *testing.T) {
 func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "1", Type: "order", Source: "cli", Trace: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
+	if _, err := executor.Submit(t.Context(), n.Store(), executor.Input{Tenant: "d", Agent: "a", Run: "r", ID: "1", Type: "order", Source: "cli", Trace: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 		Data: []byte(`{"state": {"x": 1}, "events": [{"type": "e", "data": [1]}], "messages": [{"topic": "lamp", "text": "ON"}],
 			"commands": [{"agent": "b@n2", "run": "far", "type": "t", "id": "f", "data": 7}, {"run": "near", "type": "t", "id": "n", "data": {}}]}`)}); err != nil {
 		t.Fatal(err)
 	}
-	n.settle()
+	n.Settle()
 	for i := range 40 { // more than the distance between indexed steps
 		n.Send("a", "r", fmt.Sprint("x", i), `{"events": [{"type": "e2"}]}`)
 	}
-	n.settle()
-	all, err := query.Chain(t.Context(), n.store, "d", "r", 100)
+	n.Settle()
+	all, err := query.Chain(t.Context(), n.Store(), "d", "r", 100)
 	if err != nil || len(all) != 42 {
 		t.Fatalf("%d steps, %v", len(all), err)
 	}
@@ -287,7 +299,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	// The command that this step created is the input of the next link.
-	near, err := query.Chain(t.Context(), n.store, "d", "near", 1)
+	near, err := query.Chain(t.Context(), n.Store(), "d", "near", 1)
 	if err != nil || len(near) != 1 || near[0].In.ID != first.Commands[0].ID || near[0].In.Correlation != "1" || near[0].In.Causation != first.Commands[0].Causation {
 		t.Errorf("%+v, %v", near, err)
 	}
@@ -299,7 +311,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 
 	// EffectsOf returns one step with all its data, even after a rewind has abandoned it.
 	for _, live := range []bool{true, false} {
-		l, err := query.EffectsOf(t.Context(), n.store, first.Branch, 1)
+		l, err := query.EffectsOf(t.Context(), n.Store(), first.Branch, 1)
 		if err != nil || l.Live != live || string(l.State) != `{"x": 1}` || len(l.Records) != 3 || string(l.Records[0].Data) != "[1]" ||
 			string(l.Records[2].Data) != "ON" || string(l.In.Data[:9]) != `{"state":` {
 			t.Errorf("live %t: %+v, %v", live, l, err)
@@ -310,7 +322,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 		branch string
 		step   int64
 	}{{first.Branch, 99}, {"01ARZ3NDEKTSV4RRFFQ69G5FAV", 1}, {n.Show("r").Branch, 0}} {
-		if l, err := query.EffectsOf(t.Context(), n.store, c.branch, c.step); !errors.Is(err, ErrNotFound) {
+		if l, err := query.EffectsOf(t.Context(), n.Store(), c.branch, c.step); !errors.Is(err, executor.ErrNotFound) {
 			t.Errorf("%v: %+v, %v", c, l, err)
 		}
 	}
@@ -323,13 +335,13 @@ func TestEffectsOfExcludesRuntimeRecords(t *testing.T) {
 	n := newFailingNode(t, m, noBackoff)
 	n.Send("a", "r", "1", `{"events": [{"type": "e"}]}`)
 	n.Send("a", "r", "2", `{}`)
-	n.settle()
+	n.Settle()
 	n.MustBe("r", "paused", "1")
 	clear(m)
-	n.Must(admin.Resume(t.Context(), n.store, "d", "r", ""))
-	n.settle()
+	n.Must(admin.Resume(t.Context(), n.Store(), "d", "r", ""))
+	n.Settle()
 	for step, want := range map[int64]int{1: 1, 2: 0} {
-		l, err := query.EffectsOf(t.Context(), n.store, n.Show("r").Branch, step)
+		l, err := query.EffectsOf(t.Context(), n.Store(), n.Show("r").Branch, step)
 		if err != nil || len(l.Records) != want {
 			t.Errorf("step %d: %+v, %v", step, l.Records, err)
 		}
@@ -342,7 +354,7 @@ func TestBestEffortInputReportsADisconnectedRelay(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
 	n.Send("b", "r", "x", "{}")
 	n.Send("c", "r", "y", "{}")
-	n.Exec("UPDATE inbox SET next_us = ? WHERE input_id IN ('x', 'y')", n.store.SteadyUS()-1)
+	n.Exec("UPDATE inbox SET next_us = ? WHERE input_id IN ('x', 'y')", n.Store().SteadyUS()-1)
 	later := time.Now().Add(time.Hour).UnixMicro()
 	for _, c := range []struct {
 		lease       []any // the relay's last error and retry time
@@ -357,8 +369,8 @@ func TestBestEffortInputReportsADisconnectedRelay(t *testing.T) {
 		if c.lease != nil {
 			n.Exec("INSERT OR REPLACE INTO relay_lease (id, fence, holder, since_us, last_error, next_us) VALUES (1, 1, 'h', 1, ?, ?)", c.lease...)
 		}
-		x, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
-		y, yerr := query.FindInput(t.Context(), n.store, "d", "r", "y")
+		x, err := query.FindInput(t.Context(), n.Store(), "d", "r", "x")
+		y, yerr := query.FindInput(t.Context(), n.Store(), "d", "r", "y")
 		if err != nil || x.State != query.InputElsewhere || x.Reason != c.why || x.NextUS != c.nextX {
 			t.Errorf("lease %v: best-effort input has state %s, reason %q, next retry %d, error %v", c.lease, x.State, x.Reason, x.NextUS, err)
 		}
@@ -372,21 +384,21 @@ func TestBestEffortInputReportsADisconnectedRelay(t *testing.T) {
 func TestTimerReportsThatItsRunHasEnded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.Must(Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
-	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
+	n.Must(executor.Submit(t.Context(), n.Store(), executor.Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}))
+	if in, err := query.FindInput(t.Context(), n.Store(), "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
 		t.Errorf("timer before the run ended: %+v, %v", in, err)
 	}
 	n.Send("a", "r", "end", `{"next": "done"}`)
-	n.settle()
-	in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer")
+	n.Settle()
+	in, err := query.FindInput(t.Context(), n.Store(), "d", "r", "timer")
 	if err != nil || in.State != query.InputWaiting || !in.RunOver() || in.Reason != "its run is done" {
 		t.Errorf("%+v, %v", in, err)
 	}
-	if end, err := query.FindInput(t.Context(), n.store, "d", "r", "end"); err != nil || end.RunOver() || end.Reason != "" {
+	if end, err := query.FindInput(t.Context(), n.Store(), "d", "r", "end"); err != nil || end.RunOver() || end.Reason != "" {
 		t.Errorf("input that ended the run: %+v, %v", end, err)
 	}
-	n.Must(admin.Reopen(t.Context(), n.store, "d", "r", ""))
-	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
+	n.Must(admin.Reopen(t.Context(), n.Store(), "d", "r", ""))
+	if in, err := query.FindInput(t.Context(), n.Store(), "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
 		t.Errorf("timer after the run was reopened: %+v, %v", in, err)
 	}
 }
@@ -396,10 +408,10 @@ func TestCancelledUnassignedInputIsListedByItsRun(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.Send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "c", "in": "1h"}]}`)
-	n.settle()
+	n.Settle()
 	n.Send("a", "r", "stop", `{"cancel": ["c"]}`)
-	n.settle()
-	list, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{Tenant: "d", Run: "r2", States: query.InputStates, Limit: 10})
+	n.Settle()
+	list, _, err := query.Inputs(t.Context(), n.Store(), query.InputFilter{Tenant: "d", Run: "r2", States: query.InputStates, Limit: 10})
 	if err != nil || len(list) != 1 || list[0].State != query.InputCancelled {
 		t.Errorf("%+v, %v", list, err)
 	}

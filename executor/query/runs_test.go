@@ -1,10 +1,11 @@
-package executor
+package query_test
 
 import (
 	"errors"
 	"fmt"
 	"testing"
 
+	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/test/testkit"
 )
@@ -14,7 +15,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for i := range 5 {
 		for _, tenant := range []string{"t1", "t2"} {
-			n.Must(Submit(t.Context(), n.store, Input{Tenant: tenant, Agent: "a", Run: fmt.Sprint("r", i), Type: "t", Data: []byte("{}")}))
+			n.Must(executor.Submit(t.Context(), n.Store(), executor.Input{Tenant: tenant, Agent: "a", Run: fmt.Sprint("r", i), Type: "t", Data: []byte("{}")}))
 		}
 	}
 	for tenant, want := range map[string]string{
@@ -24,7 +25,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 	} {
 		got, afterTenant, afterRun := "", "", ""
 		for {
-			page, err := query.Runs(t.Context(), n.store, tenant, afterTenant, afterRun, 3)
+			page, err := query.Runs(t.Context(), n.Store(), tenant, afterTenant, afterRun, 3)
 			testkit.Must(t, err)
 			for _, r := range page {
 				got += r.Tenant + "/" + r.Run + " "
@@ -41,7 +42,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 			t.Errorf("tenant %q: %s, want %s", tenant, got, want)
 		}
 	}
-	if _, err := query.Show(t.Context(), n.store, "t3", "r0"); !errors.Is(err, ErrNotFound) {
+	if _, err := query.Show(t.Context(), n.Store(), "t3", "r0"); !errors.Is(err, executor.ErrNotFound) {
 		t.Errorf("Show of an unknown run: got %v, want ErrNotFound", err)
 	}
 }
@@ -53,14 +54,14 @@ func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
 	n.Steps("r", 1, 40)
 	root := n.Show("r").Branch
 	child := n.Rewind("r", 20).Branch
-	n.settle()
+	n.Settle()
 	n.Steps("r", 41, 55) // child: 21 to 35
 	n.Rewind("r", 33)
-	n.settle()
+	n.Settle()
 	for _, size := range []int{1, 7, 100} {
 		before, want := int64(0), int64(33)
 		for {
-			page, err := query.Steps(t.Context(), n.store, "d", "r", before, size)
+			page, err := query.Steps(t.Context(), n.Store(), "d", "r", before, size)
 			testkit.Must(t, err)
 			if len(page) == 0 {
 				break
@@ -86,7 +87,7 @@ func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
 			t.Errorf("pages of %d end before step %d", size, want)
 		}
 	}
-	if _, err := query.Steps(t.Context(), n.store, "d", "nobody", 0, 10); !errors.Is(err, ErrNotFound) {
+	if _, err := query.Steps(t.Context(), n.Store(), "d", "nobody", 0, 10); !errors.Is(err, executor.ErrNotFound) {
 		t.Errorf("Steps of an unknown run: got %v, want ErrNotFound", err)
 	}
 }

@@ -1,4 +1,4 @@
-package executor
+package query_test
 
 import (
 	"cmp"
@@ -13,12 +13,16 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/executor/internal/test/executortest"
 	"postrider/executor/query"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
+
+var tailSeed = flag.Uint64("seed", 1, "the seed of the tailed history; 0 picks a random one")
 
 func formatEvent(e query.Event) string {
 	switch e.Kind {
@@ -30,8 +34,8 @@ func formatEvent(e query.Event) string {
 	return fmt.Sprintf("step %s %d", e.Branch, e.Step)
 }
 
-// tail calls query.Tail until there are no more events.
-func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit int) (list []string) {
+// tailAll calls query.Tail until there are no more events.
+func tailAll(n *executortest.Node, store *sqlite.Store, run string, at *query.TailCursor, limit int) (list []string) {
 	n.T.Helper()
 	for {
 		t, err := query.Tail(context.Background(), store, "d", run, at, limit, false)
@@ -55,11 +59,11 @@ func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit
 func TestTailReturnsEachEventOnceAcrossRewinds(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	seed := cmp.Or(flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64), rand.Uint64())
+	seed := cmp.Or(*tailSeed, rand.Uint64())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
 	n.Send("a", "r", "", "{}")
-	n.settle()
+	n.Settle()
 	type tail struct {
 		query.TailCursor
 		limit int
@@ -78,23 +82,23 @@ func TestTailReturnsEachEventOnceAcrossRewinds(t *testing.T) {
 			history = append(history, fmt.Sprintf("rewind %s to %d", out.Branch, to))
 		case k < 3:
 			n.Send("a", "r", "", `{"unknown": 1}`) // terminal
-			n.settle()
+			n.Settle()
 			dead++
 		default:
 			for range 1 + r.IntN(10) {
 				n.Send("a", "r", "", "{}")
-				n.settle()
+				n.Settle()
 				step()
 			}
 		}
 		for _, tl := range tails[:4] { // the last tail polls only once, at the end
 			if r.IntN(2) == 0 {
-				tl.seen = append(tl.seen, n.tail(n.store, "r", &tl.TailCursor, tl.limit)...)
+				tl.seen = append(tl.seen, tailAll(n, n.Store(), "r", &tl.TailCursor, tl.limit)...)
 			}
 		}
 	}
 	for _, tl := range tails {
-		tl.seen = append(tl.seen, n.tail(n.store, "r", &tl.TailCursor, tl.limit)...)
+		tl.seen = append(tl.seen, tailAll(n, n.Store(), "r", &tl.TailCursor, tl.limit)...)
 		var live, set []string
 		for _, e := range tl.seen {
 			if strings.HasPrefix(e, "dead") {
@@ -112,9 +116,9 @@ func TestTailReturnsEachEventOnceAcrossRewinds(t *testing.T) {
 		}
 	}
 	for last := range len(history) + 3 {
-		at, err := query.TailFrom(t.Context(), n.store, "d", "r", last)
+		at, err := query.TailFrom(t.Context(), n.Store(), "d", "r", last)
 		testkit.Must(t, err)
-		got := slices.DeleteFunc(n.tail(n.store, "r", &at, 50), func(e string) bool { return strings.HasPrefix(e, "dead") })
+		got := slices.DeleteFunc(tailAll(n, n.Store(), "r", &at, 50), func(e string) bool { return strings.HasPrefix(e, "dead") })
 		if want := history[max(0, len(history)-last):]; !slices.Equal(got, want) {
 			t.Errorf("last %d events: got %q, want %q", last, got, want)
 		}
@@ -125,16 +129,16 @@ func TestTailReturnsEachEventOnceAcrossRewinds(t *testing.T) {
 func TestTailFollowsARunningNode(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	reader, err := sqlite.Open(t.Context(), n.path, sqlite.NodeSchema("", n.path), sqlite.Options{ReadOnly: true})
+	reader, err := sqlite.Open(t.Context(), n.Store().Path(), sqlite.NodeSchema("", n.Store().Path()), sqlite.Options{ReadOnly: true})
 	testkit.Must(t, err)
 	t.Cleanup(func() { reader.Close() })
-	other := n.openSecondStore(t)
+	other := n.OpenSecondStore(t)
 	n.Send("a", "r", "first", "{}")
-	n.start(t)
+	n.Start(t)
 	ended, submitted := make(chan error, 1), retry.NewWake()
 	go func() {
 		for i := range 160 {
-			if _, err := Submit(t.Context(), other, Input{Tenant: "d", Agent: "a", Run: "r", ID: fmt.Sprint(i), Type: "t", Data: []byte("{}")}); err != nil {
+			if _, err := executor.Submit(t.Context(), other, executor.Input{Tenant: "d", Agent: "a", Run: "r", ID: fmt.Sprint(i), Type: "t", Data: []byte("{}")}); err != nil {
 				ended <- err
 				return
 			}
@@ -163,7 +167,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 			done = true
 		case <-submitted:
 		}
-		seen = append(seen, n.tail(reader, "r", &at, 7)...)
+		seen = append(seen, tailAll(n, reader, "r", &at, 7)...)
 	}
 	var want []string
 	d := n.Show("r")
@@ -182,11 +186,11 @@ func TestTailFollowsARunningNode(t *testing.T) {
 
 func TestTailReportsRunStatus(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, singleAgent(scripted), Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 2})
+	n := newNode(t, singleAgent(scripted), executor.Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 2})
 	n.Send("a", "r", "in1", `{"state": {"a": "<1>" }, "commands": [{"type": "tick", "in": "1h"}]}`)
-	n.settle()
+	n.Settle()
 	var at query.TailCursor
-	got, err := query.Tail(t.Context(), n.store, "d", "r", &at, 10, true)
+	got, err := query.Tail(t.Context(), n.Store(), "d", "r", &at, 10, true)
 	testkit.Must(t, err)
 	e := got.Events[0]
 	if len(got.Events) != 1 || e.Input != "in1" || e.InputType != "t" || e.Next != "wait" || e.LSN != 1 && e.LSN != 2 || e.AtUS < e.StartedUS ||
@@ -196,9 +200,9 @@ func TestTailReportsRunStatus(t *testing.T) {
 	if got.Status != "waiting" || got.WakeUS == 0 || got.LastError != "" || got.Step != 1 || got.More {
 		t.Errorf("%+v", got)
 	}
-	for _, err := range []error{func() error { _, err := query.Tail(t.Context(), n.store, "d", "s", &at, 1, false); return err }(),
-		func() error { _, err := query.TailFrom(t.Context(), n.store, "e", "r", 1); return err }()} {
-		if !errors.Is(err, ErrNotFound) {
+	for _, err := range []error{func() error { _, err := query.Tail(t.Context(), n.Store(), "d", "s", &at, 1, false); return err }(),
+		func() error { _, err := query.TailFrom(t.Context(), n.Store(), "e", "r", 1); return err }()} {
+		if !errors.Is(err, executor.ErrNotFound) {
 			t.Errorf("unknown run: got %v, want ErrNotFound", err)
 		}
 	}
@@ -218,11 +222,11 @@ func TestNamesForCompletion(t *testing.T) {
 	}{
 		{"", "", 100, "[R r-1 r-2 r-9 s]"}, {"", "r", 100, "[r-1 r-2 r-9]"}, {"b", "r", 100, "[r-9]"}, {"", "r-1", 100, "[r-1]"}, {"", "", 2, "[R r-1]"}, {"c", "", 9, "[]"},
 	} {
-		if got, err := query.RunNames(t.Context(), n.store, "d", c.agent, c.prefix, c.limit); err != nil || fmt.Sprint(got) != c.want {
+		if got, err := query.RunNames(t.Context(), n.Store(), "d", c.agent, c.prefix, c.limit); err != nil || fmt.Sprint(got) != c.want {
 			t.Errorf("%+v: %v, %v", c, got, err)
 		}
 	}
-	if got, err := query.AgentNames(t.Context(), n.store, "", 10); err != nil || fmt.Sprint(got) != "[a b]" {
+	if got, err := query.AgentNames(t.Context(), n.Store(), "", 10); err != nil || fmt.Sprint(got) != "[a b]" {
 		t.Errorf("agents %v, %v", got, err)
 	}
 }

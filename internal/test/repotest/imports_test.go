@@ -130,6 +130,10 @@ var arrows = map[string][]string{
 		"executor/internal/history", "executor/internal/runstate", "internal/record", "internal/sqlite",
 		"internal/sqlite/chain", "outbox", "executor/internal/callorder", "executor/internal/inbox",
 	},
+	"executor/internal/test/executortest": {
+		"agent", "executor", "executor/internal/inbox", "executor/internal/test/storetest", "internal/sqlite",
+		"internal/test/testkit",
+	},
 	"executor/internal/test/storetest": {
 		"agent", "executor/admin", "executor/internal/inbox", "executor/query", "internal/record",
 		"internal/record/ingress", "internal/sqlite", "internal/test/testkit", "outbox",
@@ -338,6 +342,7 @@ var onlyImporters = map[string][]string{
 	"os/exec": {
 		"internal/host/subprocess", "internal/host/tool", "internal/sqlite", "internal/test/benchtest",
 		"internal/test/bintest", "internal/test/pgtest", "internal/test/released", "packaging",
+		"executor/internal/test/storetest",
 	},
 	"net/http": { // mqtt: for websockets
 		"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint",

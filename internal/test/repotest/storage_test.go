@@ -20,7 +20,7 @@ func inspectProduct(t *testing.T, visit func(file string, line int, n ast.Node))
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && file != "." && (d.Name()[0] == '.' || d.Name() == "testdata" || file == "internal/test"):
+		case d.IsDir() && file != "." && (d.Name()[0] == '.' || d.Name() == "testdata" || strings.HasSuffix(file, "internal/test")):
 			return filepath.SkipDir
 		case d.IsDir() || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
 			return nil

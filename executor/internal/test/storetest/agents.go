@@ -3,8 +3,10 @@ package storetest
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"postrider/agent"
+	"postrider/executor/internal/inbox"
 )
 
 // Scripted is an agent that returns the effects encoded as JSON in its input's data. Unless they set a state, it keeps a
@@ -34,4 +36,15 @@ func (m FailByID) Step(ctx context.Context, s agent.Step) (agent.Effects, error)
 		return agent.Effects{}, &agent.Error{Code: m[s.Input.ID], Message: "no " + s.Input.ID}
 	}
 	return Scripted(ctx, s)
+}
+
+// Routes parses routes of the form AGENT=NODE or AGENT=NODE,best-effort.
+func Routes(routes ...string) map[string]inbox.Route {
+	all := map[string]inbox.Route{}
+	for _, r := range routes {
+		name, to, _ := strings.Cut(r, "=")
+		to, _, best := strings.Cut(to, ",")
+		all[name] = inbox.Route{Node: to, BestEffort: best}
+	}
+	return all
 }

@@ -83,3 +83,22 @@ func (n *Node) FinishAndShipRun() {
 	n.Settle()
 	n.AckPending(1000, nil)
 }
+
+// PrepareRewind creates every kind of input that a rewind of run r to step 1 must handle. The node must host Scripted as
+// the agents a and b.
+func (n *Node) PrepareRewind() {
+	n.T.Helper()
+	n.Send("a", "r", "first", `{"commands": [{"type": "t", "id": "untouched", "in": "1h"}, {"type": "t", "id": "cancelled", "in": "1h"}, {"type": "t", "id": "done", "data": {}}]}`)
+	n.Settle() // step 2 consumes the command "done"
+	n.Send("b", "sender", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-peer", "data": {}}]}`)
+	n.Send("b", "fickle", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-nobody", "data": {}}]}`)
+	n.Settle()
+	n.Rewind("fickle", 0)
+	n.Send("a", "r", "late", `{"cancel": ["cancelled"], "commands": [{"type": "t", "id": "waits", "in": "1h"}, {"type": "t", "id": "chain", "data": {}},
+		{"agent": "b", "run": "peer", "type": "t", "id": "taken", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "not-yet", "in": "1h"},
+		{"agent": "x@far", "run": "z", "type": "t", "id": "afar", "in": "1h"}]}`)
+	n.Settle()
+	n.Exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
+	n.Settle() // the command "afar" is handed over
+	n.MustBe("r", "waiting", "6")
+}
