@@ -13,24 +13,9 @@ const (
 	maxMalformed = 1000
 	// maxMalformedPayload is how much of each payload is kept, in bytes.
 	maxMalformedPayload = 1024
-	// maxCached limits the number of cached branch rows, which take about 400 bytes each.
-	maxCached = 50_000
 	// maxConflictLines limits how many conflicts are logged per batch. Each line includes the total for the batch.
 	maxConflictLines = 10
 )
-
-type branchName struct {
-	node string
-	key  record.BranchKey
-}
-
-// branchRow caches a branch, so that a record with nothing new about its branch can be stored without updating it.
-type branchRow struct {
-	id, epoch, gen int64
-	db             string
-	node, run      int64
-	last           int64 // LSN of a stored event on the branch, usually the newest
-}
 
 // Result counts the messages of one call of Apply by outcome. A message that holds a batch of events counts once for each.
 type Result struct {
@@ -104,45 +89,6 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	f.cacheBranches(b)
 	f.reportBatch(ctx, b)
 	return b.result, nil
-}
-
-// cacheBranches adds the branch rows of a committed batch to the cache.
-func (f *Fold) cacheBranches(b *batch) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-
-	if len(f.cached)+len(b.branches) > maxCached || f.cachedAt != b.feed.forgets {
-		clear(f.cached)
-	}
-	f.cachedAt = b.feed.forgets
-	for name, row := range b.branches {
-		f.cached[name] = *row
-	}
-}
-
-// reportBatch updates the metrics for a committed batch, and logs its problems.
-func (f *Fold) reportBatch(ctx context.Context, b *batch) {
-	if b.result.Malformed > 0 && f.throttle.Allow("malformed") {
-		f.log.Warn("skipped malformed messages",
-			"malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
-	}
-	f.metrics.count(b.result)
-	f.logLosses(b.lost)
-	for _, node := range b.returned {
-		f.log.Warn("a retired node has returned; monitoring and repair resume", "node", node)
-	}
-
-	for node, name := range b.regrouped {
-		if err := f.reportRegrouped(ctx, node, name); err != nil && ctx.Err() == nil && f.throttle.Allow("databases") {
-			f.log.Warn("cannot count the databases of each node", "err", err)
-		}
-	}
-
-	for i, c := range b.conflicts[:min(len(b.conflicts), maxConflictLines)] {
-		f.log.Error("conflicting content for one record; keeping both versions and showing the smaller hash",
-			"node", c.at.node, "tenant", c.at.key.Tenant, "run", c.at.key.Run, "branch", c.at.key.Branch, "lsn", c.lsn,
-			"conflict", i+1, "of", len(b.conflicts))
-	}
 }
 
 func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) error {
@@ -282,63 +228,6 @@ func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *bra
 	return queueGapCheck(ctx, tx, branch.run)
 }
 
-// branch finds or creates the row of a record's branch. It raises the branch's database ID, epoch and generation, and
-// the node's epoch, to the record's values. expected means that the row probably exists.
-func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, expected bool) (*branchRow, error) {
-	name := branchName{r.Node, r.Key}
-	row := b.branches[name]
-	if row == nil {
-		b.f.mu.Lock()
-		var known branchRow
-		if b.f.cachedAt == b.feed.forgets { // otherwise retention may have deleted the row
-			known = b.f.cached[name]
-		}
-		b.f.mu.Unlock()
-		row = &known
-	}
-
-	if row.id == 0 && expected { // cheaper than the upserts, which a branch known only from a hole may still need
-		err := tx.Get(ctx, `
-			SELECT
-				coalesce(max(b.id), 0),
-				coalesce(b.db, ''),
-				coalesce(b.epoch, 0),
-				coalesce(b.gen, 0),
-				coalesce(n.id, 0),
-				coalesce(r.id, 0)
-			FROM node n
-			CROSS JOIN run r ON r.tenant = ?2 AND r.name = ?3 AND r.node = n.id
-			CROSS JOIN branch b ON b.run = r.id AND b.ulid = ?4
-			WHERE n.name = ?1 AND b.epoch BETWEEN 1 AND n.epoch`,
-			[]any{r.Node, r.Key.Tenant, r.Key.Run, r.Key.Branch},
-			&row.id, &row.db, &row.epoch, &row.gen, &row.node, &row.run)
-		if err != nil {
-			return nil, err
-		}
-	}
-
-	if row.id == 0 || r.DB > row.db || r.Epoch > row.epoch || r.Gen > row.gen {
-		var err error
-		if row.node, err = b.upsertNode(ctx, tx, r.Node, r.Epoch); err != nil {
-			return nil, err
-		}
-		if row.run, err = upsertRun(ctx, tx, r.Key.Tenant, r.Key.Run, row.node); err != nil {
-			return nil, err
-		}
-
-		row.db, row.epoch, row.gen = r.DB, r.Epoch, r.Gen
-		if err := b.upsertBranch(ctx, tx, row, r.Key.Branch); err != nil {
-			return nil, err
-		}
-		if err := b.addEpoch(ctx, tx, row.node, row.db, row.epoch); err != nil {
-			return nil, err
-		}
-	}
-
-	b.branches[name] = row
-	return row, nil
-}
-
 // storeMalformed keeps a message that is not a valid event. It is acknowledged like the others, because a redelivery
 // would fail in the same way.
 func (b *batch) storeMalformed(ctx context.Context, tx *sqlite.Tx, a *Arrived, reason error) error {
@@ -360,4 +249,29 @@ func (b *batch) storeMalformed(ctx context.Context, tx *sqlite.Tx, a *Arrived, r
 
 	_, _, err = tx.Exec(ctx, "DELETE FROM malformed WHERE id <= ?", id-maxMalformed)
 	return err
+}
+
+// reportBatch updates the metrics for a committed batch, and logs its problems.
+func (f *Fold) reportBatch(ctx context.Context, b *batch) {
+	if b.result.Malformed > 0 && f.throttle.Allow("malformed") {
+		f.log.Warn("skipped malformed messages",
+			"malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
+	}
+	f.metrics.count(b.result)
+	f.logLosses(b.lost)
+	for _, node := range b.returned {
+		f.log.Warn("a retired node has returned; monitoring and repair resume", "node", node)
+	}
+
+	for node, name := range b.regrouped {
+		if err := f.reportRegrouped(ctx, node, name); err != nil && ctx.Err() == nil && f.throttle.Allow("databases") {
+			f.log.Warn("cannot count the databases of each node", "err", err)
+		}
+	}
+
+	for i, c := range b.conflicts[:min(len(b.conflicts), maxConflictLines)] {
+		f.log.Error("conflicting content for one record; keeping both versions and showing the smaller hash",
+			"node", c.at.node, "tenant", c.at.key.Tenant, "run", c.at.key.Run, "branch", c.at.key.Branch, "lsn", c.lsn,
+			"conflict", i+1, "of", len(b.conflicts))
+	}
 }
