@@ -54,6 +54,9 @@ type batch struct {
 // Apply stores a batch of messages in one transaction, and returns a nil error only after the commit is synced to disk.
 // After an error, either nothing was stored or the outcome is unknown (sqlite.ErrCommitUnknown). In both cases, apply
 // the batch again.
+//
+// That is safe because Apply is idempotent: insertOnce, in apply_dedup.go, inserts each event under its key. If the key
+// exists, the event is a duplicate, which is only counted, or a conflict. [Arrive] parses the messages.
 func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	if len(arrived) == 0 {
 		return Result{}, nil
@@ -61,25 +64,28 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 
 	var b *batch
 	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		b = &batch{
-			f:         f,
-			branches:  map[branchName]*branchRow{},
-			epochs:    map[epochKey]bool{},
-			regrouped: map[int64]string{},
-			nodes:     map[string]nodeRow{},
-			suspects:  map[int64]bool{},
-		}
-		if b.feed, err = f.beginFeed(ctx, tx); err != nil {
+		if b, err = f.beginBatch(ctx, tx); err != nil {
 			return err
 		}
 
-		if err := b.apply(ctx, tx, arrived); err != nil {
-			return err
+		for _, a := range unpack(arrived) {
+			switch opened, invalid := a.validate(); {
+			case invalid != nil:
+				if err := b.storeMalformed(ctx, tx, a, invalid); err != nil {
+					return fmt.Errorf("store malformed message on %s: %w", a.Topic, err)
+				}
+			case a.control != nil:
+				if err := b.applyControl(ctx, tx, a); err != nil {
+					return fmt.Errorf("apply control message on %s: %w", a.Topic, err)
+				}
+			default:
+				if err := b.applyEvent(ctx, tx, a, opened); err != nil {
+					return fmt.Errorf("store LSN %d of %s: %w", a.Record.LSN, a.Record.Source(), err)
+				}
+			}
 		}
-		if err := b.feed.finish(ctx, tx); err != nil {
-			return err
-		}
-		return b.updateLosses(ctx, tx)
+
+		return b.finish(ctx, tx)
 	})
 	if err != nil {
 		return Result{}, fmt.Errorf("apply %d records: %w", len(arrived), err)
@@ -91,66 +97,15 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	return b.result, nil
 }
 
-func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) error {
-	if err := b.applyMessages(ctx, tx, arrived); err != nil {
-		return err
-	}
-
-	if b.result.Duplicates == 0 {
-		return nil
-	}
-	_, _, err := tx.Exec(ctx, "UPDATE meta SET duplicates = duplicates + ? WHERE id = 1", b.result.Duplicates)
-	return err
-}
-
-func (b *batch) applyMessages(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) error {
-	for i := range arrived {
-		if err := b.applyMessage(ctx, tx, &arrived[i]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// applyMessage stores one message as a control message, as events or as malformed.
-func (b *batch) applyMessage(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
-	if a.Err == nil && a.events != nil {
-		return b.applyMessages(ctx, tx, a.events)
-	}
-	if a.Err == nil && a.control != nil {
-		if err := b.applyControl(ctx, tx, a); err != nil {
-			return fmt.Errorf("apply control message on %s: %w", a.Topic, err)
-		}
-		b.result.Told++
-		return nil
-	}
-
-	var opened record.BranchOpened
-	invalid := a.Err
-	if invalid == nil {
-		opened, invalid = validateEvent(&a.Record)
-	}
-	if invalid != nil {
-		if err := b.storeMalformed(ctx, tx, a, invalid); err != nil {
-			return fmt.Errorf("store malformed message on %s: %w", a.Topic, err)
-		}
-		return nil
-	}
-
-	if err := b.store(ctx, tx, a, opened); err != nil {
-		return fmt.Errorf("store LSN %d of %s: %w", a.Record.LSN, a.Record.Source(), err)
-	}
-	return nil
-}
-
-func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened record.BranchOpened) error {
+// applyEvent stores an event unless it is a duplicate, and then what a new event tells about its run.
+func (b *batch) applyEvent(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened record.BranchOpened) error {
 	r := &a.Record
 	branch, err := b.branch(ctx, tx, r, a.resent || r.LSN > 1)
 	if err != nil {
 		return err
 	}
 
-	a.added, err = b.insert(ctx, tx, branch, r)
+	a.added, err = b.insertOnce(ctx, tx, branch, r)
 	if err != nil {
 		return err
 	}
@@ -249,6 +204,33 @@ func (b *batch) storeMalformed(ctx context.Context, tx *sqlite.Tx, a *Arrived, r
 
 	_, _, err = tx.Exec(ctx, "DELETE FROM malformed WHERE id <= ?", id-maxMalformed)
 	return err
+}
+
+func (f *Fold) beginBatch(ctx context.Context, tx *sqlite.Tx) (*batch, error) {
+	feed, err := f.beginFeed(ctx, tx)
+	return &batch{
+		f:         f,
+		feed:      feed,
+		branches:  map[branchName]*branchRow{},
+		epochs:    map[epochKey]bool{},
+		regrouped: map[int64]string{},
+		nodes:     map[string]nodeRow{},
+		suspects:  map[int64]bool{},
+	}, err
+}
+
+// finish counts the duplicates of a batch, and brings the change feed and the losses up to date.
+func (b *batch) finish(ctx context.Context, tx *sqlite.Tx) error {
+	if n := b.result.Duplicates; n > 0 {
+		if _, _, err := tx.Exec(ctx, "UPDATE meta SET duplicates = duplicates + ? WHERE id = 1", n); err != nil {
+			return err
+		}
+	}
+
+	if err := b.feed.finish(ctx, tx); err != nil {
+		return err
+	}
+	return b.updateLosses(ctx, tx)
 }
 
 // reportBatch updates the metrics for a committed batch, and logs its problems.

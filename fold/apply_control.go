@@ -16,6 +16,7 @@ const legacyHeadsPage = 256
 
 // applyControl stores the contents of a control message.
 func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
+	b.result.Told++
 	if err := b.noteSignOfLife(ctx, tx, a); err != nil {
 		return err
 	}

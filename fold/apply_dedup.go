@@ -10,8 +10,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// insert stores a record unless it is a duplicate. The common case, a new key, takes one statement and no hashing.
-func (b *batch) insert(
+// insertOnce makes the fold idempotent. The unique index on the key (branch, lsn) lets the INSERT add an event only once.
+// If the key exists, insertVersion compares the content, to tell a duplicate from a conflict. The common case, a new
+// key, takes one statement and no hashing.
+func (b *batch) insertOnce(
 	ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record,
 ) (added bool, err error) {
 	s, err := b.feed.span(ctx, tx, branch.id)
@@ -19,7 +21,7 @@ func (b *batch) insert(
 		return false, err
 	}
 
-	if r.LSN <= s.pruned {
+	if r.LSN <= s.pruned { // retention deletes the key with its event, so the index would not notice a duplicate
 		if pruned, err := isPruned(ctx, tx, branch.id, r.LSN); pruned || err != nil {
 			b.result.Duplicates++
 			return false, err

@@ -157,8 +157,27 @@ func validateHeads(where record.Topic, h *control.Heads) error {
 	return nil
 }
 
-// validateEvent performs the checks that the codec does not. opened is set only for a branch.opened event.
-func validateEvent(r *record.Record) (opened record.BranchOpened, err error) {
+// unpack lists the messages, with the elements of each batch of events in its place.
+func unpack(arrived []Arrived) []*Arrived {
+	list := make([]*Arrived, 0, len(arrived))
+	for i := range arrived {
+		if a := &arrived[i]; a.Err == nil && a.events != nil {
+			list = append(list, unpack(a.events)...)
+		} else {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// validate returns why a message is malformed. For an event, it adds the checks that the codec does not perform. opened
+// is set only for a branch.opened event.
+func (a *Arrived) validate() (opened record.BranchOpened, err error) {
+	if a.Err != nil || a.control != nil {
+		return opened, a.Err
+	}
+
+	r := &a.Record
 	if r.Kind != record.Event {
 		return opened, errors.New("not an event")
 	}
