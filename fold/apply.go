@@ -45,10 +45,12 @@ type batch struct {
 	nodes     map[string]nodeRow
 	conflicts []conflict
 	suspects  map[int64]bool // runs to search for losses
-	lost      []Finding      // new losses
+	lost      []Finding      // losses that this batch has found
 	returned  []string       // nodes whose retirement has ended
-	topic     string         // topic of the first malformed message
-	reason    error
+
+	// The log names only the first malformed message of a batch, with this topic and reason.
+	topic  string
+	reason error
 }
 
 // Apply stores a batch of messages in one transaction, and returns a nil error only after the commit is synced to disk.
@@ -162,18 +164,18 @@ func (b *batch) updateLineage(
 // checkPredecessor queues a gap check unless the event before a is stored on the same branch.
 func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *branchRow, a *Arrived) error {
 	r := &a.Record
-	held := r.PrevLSN == 0 || r.PrevLSN == branch.last
-	if !held {
+	stored := r.PrevLSN == 0 || r.PrevLSN == branch.last
+	if !stored {
 		err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)",
-			[]any{branch.id, r.PrevLSN}, &held)
+			[]any{branch.id, r.PrevLSN}, &stored)
 		if err != nil {
 			return err
 		}
 	}
 
-	a.afterGap, a.outOfOrder = !held, r.LSN < branch.last
+	a.afterGap, a.outOfOrder = !stored, r.LSN < branch.last
 	branch.last = r.LSN
-	if held {
+	if stored {
 		return nil
 	}
 

@@ -190,6 +190,7 @@ func (p *segment) firstDisputed(ctx context.Context, tx sqlite.ReadTx, latest, s
 	if err != nil {
 		return 0, fmt.Errorf("find disputed events: %w", err)
 	}
+
 	return lsn, nil
 }
 

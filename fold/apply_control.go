@@ -62,11 +62,11 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, a *Arrived) error
 			return err
 		}
 
-		held, err := b.applyListedBranch(ctx, tx, &join, run, h, head)
+		stored, err := b.applyListedBranch(ctx, tx, &join, run, h, head)
 		if err != nil {
 			return err
 		}
-		if !held && head.EventLSN > 0 && a.awaited == nil {
+		if !stored && head.EventLSN > 0 && a.awaited == nil {
 			a.awaited = &h.Runs[i]
 		}
 	}
@@ -83,10 +83,10 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, a *Arrived) error
 }
 
 // applyListedBranch stores one entry of a heads message, and queues a gap check if its run may lack events.
-// held reports whether the event at the head is stored.
+// stored reports whether the event at the head is stored.
 func (b *batch) applyListedBranch(
 	ctx context.Context, tx *sqlite.Tx, join *joinState, run int64, h *control.Heads, head control.Head,
-) (held bool, err error) {
+) (stored bool, err error) {
 	id, err := b.linkBranchFromHead(ctx, tx, join.node, run, h.DB, head)
 	if err != nil {
 		return false, err
@@ -103,7 +103,7 @@ func (b *batch) applyListedBranch(
 	}
 
 	err = tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)",
-		[]any{id, head.EventLSN}, &held)
+		[]any{id, head.EventLSN}, &stored)
 	if err != nil {
 		return false, err
 	}
@@ -117,13 +117,13 @@ func (b *batch) applyListedBranch(
 	}
 
 	// Runs that a restore had ended were not checked for gaps.
-	if !held && head.EventLSN > 0 || head.Epoch < h.Epoch {
+	if !stored && head.EventLSN > 0 || head.Epoch < h.Epoch {
 		if err := b.suspectLoss(ctx, tx, run, head.EventLSN); err != nil {
 			return false, err
 		}
-		return held, queueGapCheck(ctx, tx, run)
+		return stored, queueGapCheck(ctx, tx, run)
 	}
-	return held, nil
+	return stored, nil
 }
 
 // advanceHeadsCursor moves a partition's cursor to the end of h. The cursor follows the database that replied last,
@@ -131,7 +131,7 @@ func (b *batch) applyListedBranch(
 func advanceHeadsCursor(
 	ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic, h *control.Heads,
 ) (advanced bool, err error) {
-	partial := h.Partial || h.DB == "" && len(h.Runs) >= legacyHeadsPage
+	partial := h.Partial || control.IsLegacy(h.DB) && len(h.Runs) >= legacyHeadsPage
 	if h.After != 0 {
 		n, _, err := tx.Exec(ctx, `
 			UPDATE cursor

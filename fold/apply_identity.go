@@ -137,7 +137,7 @@ func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth)
 	if err := storeInventory(ctx, tx, node, m); err != nil {
 		return err
 	}
-	if err := storePublicURL(ctx, tx, node, m.URL); err != nil || m.DB == "" {
+	if err := storePublicURL(ctx, tx, node, m.URL); err != nil || control.IsLegacy(m.DB) {
 		return err
 	}
 
@@ -158,7 +158,7 @@ type Database struct {
 	Node string `json:"node"`
 	// ID is the database ID. For a 0.1.0 node, which sends none, it is "epoch-" and the first epoch.
 	ID    string `json:"db"`
-	Epoch int64  `json:"epoch"` // its latest epoch
+	Epoch int64  `json:"epoch"` // the database's latest epoch
 	Runs  int64  `json:"runs"`
 }
 

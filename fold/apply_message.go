@@ -25,14 +25,14 @@ type Arrived struct {
 	discarded int  // bytes that were cut off the end of Payload
 
 	// These fields are 0 unless it is an element of a batch of events.
-	position  int // from 1
-	frameSize int // of the MQTT payload
+	position  int // its place in the batch, counted from 1
+	frameSize int // the size of the batch's MQTT payload
 
 	// Apply sets the remaining fields.
 	added      bool          // it stored the event, which was not a duplicate
 	afterGap   bool          // the event before it was missing
 	outOfOrder bool          // a later event of its branch had just arrived
-	awaited    *control.Head // the first of these heads whose last event is missing
+	awaited    *control.Head // for a heads message: the first branch whose last event is missing
 }
 
 // Arrive parses one MQTT message for Fold.Apply. It reports a malformed message in Arrived.Err.
@@ -117,6 +117,7 @@ type controlMessage struct {
 // ignored: it is retained, so it would be counted as malformed again on every connection.
 func parseControl(where record.Topic, payload []byte) (t *controlMessage, err error) {
 	t = &controlMessage{topic: where}
+
 	switch {
 	case where.Kind == record.NodeStateTopic:
 		if b, err := control.ParseBirth(payload); err == nil && b.Node == where.Node {
@@ -140,6 +141,7 @@ func parseControl(where record.Topic, payload []byte) (t *controlMessage, err er
 	default:
 		return nil, nil
 	}
+
 	return t, nil
 }
 

@@ -22,7 +22,7 @@ const completeCursorSQL = "cursor c CROSS JOIN epoch e ON e.node = c.node AND e.
 type headsListing struct {
 	nodePartition
 	owner   string // the database whose heads are complete; empty if there is none
-	expired string // their Heads.Expired
+	expired string // Heads.Expired of those heads
 }
 
 func (l *headsListing) read(ctx context.Context, tx *sqlite.Tx, run int64) error {

@@ -30,13 +30,14 @@ type branchVisibility struct {
 	latest    int64
 	surviving bool
 
-	stored, visible visibleRow // as in the table, and as updateVisibility wants it
+	// stored is the row as it was read, and visible is the row that updateVisibility computes.
+	stored, visible visibleRow
 }
 
 // visibleRow is a row of table visible. A branch without one has the zero range, and nothing undone.
 type visibleRow struct {
 	lo, hi    int64
-	undone    int64 // unbounded for NULL
+	undone    int64 // a NULL in the table is read as unbounded
 	undoneSeq int64
 }
 

@@ -35,8 +35,8 @@ type span struct {
 	pruned int64 // the greatest LSN that is pruned
 }
 
-// lastHeldSQL is span.last for the row b of table branch.
-const lastHeldSQL = "max(coalesce((SELECT max(lsn) FROM record WHERE branch = b.id AND shown = 1), 0), " +
+// lastStoredSQL is span.last for the row b of table branch.
+const lastStoredSQL = "max(coalesce((SELECT max(lsn) FROM record WHERE branch = b.id AND shown = 1), 0), " +
 	lastPrunedSQL + ")"
 
 // spanCache holds spans as they were at one value of feed.version. Other processes and concurrent transactions raise
@@ -86,11 +86,12 @@ type feedWriter struct {
 	cache   *spanCache
 	version int64 // feed.version when the unit began
 	forgets int64 // feed.forgets
-	seq     int64 // of the last entry
+	seq     int64 // the number of the last entry of the feed
 	changed bool
 	spans   map[int64]*span // by branch; nil if the span must be read again
 
-	firstRecord, pending int64 // the appends that are not in table change yet
+	// pending counts the appends that are not in table change yet. Their records have consecutive IDs from firstRecord.
+	firstRecord, pending int64
 
 	touched   map[int64]bool         // runs whose visibility must be updated
 	regrouped map[int64]bool         // nodes that may have been restored
@@ -149,7 +150,7 @@ func (w *feedWriter) span(ctx context.Context, tx *sqlite.Tx, branch int64) (*sp
 	s = &cached
 	if !ok || stale {
 		err := tx.Get(ctx, `
-			SELECT coalesce(v.lo, 0), coalesce(v.hi, 0), `+lastHeldSQL+`, `+lastPrunedSQL+`
+			SELECT coalesce(v.lo, 0), coalesce(v.hi, 0), `+lastStoredSQL+`, `+lastPrunedSQL+`
 			FROM branch b
 			LEFT JOIN visible v ON v.branch = b.id
 			WHERE b.id = ?`,

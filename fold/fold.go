@@ -51,11 +51,15 @@ type Fold struct {
 
 	spans spanCache
 
-	mu          sync.Mutex
-	cached      map[branchName]branchRow // holds committed rows only
-	cachedAt    int64                    // feed.forgets when those rows were read
-	sharedNames map[string]int           // number of databases, for each node name that has several
-	regroupedAt map[string]int64         // the value of regroups after each node's last change
+	mu sync.Mutex
+
+	// cached has only committed rows. They are valid while feed.forgets equals cachedAt; after that, retention may have
+	// deleted them.
+	cached   map[branchName]branchRow
+	cachedAt int64
+
+	sharedNames map[string]int   // number of databases, for each node name that has several
+	regroupedAt map[string]int64 // the value of regroups after each node's last change
 }
 
 // Open opens the fold database at path, and creates it if Options.Store.Create is set. The error wraps ErrOtherName if

@@ -24,8 +24,8 @@ import (
 // A node's outage or slow link delays its events too. So the median node counts, and only while the fold is busy or
 // heads overtake events. A busy fold alone proves nothing, because it commits larger batches as the load grows.
 //
-// A node with --batch holds each event for any time up to the limit in its state. An event's delay is then only known to
-// lie in a range. The baseline follows the upper ends, and only the lower ends are evidence of a backlog.
+// A node with --batch delays each event for any time up to the limit in its state. An event's delay is then only known
+// to lie in a range. The baseline follows the upper ends, and only the lower ends are evidence of a backlog.
 const (
 	lagPeriod  = 20 * time.Second // the fold is judged once per period
 	lagPeriods = 4                // periods of falling behind that degrade it, and periods of gaining that end this
@@ -42,8 +42,9 @@ const (
 	maxUnprovenDelay = 30 * time.Second
 	// maxAwaited is how long the fold waits for an event that heads have listed before it times another one.
 	maxAwaited = 10 * time.Minute
-	// unknownHold is assumed for a node that sends batches of events, until its state arrives. It is the longest --batch.
-	unknownHold = time.Hour
+	// unknownBatchDelay is assumed for a node that sends batches of events, until its state arrives. It is the longest
+	// --batch.
+	unknownBatchDelay = time.Hour
 )
 
 // lagMeter finds out whether the fold keeps falling behind its broker. It does no I/O. Its methods are safe for
@@ -60,9 +61,12 @@ type lagMeter struct {
 	period    lagTotals
 	storing   time.Time // when the current batch began; zero between batches
 	fullSince time.Time // when the current series of full batches began; zero if the last batch was not full
-	late      bool      // in the last period
-	score     int       // from 0 to lagPeriods
-	trouble   string
+	late      bool      // the last period had a heavy load, and the median node's delay was at least lateDelay
+
+	// score rises in a period of falling behind and falls in one of gaining. trouble is set when it reaches lagPeriods,
+	// and cleared at 0, so that the report does not flap.
+	score   int
+	trouble string
 
 	overtakenAt time.Time // when an event last arrived after its heads
 	reached     time.Time // the queue has delivered what was published before this time
@@ -74,26 +78,32 @@ type lagTotals struct {
 	busy                 time.Duration
 	batches, fullBatches int
 	messages             int        // MQTT messages, each of which may hold several events
-	eventMessages        int        // those that start with a new event
-	afterGap, outOfOrder int        // events
-	nodes                []*nodeLag // those that have events
+	eventMessages        int        // MQTT messages that start with a new event
+	afterGap, outOfOrder int        // events with the Arrived field of the same name
+	nodes                []*nodeLag // the nodes that have new events
 }
 
 // nodeLag holds the delays of one node's events. They include the unknown offset of its clock.
 type nodeLag struct {
-	hold time.Duration // the longest time for which it holds an event
+	batchDelay time.Duration // the node's --batch, according to its state
 
-	events            int           // in this period, as are the next three fields
-	shortest, longest time.Duration // delays, with and without the time for which the events may have been held
+	// These fields describe the current period. An event may have waited for its batch, so longest has the
+	// greatest possible wait subtracted, and shortest does not.
+	events            int
+	shortest, longest time.Duration
 	waited            time.Duration // the longest time from heads to an event that they listed
 	lastAt            time.Time
 
-	baseline   time.Duration // the delay without a backlog
-	previous   time.Duration // longest, in the last period with events
-	previousAt time.Time     // lastAt in that period; zero if there is none
+	baseline time.Duration // the delay without a backlog
 
-	awaited   control.Head // listed by heads, and not stored yet
-	awaitedAt time.Time    // zero if there is none
+	// previous and previousAt are longest and lastAt of the last period with events. previousAt is zero before that.
+	previous   time.Duration
+	previousAt time.Time
+
+	// awaited is an event that heads have listed at awaitedAt, and that is not stored yet. awaitedAt is zero if there
+	// is none.
+	awaited   control.Head
+	awaitedAt time.Time
 }
 
 func newLagMeter(log *slog.Logger, gauge prometheus.Gauge) *lagMeter {
@@ -164,7 +174,7 @@ func (l *lagMeter) observeState(b *control.Birth) {
 		delete(l.nodes, b.Node)
 	}
 	if b.Hold() > 0 || l.nodes[b.Node] != nil {
-		l.node(b.Node).hold = b.Hold()
+		l.node(b.Node).batchDelay = b.Hold()
 	}
 }
 
@@ -180,7 +190,7 @@ func (l *lagMeter) observeEvent(a *Arrived, now time.Time) {
 	}
 
 	delay := now.Sub(l.origin) - time.Duration(r.Recorded-l.origin.UnixMicro())*time.Microsecond
-	proven := delay - n.mayHaveHeld(a)
+	proven := delay - n.maxBatchDelay(a)
 	if n.events == 0 {
 		n.shortest, n.longest, n.waited = delay, proven, 0
 		p.nodes = append(p.nodes, n)
@@ -201,15 +211,15 @@ func (l *lagMeter) observeEvent(a *Arrived, now time.Time) {
 	}
 }
 
-// mayHaveHeld returns the longest time for which the node can have held an event.
-func (n *nodeLag) mayHaveHeld(a *Arrived) time.Duration {
+// maxBatchDelay returns the longest time for which an event can have waited for its batch.
+func (n *nodeLag) maxBatchDelay(a *Arrived) time.Duration {
 	switch {
 	case a.position == record.MaxBatchEvents: // a full batch is shipped at once
 		return 0
-	case a.position > 0 && n.hold == 0:
-		return unknownHold
+	case a.position > 0 && n.batchDelay == 0:
+		return unknownBatchDelay
 	}
-	return n.hold
+	return n.batchDelay
 }
 
 // queueDelay estimates how long a message that is published at QoS 1 takes to be stored, beyond the network's latency.
@@ -248,18 +258,19 @@ func (l *lagMeter) check() string {
 
 // lagSummary describes the nodes that had events in one period.
 type lagSummary struct {
-	delay     time.Duration // the median node's, above its baseline
+	delay     time.Duration // the median of the nodes' delays above their baselines
 	waited    time.Duration // the median nodeLag.waited
 	overtaken bool          // an event arrived a second or more after its heads
 	growing   bool          // the delay of most nodes has grown
 	gaining   bool          // most events are from nodes whose delay has clearly fallen
 }
 
-// summarize compares each node with its previous period, which this one then replaces. If a node holds events, its
-// longest may be below its shortest. The true delay is then between them, so a shorter hold is not mistaken for a gain.
+// summarize compares each node with its previous period, which this one then replaces. If a node batches events, its
+// longest may be below its shortest. The true delay is then between them, so a shorter wait for a batch is not mistaken
+// for a gain.
 func (p *lagTotals) summarize() (s lagSummary) {
 	var delays, waits []time.Duration
-	var growing, gaining int // majorities
+	var growing, gaining int // sums of votes, which are positive for a majority
 	for _, n := range p.nodes {
 		if n.previousAt.IsZero() || n.shortest < n.baseline {
 			n.baseline = n.shortest

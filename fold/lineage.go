@@ -35,7 +35,7 @@ func (p *segment) firstWanted(from, to int64) int64 {
 // lineage is the history that ends on one row of the view head.
 type lineage struct {
 	owner    string    // the database; see apply_identity.go
-	latest   int64     // its latest epoch
+	latest   int64     // the latest epoch of that database
 	known    bool      // the head is live; otherwise it is unplaced, and is the only segment
 	shipped  int64     // LSN of the head's last shipped event, according to heads; 0 if none is reported
 	segments []segment // root first
@@ -98,6 +98,7 @@ func listHeads(ctx context.Context, tx sqlite.Querier, run int64) (list []lineag
 			if err != nil {
 				return err
 			}
+
 			list = append(list, l)
 			return nil
 		})

@@ -15,7 +15,7 @@ import (
 // list, up to the first one that it has received.
 
 const (
-	maxBirthTenants = 500 // a node announces no more
+	maxBirthTenants = 500 // a node announces at most this many tenants
 	maxListedName   = 128 // more than the bytes that one name adds to a birth
 )
 

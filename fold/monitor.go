@@ -49,7 +49,7 @@ func (w overdueTicks) reached(ticks int) bool { return int(w) >= ticks*busyFacto
 type activity struct {
 	catchingUp bool
 	events     map[nodeTenant]bool
-	resent     map[string]bool // by node
+	resent     map[string]bool // the nodes that have resent a new event or reported a hole
 }
 
 func newActivity() *activity {
@@ -71,9 +71,12 @@ type monitor struct {
 
 	mu     sync.Mutex
 	poller poller
-	seen   *activity // since the last check
-	before *activity // between the two checks before
-	failed []int64   // runs whose resends keep failing, since the last tick
+
+	// seen is the activity since the last check, and before is that between the last two checks. Together they cover at
+	// least one whole interval.
+	seen, before *activity
+
+	failed []int64 // runs whose resends keep failing, since the last tick
 	// moved holds the partitions whose heads have arrived since the last check.
 	moved map[nodeTenantPart]bool
 	quiet int // ticks since the last batch

@@ -26,15 +26,15 @@ type nodeTenantPart struct {
 // incompleteRun is a run that may lack events: it is queued for a gap check, or has an undelivered event.
 type incompleteRun struct {
 	nodeTenantPart
-	times   int64          // doubt.times when the run was last examined
-	waited  overdueTicks   // since the run was opened or last examined
-	overdue bool           // the last examination found missing events
-	held    control.Cursor // the run is complete up to this position in its node's shipments
-	seen    int            // the last check that found it open
-	heldFor int            // checks since confirmQueued last examined it
+	times        int64          // doubt.times when the run was last examined
+	waited       overdueTicks   // time since the run was opened or last examined
+	overdue      bool           // the last examination found missing events
+	completeTo   control.Cursor // the run is complete up to this position in its node's shipments
+	seen         int            // the last check that found it open
+	sinceConfirm int            // checks since confirmQueued last examined it
 }
 
-// completeness tracks how long runs stay incomplete, and derives how far the fold holds each partition. A run that is
+// completeness tracks how long runs stay incomplete, and derives how far each partition is complete. A run that is
 // not open has every event that the stored heads report.
 type completeness struct {
 	scope  scope
@@ -45,7 +45,8 @@ type completeness struct {
 	listed      map[nodeTenant]*[record.Partitions]control.Cursor
 	bySource    map[nodeTenant][]*incompleteRun // an index of runs
 	undelivered nodeCounts
-	lost        nodeCounts // ranges; they do not hold back confirmations
+	// lost counts the permanently lost ranges. They do not delay confirmations.
+	lost nodeCounts
 }
 
 // tick advances the time. Waiting for a repair that is making progress takes longer, and the failed runs wait no more.
@@ -127,7 +128,7 @@ func (o *completeness) examineQueued(
 		r.times = d.times
 		r.waited = 0
 		if !r.overdue && !hasMark[d.run] {
-			r.held = o.cursor(r.nodeTenantPart)
+			r.completeTo = o.cursor(r.nodeTenantPart)
 		}
 	}
 
@@ -147,19 +148,19 @@ func (o *completeness) confirmQueued(ctx context.Context, tx *sql.Tx, queued []g
 	examined := 0
 	for _, d := range queued {
 		r := o.runs[d.run]
-		r.heldFor++
-		if r.heldFor < confirmAfter || r.overdue || hasMark[d.run] || examined == maxExamined {
+		r.sinceConfirm++
+		if r.sinceConfirm < confirmAfter || r.overdue || hasMark[d.run] || examined == maxExamined {
 			continue
 		}
 
 		examined++
-		r.heldFor = 0
+		r.sinceConfirm = 0
 		lacks, err := d.lacksEvents(ctx, tx)
 		if err != nil {
 			return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
 		}
 		if !lacks {
-			r.held = o.cursor(r.nodeTenantPart)
+			r.completeTo = o.cursor(r.nodeTenantPart)
 		}
 	}
 	return nil
@@ -170,9 +171,9 @@ func (o *completeness) open(id int64, src nodeTenant, name string) *incompleteRu
 	r := o.runs[id]
 	if r == nil {
 		r = &incompleteRun{nodeTenantPart: nodeTenantPart{src, record.Partition(src.tenant, name)}}
-		r.held = o.cursor(r.nodeTenantPart)
+		r.completeTo = o.cursor(r.nodeTenantPart)
 		if o.checks == 1 {
-			r.held.Seq = control.Unchanged
+			r.completeTo.Seq = control.Unchanged
 		}
 		o.runs[id] = r
 	}
@@ -269,7 +270,7 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx, moved map[no
 		}
 
 		switch {
-		case c.DB == "" || !o.scope.hasTenant(p.tenant):
+		case control.IsLegacy(c.DB) || !o.scope.hasTenant(p.tenant):
 			return nil
 		case partial && first:
 			c.Seq = control.Unchanged
@@ -305,14 +306,14 @@ func seqIn(c control.Cursor, db string, epoch int64) int64 {
 	return c.Seq
 }
 
-// confirmed returns how far the fold holds the given partitions of a source, in one epoch of its database.
+// confirmed returns how far the given partitions of a source are complete, in one epoch of its database.
 func (o *completeness) confirmed(src nodeTenant, db string, epoch int64, parts []int) control.Confirmed {
 	var seqs [record.Partitions]int64
 	for _, part := range parts {
 		seqs[part] = seqIn(o.cursor(nodeTenantPart{src, part}), db, epoch)
 	}
 	for _, r := range o.bySource[src] {
-		seqs[r.part] = min(seqs[r.part], seqIn(r.held, db, epoch))
+		seqs[r.part] = min(seqs[r.part], seqIn(r.completeTo, db, epoch))
 	}
 
 	c := control.Confirmed{Node: src.node, DB: db, Epoch: epoch, Seqs: make([]int64, len(parts))}

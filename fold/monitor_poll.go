@@ -7,7 +7,7 @@ import (
 	"postrider/internal/record/control"
 )
 
-// The fold polls each source whose node is online. A poll says how far the fold holds the source's shipments, and the
+// The fold polls each source whose node is online. A poll says how far the fold has the source's shipments, and the
 // node replies with the heads of any later ones. A lost poll or reply therefore needs no retry.
 //
 // If a broker acknowledges and drops a node's events and heads, the fold sees no gap. Some polls are therefore probes:
@@ -17,11 +17,13 @@ import (
 
 // These durations are in ticks of the monitor.
 const (
-	probeRetry      = 4   // between probes
-	silentAfter     = 24  // without an answer
-	silentRetry     = 12  // between the probes of a silent source
-	idleProbe       = 600 // without any heads
-	recoveryOverlap = 4   // for which a source that answers again still counts as silent, so that its heads can arrive
+	probeRetry  = 4   // the interval between probes
+	silentAfter = 24  // a source that owes an answer for this long is silent
+	silentRetry = 12  // the interval between the probes of a silent source
+	idleProbe   = 600 // a source that has sent no heads for this long is probed
+
+	// recoveryOverlap is how long a source that answers again still counts as silent, so that its heads can arrive.
+	recoveryOverlap = 4
 )
 
 const (
@@ -40,7 +42,8 @@ const (
 
 // polledNode is what the poller knows about a node on this connection.
 type polledNode struct {
-	state control.Birth // without its lists
+	// state is the last birth or will, without Tenants and Public.
+	state control.Birth
 	// unannounced means that no state has arrived. The database ID and the epoch are those of the node's messages.
 	unannounced bool
 	sources     []*polledSource
@@ -51,17 +54,18 @@ type polledSource struct {
 	tenant string
 	// idle means that the node has no runs in the tenant. It gets only the first polls, which tell it the fold's scope.
 	idle       bool
-	polls      int  // sent so far
-	polledAt   int  // the step of the last one
-	dueAt      int  // the step of the next one
+	polls      int  // the number of polls sent so far
+	polledAt   int  // the step of the last poll
+	dueAt      int  // the step of the next poll
 	unanswered int  // polls since the last heads
 	repaired   bool // the next poll ends a repair or a silence
 	expected   int  // messages in the reply to the first poll, until it begins to arrive
 
-	heardSeq int64        // greatest ship sequence in heads since the node came online; -1 if there were none
-	heardAt  int          // the tick of the last heads
-	waited   overdueTicks // for an answer
-	probeAt  overdueTicks // waited at the next probe
+	heardSeq int64 // greatest ship sequence in heads since the node came online; -1 if there were none
+	heardAt  int   // the tick of the last heads
+
+	// waited is how long the source has owed an answer. The next probe is due when it reaches probeAt.
+	waited, probeAt overdueTicks
 }
 
 func newPolledSource(tenant string) *polledSource {
@@ -109,9 +113,9 @@ type poller struct {
 	now         int // ticks since the connection began
 	step        int
 	nodes       map[string]*polledNode
-	sources     int                  // how many are polled regularly
+	sources     int                  // the number of sources that are polled regularly
 	outstanding int                  // replies to recent first polls that the last step found outstanding
-	silent      map[nodeTenant]int64 // with the node's ship sequence
+	silent      map[nodeTenant]int64 // the silent sources, each with its node's ship sequence
 	retired     map[string]bool
 }
 
@@ -148,7 +152,7 @@ func (p *poller) state(b control.Birth) {
 		n.sources = nil
 	}
 
-	if b.Online && b.DB != "" {
+	if b.Online && !control.IsLegacy(b.DB) {
 		for _, tenant := range b.Tenants { // a long list arrives in several messages
 			if p.scope.hasTenant(tenant) {
 				n.activate(tenant)
@@ -171,7 +175,7 @@ func (p *poller) stateDeleted(node string) {
 // heard returns the source of a message, and starts polling it if no state has named it. It returns nil if the node is
 // offline, runs 0.1.0 or has another database.
 func (p *poller) heard(src nodeTenant, db string, epoch int64) *polledSource {
-	if db == "" || !p.scope.hasTenant(src.tenant) {
+	if control.IsLegacy(db) || !p.scope.hasTenant(src.tenant) {
 		return nil
 	}
 
@@ -251,7 +255,7 @@ func (p *poller) idleTicks(limit int) int {
 }
 
 // advance counts one step, and returns the polls that are due. seen is nil unless the step ends a tick. confirm says
-// how far the fold holds a source.
+// how far a source is complete.
 func (p *poller) advance(
 	seen *activity, confirm func(src nodeTenant, db string, epoch int64) control.Confirmed,
 ) (due []poll) {

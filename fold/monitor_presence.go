@@ -66,7 +66,7 @@ type presence struct {
 // canResend reports whether the database that has the range is online. If another database with the node's name has no
 // database ID, it would reply that the events are gone.
 func (p *presence) canResend(m missingRange) bool {
-	if p.DB == "" {
+	if control.IsLegacy(p.DB) {
 		return p.Online && p.Epoch == m.latest
 	}
 	return p.Online && p.DB == m.DB
@@ -97,7 +97,7 @@ type presenceRow struct {
 // recordedNode is a node's row, and when to write it.
 type recordedNode struct {
 	row, written presenceRow
-	notBefore    int // tick
+	notBefore    int // the first tick at which the row may be written again, unless its state has changed
 }
 
 // presenceRecorder keeps the tables presence and subscribed up to date. The receiving goroutine only updates memory,

@@ -12,7 +12,7 @@ import (
 
 // NodeHealth is the last report of a node that has problems.
 type NodeHealth struct {
-	Status   string        // that of the first problem
+	Status   string        // the status of the first problem
 	Since    time.Time     // when the fold learned of that status
 	Problems []NodeProblem // at least one, the most severe first
 

@@ -83,7 +83,7 @@ func findRun(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, 
 // Held returns the greatest LSN of a branch that is stored or has been pruned, or 0 if there is none.
 func (f *Fold) Held(ctx context.Context, node string, key record.BranchKey) (lsn int64, err error) {
 	err = f.store.Reader().QueryRowContext(ctx, `
-		SELECT coalesce(max(`+lastHeldSQL+`), 0)
+		SELECT coalesce(max(`+lastStoredSQL+`), 0)
 		FROM branch b
 		JOIN run u ON u.id = b.run
 		JOIN node n ON n.id = u.node

@@ -13,7 +13,7 @@ import (
 // RunFilter selects runs. An empty field selects all.
 type RunFilter struct {
 	Tenant, Node string
-	Prefix       string // of the run's name
+	Prefix       string // only runs whose name starts with this text
 }
 
 // RunInfo summarizes the events under one run name of a node.
@@ -92,7 +92,7 @@ type runBranch struct {
 	id              int64
 	queued, hasHead bool   // the run has a row in table doubt, and in the view head
 	spansLSNs       bool   // the branch is not completely undone
-	lastType        string // of the last event that can tell the status
+	lastType        string // the type of the last event that can tell the status
 }
 
 // visibleRecordsSQL selects the records r that a row v of table visible covers.

@@ -20,7 +20,7 @@ import (
 // Wait is a paused run, a workflow with a pending failure, or a call that needs an operator's decision.
 type Wait struct {
 	Kind              string    // "paused", "pending_failure", "awaiting_approval" or "uncertain"
-	Since             time.Time // of the event that reported it, by the node's clock
+	Since             time.Time // the time of the event that reported it, by the node's clock
 	Tenant, Node, Run string
 	Branch            string // with LSN, the key of that event
 	LSN               int64

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
@@ -84,7 +85,7 @@ func (r *requester) observe(arrived []Arrived) {
 				o.resent = map[string]bool{}
 			}
 			o.resent[a.Record.Node] = true
-		case a.Record.DB == "":
+		case control.IsLegacy(a.Record.DB):
 			if o.legacy == nil {
 				o.legacy = map[nodeTenant]bool{}
 			}

@@ -139,6 +139,7 @@ func listGapRanges(ctx context.Context, tx *sql.Tx, s scope, node int64) (list [
 			if err := rows.Scan(&tenant, &run, &r.run, &r.branch, &r.lo, &r.hi); err != nil {
 				return err
 			}
+
 			if s.hasRun(tenant, run) {
 				list = append(list, r)
 			}

@@ -11,7 +11,7 @@ import (
 
 const (
 	scanLimit = 500 // marks checked per query
-	maxGaps   = 64  // per segment and scan; the next scan finds more
+	maxGaps   = 64  // gaps per segment and scan; the next scan finds more
 )
 
 // missingRange is a range whose last event is known to exist but has not arrived.

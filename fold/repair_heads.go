@@ -25,7 +25,7 @@ type headsRequester struct {
 	legacy    legacyRequester
 
 	regroups     int64 // Fold.regroups when table undecided was last read
-	undecidedDue bool  // a node has connected, or a round has begun, since then
+	undecidedDue bool  // a node has connected, or a round has begun, since that table was read
 }
 
 type listingKey struct {
@@ -38,7 +38,7 @@ type listing struct {
 	asked      control.Cursor // the fold's cursor when it last made progress
 	incomplete bool           // the last message showed that heads are outstanding; otherwise that is only possible
 	paged      bool           // the node supports paging, which 0.1.0 does not
-	retryAt    int            // tick
+	retryAt    int            // the tick at which the request is repeated
 	retries    int
 }
 
@@ -91,7 +91,7 @@ func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *co
 		r.listings[key] = l
 	}
 	l.incomplete = h.More || !covered
-	l.paged = h.DB != ""
+	l.paged = !control.IsLegacy(h.DB)
 	l.retryAt = r.tick + 1 + headsRetryTicks<<min(l.retries, maxHeadsRetries)
 
 	if h.More && progress {
@@ -179,7 +179,7 @@ func (r *headsRequester) awaitUndecided(ctx context.Context) error {
 			// A cursor from an earlier epoch makes the node reply even if it has no runs left in the tenant.
 			cursor = control.Cursor{Node: key.node, DB: state.DB, Epoch: max(state.Epoch-1, 0)}
 		}
-		r.listings[key] = &listing{asked: cursor, incomplete: true, paged: state.DB != "", retryAt: r.tick}
+		r.listings[key] = &listing{asked: cursor, incomplete: true, paged: !control.IsLegacy(state.DB), retryAt: r.tick}
 	}
 
 	r.regroups = regroups

@@ -15,7 +15,7 @@ const headsPerPulse = 64
 // with their cursors for each partition of their tenants.
 type legacyRequester struct {
 	sync    syncSender
-	tenants map[string][]string // of each 0.1.0 node that is online or has no state
+	tenants map[string][]string // the tenants of each 0.1.0 node that is online or has no state
 	covered map[string]bool     // tenants that were queued in or since the last round
 	queue   []partition         // requests that have yet to be sent
 }
@@ -27,9 +27,9 @@ func newLegacyRequester(sync syncSender) legacyRequester {
 func (r *legacyRequester) observe(o observations) {
 	for _, c := range o.controls {
 		switch {
-		case c.heads != nil && c.heads.DB == "" && !c.heads.Probe:
+		case c.heads != nil && control.IsLegacy(c.heads.DB) && !c.heads.Probe:
 			r.add(c.heads.Node, c.topic.Tenant)
-		case c.birth != nil && (!c.birth.Online || c.birth.DB != ""):
+		case c.birth != nil && (!c.birth.Online || !control.IsLegacy(c.birth.DB)):
 			delete(r.tenants, c.birth.Node)
 		case c.birth != nil:
 			for _, tenant := range c.birth.Tenants {

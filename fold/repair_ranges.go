@@ -33,12 +33,12 @@ type rangeRequester struct {
 	shared   sharedWindow
 	waiting  map[int][]*openRun // by tick; an entry is stale unless the run's dueAt matches
 	ended    []*openRun         // runs whose requests were answered or lost
-	complete []gapCheck         // to delete from table doubt
+	complete []gapCheck         // runs that lack nothing; the next tick deletes them from table doubt
 
 	queuedSeen int64                    // highest doubt.queued that was read
 	retries    map[int64][]missingRange // marks whose events are wanted, by run
 	changed    bool                     // retries may be out of date
-	traffic    int64                    // see observations
+	traffic    int64                    // the last value of observations.traffic
 	delay      int                      // lagMeter.queueDelay at the last tick, in ticks
 	repaired   bool                     // a requested event has arrived
 	checks     int                      // number of runs checked so far
@@ -59,12 +59,14 @@ type rangeState struct {
 	from       int64 // start of the range in the last check
 	foundAt    int   // tick of the first check
 	attempts   int   // requests since the last progress
-	notBefore  int   // tick
-	requested  bool  // the check after the last request has yet to happen
-	answered   bool  // that request was answered
-	busy       bool  // the broker's queue may have overflowed before that answer
-	drops      int   // answers without the event since the last progress, whether busy or not
-	failures   int   // failed resends, as in table vain
+	notBefore  int   // the first tick at which the range may be requested again
+
+	// requested is set from a request until the next check. answered means that the node has answered that request, and
+	// busy that the broker's queue may have overflowed before the answer.
+	requested, answered, busy bool
+
+	drops    int // answers without the event since the last progress, whether busy or not
+	failures int // failed resends, as in table vain
 }
 
 func newRangeRequester(r *requester) rangeRequester {
@@ -126,7 +128,7 @@ func (r *rangeRequester) wait(run *openRun, tick int) {
 // timeout returns the initial timeout for a node's replies, in ticks.
 func (r *rangeRequester) timeout(node string) int {
 	ticks := max(replyTicks, int(time.Second/r.s.tickInterval()))
-	if state, known := r.s.presence.get(node); known && state.DB == "" { // a 0.1.0 node would serve each repetition
+	if state, known := r.s.presence.get(node); known && control.IsLegacy(state.DB) { // it would serve each repetition
 		return max(ticks, ticksPerAsk)
 	}
 	return ticks
@@ -349,8 +351,8 @@ func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
 
 	err = r.countFailures(ctx, failed)
 	for i, run := range runs {
-		held, holdErr := r.holdIfRetired(ctx, run, missing[i])
-		if err = errors.Join(err, holdErr); !held {
+		suspended, suspendErr := r.suspendIfRetired(ctx, run, missing[i])
+		if err = errors.Join(err, suspendErr); !suspended {
 			r.schedule(run, missing[i])
 		}
 	}

@@ -32,7 +32,7 @@ type request struct {
 	wantedRange
 	last    bool  // the piece ends the range
 	number  int64 // counts the requests to all nodes
-	sentAt  int   // tick
+	sentAt  int   // the tick at which it was sent
 	traffic int64 // observations.traffic when it was sent
 }
 
@@ -47,12 +47,12 @@ type nodeQueue struct {
 	wanted   []wantedRange // checked, but not yet requested
 	inFlight []request     // oldest first
 	connects int           // presence.connects when the node's runs were last woken
-	regroups int64         // Fold.regroupsOf at that time
+	regroups int64         // Fold.regroupsOf when the node's runs were last woken
 	queued   bool          // it is waiting for its turn in the shared window
 
 	load          int     // total cost of inFlight
 	window        float64 // limit for load
-	threshold     float64 // above this, the window grows slowly
+	threshold     float64 // the size from which the window grows slowly
 	answered      int64   // highest number of an answered request
 	heardAt       int     // tick of the last reply message, or of the request that ended an idle period
 	timeoutFactor int     // multiplies the timeout; doubles while the node stays silent
@@ -160,7 +160,7 @@ type sharedWindow struct {
 	responsive, silent []*nodeQueue
 
 	charges  []charge // oldest first
-	load     int      // their total cost
+	load     int      // total cost of charges
 	requests int64    // number of the last request
 	answered int64    // highest number of an answered request
 	heardAt  int      // tick of the last reply message

@@ -122,7 +122,7 @@ type pruner struct {
 	tx     *sqlite.Tx
 	feed   feedState
 	ranges map[int64]*prunedRange // by branch; not yet in table pruned
-	events int64                  // deleted
+	events int64                  // events deleted
 	work   int64                  // entries and events examined
 }
 

@@ -81,18 +81,21 @@ func (b *batch) endRetirement(ctx context.Context, tx *sqlite.Tx, node string) e
 
 const isRetiredSQL = "SELECT EXISTS (SELECT 1 FROM retired WHERE node = (SELECT id FROM node WHERE name = ?))"
 
-// holdIfRetired makes an incomplete run of a retired node wait until it is queued again, and forgets its retry delays.
-func (r *rangeRequester) holdIfRetired(ctx context.Context, run *openRun, missing []missingRange) (held bool, err error) {
+// suspendIfRetired makes an incomplete run of a retired node wait until it is queued again, and forgets its retry
+// delays.
+func (r *rangeRequester) suspendIfRetired(ctx context.Context, run *openRun, missing []missingRange) (bool, error) {
 	if len(missing) == 0 {
 		return false, nil
 	}
-	if err := r.s.fold.store.Get(ctx, isRetiredSQL, []any{run.node}, &held); err != nil {
+
+	var retired bool
+	if err := r.s.fold.store.Get(ctx, isRetiredSQL, []any{run.node}, &retired); err != nil {
 		return false, fmt.Errorf("check whether node %s is retired: %w", run.node, err)
 	}
 
-	if held {
+	if retired {
 		run.states = nil
 		r.wait(run, never)
 	}
-	return held, nil
+	return retired, nil
 }

@@ -46,7 +46,8 @@ type Subscriber struct {
 	sub     mqtt.Subscription
 	backoff retry.Backoff
 
-	staleFilters []string // of an earlier configuration; the session may still have them
+	// staleFilters belong to an earlier configuration. The session at the broker may still have them.
+	staleFilters []string
 
 	health   healthState
 	presence presenceTable

@@ -20,7 +20,7 @@ type healthState struct {
 	loop retry.Heartbeat
 
 	mu             sync.Mutex
-	up             bool          // connected
+	up             bool          // the subscriber is connected to the broker
 	missingFilters func() string // explains which subscriptions this connection lacks; empty if none
 	lastErr        error         // why the last session ended
 	since          time.Time

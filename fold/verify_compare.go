@@ -97,8 +97,8 @@ type Comparer struct {
 	includes func(tenant, run string) bool
 	tx       *sql.Tx
 	epoch    int64         // the node's epoch
-	db       string        // its database ID
-	epochs   [2]int64      // earlier epochs that it is known to have had
+	db       string        // the node's database ID
+	epochs   [2]int64      // earlier epochs that the node is known to have had
 	removed  record.Branch // the most recently reported removed run
 	expired  string        // the greatest ID of a branch that has expired on the node
 
@@ -109,7 +109,7 @@ type Comparer struct {
 	events     *sql.Rows
 	event      *record.Record
 
-	pruned []prunedRange // of the branch that events is from, newest first
+	pruned []prunedRange // the pruned ranges of the branch that events is from, newest first
 
 	nodeBranch *record.Branch // the node's branch that events is compared with; nil if the node does not have it
 }
@@ -286,11 +286,11 @@ func (c *Comparer) skipEvents(b *record.Branch, lsn int64) error {
 // Branch compares one branch of the node. It first accounts for the branches that sort before b and exist only in the
 // fold.
 func (c *Comparer) Branch(b *record.Branch) error {
-	err := c.skipBranches(func(held record.BranchKey) bool {
+	err := c.skipBranches(func(folded record.BranchKey) bool {
 		return cmp.Or(
-			cmp.Compare(held.Tenant, b.Key.Tenant),
-			cmp.Compare(held.Run, b.Key.Run),
-			cmp.Compare(held.Branch, b.Key.Branch),
+			cmp.Compare(folded.Tenant, b.Key.Tenant),
+			cmp.Compare(folded.Run, b.Key.Run),
+			cmp.Compare(folded.Branch, b.Key.Branch),
 		) < 0
 	})
 	if err != nil {
@@ -310,28 +310,28 @@ func (c *Comparer) Branch(b *record.Branch) error {
 
 	c.nodeBranch = b
 	c.pruned = nil
-	var held record.Branch
+	var folded record.Branch
 	if c.branch != nil && c.branch.record.Key == b.Key {
 		h, err := c.enterBranch()
 		if err != nil {
 			return err
 		}
 
-		held = h.record
-		if h.known && (held.Parent != b.Parent || held.ForkLSN != b.ForkLSN) {
+		folded = h.record
+		if h.known && (folded.Parent != b.Parent || folded.ForkLSN != b.ForkLSN) {
 			c.addDifference("lineage", b.Key, 0, "fork")
 		}
-		if held.Gen != b.Gen || held.Epoch != b.Epoch {
+		if folded.Gen != b.Gen || folded.Epoch != b.Epoch {
 			c.addDifference("lineage", b.Key, 0, "generation")
 		}
 	}
 
 	// The first record of a branch is an event that makes the branch live, so once it is shipped the fold must agree.
 	// Only the first branch of NodeRun starts with a command, so the fold may not know that branch yet.
-	unknownNodeRun := b.Key.Run == record.NodeRun && b.Parent == "" && held.Key != b.Key
-	if b.Live && b.Shipped > b.ForkLSN && !held.Live && !unknownNodeRun {
+	unknownNodeRun := b.Key.Run == record.NodeRun && b.Parent == "" && folded.Key != b.Key
+	if b.Live && b.Shipped > b.ForkLSN && !folded.Live && !unknownNodeRun {
 		detail := "another branch is live"
-		if held.Key.Branch == "" {
+		if folded.Key.Branch == "" {
 			detail = "the fold does not have this branch"
 		}
 		c.addDifference("lineage", b.Key, 0, detail)
@@ -367,27 +367,27 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 		return nil
 	}
 
-	held := c.event
+	folded := c.event
 	// A record that was withheld before a restore may have taken the key of an event that a rollback had lost.
 	mayBeUndone := r.LSN > max(c.nodeBranch.Shipped, c.nodeBranch.Exportable) && c.nodeBranch.Epoch < c.epoch
 	switch {
-	case mayBeUndone && (held.PrevLSN != r.PrevLSN || record.ContentHash(held) != record.ContentHash(r)):
+	case mayBeUndone && (folded.PrevLSN != r.PrevLSN || record.ContentHash(folded) != record.ContentHash(r)):
 		c.Withheld++
 		c.Undone++
-	case r.IsMark() && !held.IsMark(): // the node lost the event in a damaged database after it had shipped it
+	case r.IsMark() && !folded.IsMark(): // the node lost the event in a damaged database after it had shipped it
 		c.Removed++
 	case r.IsMark():
 		c.Marks++
-	case held.PrevLSN != r.PrevLSN:
+	case folded.PrevLSN != r.PrevLSN:
 		c.addDifference("lineage", r.Key, r.LSN, "prevlsn")
-	case record.ContentHash(held) == record.ContentHash(r):
+	case record.ContentHash(folded) == record.ContentHash(r):
 		c.Same++
-	case held.IsMark() && dead:
+	case folded.IsMark() && dead:
 		c.Marks++
-	case held.IsMark():
+	case folded.IsMark():
 		c.addDifference("missing", r.Key, r.LSN, "the fold has a mark instead of the event")
 	default:
-		c.addDifference("content", r.Key, r.LSN, differingField(held, r))
+		c.addDifference("content", r.Key, r.LSN, differingField(folded, r))
 	}
 
 	return c.nextEvent()
