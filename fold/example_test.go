@@ -12,6 +12,53 @@ import (
 	"postrider/internal/record"
 )
 
+// An event that is delivered twice counts once.
+func ExampleFold_Apply() {
+	dir, err := os.MkdirTemp("", "fold")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+
+	ctx := context.Background()
+	var o fold.Options
+	o.Store.Create = true
+	f, err := fold.Open(ctx, filepath.Join(dir, "fold.db"), o)
+	if err != nil {
+		panic(err)
+	}
+	defer f.Close()
+
+	// The event's key is its source, which ends in the branch, and its id, which is the LSN.
+	const topic = "postrider/v1/default/events/2/home/kitchen"
+	payload := []byte(`{
+		"specversion": "1.0", "source": "/home/default/kitchen/01KE0Z3Q6V4W8N2M5T7R9X1Y3B", "id": "1",
+		"type": "postrider.run.started", "data": {},
+		"time": "2026-01-02T03:04:05.000000Z", "recordedtime": "2026-01-02T03:04:05.000000Z",
+		"datacontenttype": "application/json", "sequence": "00000000000000000001", "partitionkey": "default/kitchen",
+		"prevlsn": "0", "branchgen": "1", "nodeepoch": "1", "step": "0"
+	}`)
+
+	var defaults fold.SubscriberOptions
+	for range 2 {
+		result, err := f.Apply(ctx, []fold.Arrived{fold.Arrive(defaults.Topics, topic, payload)})
+		if err != nil {
+			panic(err)
+		}
+		fmt.Println("stored:", result.Stored, "duplicates:", result.Duplicates)
+	}
+
+	history, err := f.Show(ctx, "default", "kitchen", "home")
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println("events in the history:", len(history.Records))
+	// Output:
+	// stored: 1 duplicates: 0
+	// stored: 0 duplicates: 1
+	// events in the history: 1
+}
+
 // A consumer reads the feed from a database that a fold in another process writes.
 func ExampleFold_Follow() {
 	path, remove := foldWithARewind()
