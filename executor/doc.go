@@ -3,8 +3,19 @@
 // Different runs step concurrently; the steps of one run are strictly ordered. The executor never calls a broker or
 // waits for one.
 //
+// # Read first
+//
+//	Executor.commitStep  commit.go    the transaction of a step
+//	Executor.step        worker.go    invokes the agent for a claimed step, and commits the result
+//	Executor.claimStep   claim.go     claims a run's next step; the commit checks that claim
+//	Executor.Run         executor.go  the scheduler's loop
+//
+// # Related packages
+//
 // Most programs use package node instead, which wires an executor to a relay. Package query reads runs and inputs, and
 // package admin has the operator actions. Every change of a run's status goes through package internal/runstate.
+//
+// # How a step starts
 //
 // A step starts in one of six ways. Each must respect fences, crashes and shutdown, so do not add a seventh:
 //
@@ -20,40 +31,65 @@
 // step without side effects can start before its claim is committed (4). A pure run can compute a step before its claim
 // is made (6), and the result counts only if claimNext then makes the same claim.
 //
+// # Files
+//
 // A step passes through these files in order:
 //
-//	schedule.go     finds ready runs and starts a worker for each
-//	claim.go        claims the run's next step and picks its input
-//	skip.go         passes over stale inputs
-//	worker.go       takes the run's steps, and writes their results
-//	attempt.go      invokes the agent
-//	effects.go      validates what the agent returned
-//	commit.go       commits the step; or failure.go records a failed attempt, as classify.go decides
-//	group.go        commits several steps of a pure run at once, which lookahead.go computes
-//	calls.go        validates and stores its tool calls, which package runner then performs
-//	cancel.go       the step that an operator requests to cancel a run, even if its workflow is gone
-//	device_stop.go  makes that step leave a device at rest before its run pauses or ends
-//	deferral.go     lets a run take inputs while its step without input waits for the agent
-//	loops.go        warns of a run that keeps commanding itself
-//	damage.go       stops the run if the database is damaged
+//	schedule.go  finds ready runs and starts a worker for each
+//	claim.go     claims the run's next step and picks its input
+//	skip.go      passes over stale inputs
+//	worker.go    takes the run's steps, and writes their results
+//	attempt.go   invokes the agent
+//	effects.go   validates what the agent returned
+//	commands.go  validates its commands, and gives them their targets and IDs
+//	calls.go     validates and stores its tool calls, which package runner then performs
+//	commit.go    commits the step
+//
+// These files handle failures:
+//
+//	classify.go          decides whether a failed attempt is retried, pauses the run or drops the input
+//	failure.go           records the failed attempt
+//	failure_detail.go    extracts its traceback
+//	unattended.go        limits the retries of unattended agents, and reports their failures
+//	reported_failure.go  counts the failures that an SDK reports in events
+//	pending_failure.go   stores what a workflow waits for, and announces its pending failures
+//	outage.go            makes the runs of an unavailable agent wait
+//	timeouts.go          keeps messages that time out from delaying a timer
+//	stall.go             limits the steps that may time out
+//	recovery.go          finds the step that has caused a crash
+//	isolation.go         schedules the retries for that
+//	restore.go           forks runs after a restore, and asks package restored which steps may repeat the lost history
+//	damage.go            stops a run if the database is damaged
+//	reserve.go           chooses the runs that may use the last disk space
+//
+// These files save commits:
+//
+//	early_claim.go  claims a run in the transaction that stores its input
+//	early_step.go   starts its step before that commit
+//	state_cache.go  keeps the states for those steps
+//	lookahead.go    computes the next steps of a pure run
+//	group.go        commits several of them at once
 //
 // The other files support them:
 //
 //	executor.go     Options, New, the scheduler loop and the health checks
 //	input.go        Submit, Receive and the limits on inputs
-//	early_claim.go  claims a run in the transaction that stores its input
-//	early_step.go   starts its step before that commit, on a state from state_cache.go
-//	start.go        starts and removes workers; pool.go limits them per agent
+//	register.go     stores the agents, routes and limits at startup
+//	start.go        starts and removes workers
+//	pool.go         limits the workers of each agent
 //	traits.go       says whether an agent is pure, unattended, strict or a workflow
 //	trace.go        decides which trace a step belongs to
-//	outage.go       holds the runs of an unavailable agent
-//	timeouts.go     keeps messages that time out from holding up a timer; stall.go limits the steps that may time out
-//	reserve.go      chooses the runs that may use the last disk space
-//	register.go     stores the agents, routes and limits at startup
-//	recovery.go     finds the step that has caused a crash; isolation.go schedules the retries for that
-//	restore.go      forks runs after a restore, and asks package restored which steps may repeat the lost history
+//	cancel.go       the step that an operator requests to cancel a run, even if its workflow is gone
+//	device_stop.go  makes that step leave a device at rest before its run pauses or ends
+//	deferral.go     lets a run take inputs while its step without input waits for the agent
+//	clock.go        reschedules timers when the wall clock is set
+//	downtime.go     makes a run's first input after downtime wait for those that belong before it
 //	maintenance.go  schedules, routing and retention
+//	loops.go        warns of a run that keeps commanding itself
 //	unsent.go       reports the messages and commands that expire unsent
 //	leftover.go     logs the inputs that ended runs have left pending
 //	dryrun.go       takes a step without committing it
+//	replay.go       sends recorded steps to new code
+//	metrics.go      the Prometheus metrics
+//	compat.go       the names that version 0.1.0 exported from this package
 package executor

@@ -1,6 +1,16 @@
 // Package fold is the consumer of Postrider's events. It reads events from an MQTT broker, stores each one exactly once
 // in a SQLite database, and derives the history of every run from the stored events.
 //
+// # Read first
+//
+//	Arrive               apply_message.go  parses a message
+//	Fold.Apply           apply.go          stores a batch of messages in one transaction
+//	batch.insertOnce     apply_dedup.go    inserts an event under its key; this is why a duplicate counts once
+//	batch.insertVersion  apply_dedup.go    tells a duplicate from a conflict if the key exists
+//	Subscriber.receive   subscriber.go     calls Apply, and then acknowledges the messages to the broker
+//
+// # The fold rule
+//
 // Delivery is at least once, so events can arrive twice, late or out of order. A rewind or a restore at the node can
 // also undo events that the fold has already received. The fold therefore never relies on the order of arrival:
 //
@@ -32,22 +42,29 @@
 //     Verify. So do permanently lost events that were shipped after the fold joined, until [Fold.Accept].
 //     [Fold.Retire] exempts a node until it returns.
 //   - A malformed message never blocks valid events. It is stored separately, counted and acknowledged.
+//
+// # Files
+//
+//	fold.go           opens the database
+//	schema.sql        the tables, and the fold rule as views
+//	apply*            parses messages, and stores a batch in one transaction
+//	subscriber*       runs the broker session, and chooses the topic of each request
+//	lineage.go        reads the histories of a run
+//	feed*             decides which events are visible, and writes and reads the change feed
+//	query*            reads runs, events, branches, nodes and gaps
+//	verify*           checks the stored events, alone or against a node's database
+//	repair*           finds gaps, and requests heads and resends
+//	monitor*          tracks node presence, polls the nodes, and reports missing events
+//	loss*             finds the events that a node deleted before they arrived
+//	lag.go            finds out whether the fold is falling behind its broker
+//	retention*        prunes old events, and forgets expired runs
+//	retire*           stops monitoring a node until it returns
+//	node*             stores what each node reports about itself, and exports the metrics of nodes with trouble
+//	public_url.go     stores the URL of each node's console
+//	original_name.go  stores the text from which a run's name was derived
+//	waiting.go        tracks the paused runs, and the calls that wait for an operator
+//	metrics.go        the fold's own Prometheus metrics
+//	upgrade.go        fills the tables of newer schema versions
+//
+// The files named *_legacy.go serve only 0.1.0 nodes.
 package fold
-
-// The prefix of a file names its job:
-//
-//	apply       parses messages, and stores a batch in one transaction
-//	feed        decides which events are visible, and writes and reads the change feed
-//	loss        finds the events that a node deleted before they arrived
-//	monitor     tracks node presence, polls the nodes, and reports missing events
-//	node        stores what each node reports about itself, and exports the metrics of nodes with trouble
-//	query       reads runs, events, branches, nodes and gaps
-//	repair      finds gaps, and requests heads and resends
-//	retention   prunes old events, and forgets expired runs
-//	retire      stops monitoring a node until it returns
-//	subscriber  runs the broker session, and chooses the topic of each request
-//	verify      checks the stored events, alone or against a node's database
-//	waiting     tracks the paused runs, and the calls that wait for an operator
-//
-// fold.go opens the database, upgrade.go fills the tables of newer schema versions, and lineage.go reads the histories
-// of a run. The files named *_legacy.go serve only 0.1.0 nodes.

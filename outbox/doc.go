@@ -1,5 +1,13 @@
 // Package outbox is the durable queue between the executor and the relay.
 //
+// # Read first
+//
+//	Append        outbox.go     writes a step's records in the step's transaction
+//	Outbox.Drain  drain.go      reads pending records, and does not remove them
+//	Outbox.Ack    drain_ack.go  marks records as shipped, after the broker has acknowledged them
+//
+// # Delivery
+//
 // Append writes a step's records inside the step's own transaction. Drain returns pending records without removing
 // them, in ascending LSN order within each branch. It serves branches and tenants in turn, and returns the records that
 // a parent branch keeps in the lineage before those of its child. Ack advances a branch's shipped LSN once the broker
@@ -26,6 +34,7 @@
 //	folds.go         the API of internal/folds, which tracks the confirmations of folds
 //	damage*          checksums, verified reads and reports of damaged records
 //	query_*          lists, counts, metrics and history for operators
+//	broker_off.go    settles the records of a node whose broker is off
 //	deadletter.go    dead letters, and the results of requeueing them
 //	expiry.go        finds the records that expire unsent
 //	lease.go         the relay lock, the lease and its fence
