@@ -93,10 +93,8 @@ func (b *Birth) awaitRevocation(ctx context.Context) error {
 			return err
 		}
 
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := awaitClosed(ctx, changed); err != nil {
+			return err
 		}
 	}
 }

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"log/slog"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -46,9 +47,10 @@ type peerExchange struct {
 	log      *slog.Logger
 	throttle retry.Throttle
 
-	followed  followedPeers
-	peers     peerTable
-	announced peerStates
+	followed followedPeers
+	peers    peerTable
+	// heardFrom is the set of nodes whose states arrived on this connection. The others may have been restored since.
+	heardFrom sync.Map
 
 	refusedReceipts prometheus.Counter
 }

@@ -133,7 +133,6 @@ func (x *peerExchange) refreshPeers(ctx context.Context) error {
 
 	if remaining := x.followed.expire(); remaining != nil { // what is known about the others would become outdated
 		x.peers.keep(remaining)
-		x.announced.keep(remaining)
 	}
 	return nil
 }
@@ -168,42 +167,14 @@ type peerState struct {
 	online       bool
 }
 
-// peerStates holds the last state that was applied for each node.
-type peerStates struct {
-	byName sync.Map
-	// current is the set of nodes whose states arrived on this connection. The others may have been restored since.
-	current sync.Map
-}
-
-func (p *peerStates) set(node string, s peerState) {
-	p.byName.Store(node, s)
-	p.current.Store(node, nil)
-}
-
-// get returns the zero value for an unknown node.
-func (p *peerStates) get(node string) peerState {
-	v, _ := p.byName.Load(node)
-	s, _ := v.(peerState)
-	return s
-}
-
-// keep forgets all nodes but the given ones.
-func (p *peerStates) keep(nodes map[string]bool) {
-	for node := range p.byName.Range {
-		if !nodes[node.(string)] {
-			p.byName.Delete(node)
-		}
-	}
-}
-
 // startConnection notes that no state has arrived on the new connection yet.
-func (x *peerExchange) startConnection() { x.announced.current.Clear() }
+func (x *peerExchange) startConnection() { x.heardFrom.Clear() }
 
 // applyPeerState queues the commands again that the node's database may have lost in a restore.
 func (x *peerExchange) applyPeerState(ctx context.Context, b *control.Birth) error {
 	now := peerState{b.DB, b.Instance, b.Epoch, b.Online}
-	if last := x.announced.get(b.Node); last == now || last == (peerState{b.DB, b.Instance, b.Epoch, true}) {
-		x.announced.set(b.Node, last)
+	if last := x.peers.get(b.Node).applied; last == now || last == (peerState{b.DB, b.Instance, b.Epoch, true}) {
+		x.heardFrom.Store(b.Node, nil)
 		return nil
 	}
 
@@ -211,7 +182,8 @@ func (x *peerExchange) applyPeerState(ctx context.Context, b *control.Birth) err
 	if err != nil {
 		return err
 	}
-	x.announced.set(b.Node, now)
+	x.peers.update(b.Node, func(p *peer) { p.applied = now })
+	x.heardFrom.Store(b.Node, nil)
 
 	if again > 0 {
 		x.log.Info("receiving node was restored; resending its commands",
@@ -229,7 +201,7 @@ func (x *peerExchange) applyPeerState(ctx context.Context, b *control.Birth) err
 // its epoch.
 func (x *peerExchange) applyReceipt(ctx context.Context, m *record.Receipt) error {
 	var instance string
-	if last := x.announced.get(m.From); control.IsLegacy(m.DB) && last.epoch == m.Epoch {
+	if last := x.peers.get(m.From).applied; control.IsLegacy(m.DB) && last.epoch == m.Epoch {
 		instance = last.instance
 	}
 
@@ -260,7 +232,7 @@ func (x *peerExchange) askPeers(ctx context.Context, conn *mqtt.Subscriber) (leg
 	}
 
 	for _, p := range peers {
-		if _, ok := x.announced.current.Load(p.Name); ok {
+		if _, ok := x.heardFrom.Load(p.Name); ok {
 			continue
 		}
 

@@ -21,6 +21,8 @@ type peer struct {
 	offline    bool
 	// sentLegacy is true if a command was sent on the legacy topic since the peer's last named receipt.
 	sentLegacy bool
+	// applied is the last of its states whose effects are stored.
+	applied peerState
 }
 
 // peerTable holds the peers by name.
@@ -62,7 +64,7 @@ func (t *peerTable) observe(topic record.Topic, payload []byte) {
 			t.update(b.Node, func(p *peer) { p.known, p.readsNamed, p.offline = true, !control.IsLegacy(b.DB), !b.Online })
 		}
 	case topic.Kind == record.ReceiptsTopic && !topic.Legacy():
-		t.update(topic.Writer, func(p *peer) { *p = peer{known: true, readsNamed: true} })
+		t.update(topic.Writer, func(p *peer) { *p = peer{known: true, readsNamed: true, applied: p.applied} })
 	}
 }
 

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -85,4 +86,23 @@ func (p *cooldown) remaining() time.Duration {
 		return max(time.Until(*end), 0)
 	}
 	return 0
+}
+
+// guard is the mutex of a struct, for changes that fit into a closure.
+type guard struct{ mu sync.Mutex }
+
+func (g *guard) update(change func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change()
+}
+
+// awaitClosed waits until c is closed. It returns the cause of ctx if that ends first.
+func awaitClosed(ctx context.Context, c <-chan struct{}) error {
+	select {
+	case <-c:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

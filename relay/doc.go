@@ -13,7 +13,7 @@
 //
 //	Relay.Run            supervisor.go         restarts failed sessions, so that no error leaves the relay
 //	session.publishLoop  publish.go            drains a batch from the outbox, and admits and publishes each record
-//	gate.admit           publish_admit.go      waits until a record may be published
+//	session.admit        publish_admit.go      waits until a record may be published
 //	session.ackLoop      publish_ack.go        waits for the PUBACKs, in publish order
 //	ackBatch.flush       publish_ack_batch.go  acknowledges the records in the outbox, which makes them shipped
 //	Receiver.consume     receiver_batch.go     commits inputs, and only then acknowledges them to the broker
@@ -45,11 +45,11 @@
 //
 //   - Its branch waits, and the others ship. The outbox then leaves the branch out of [outbox.Outbox.Drain]; see its
 //     drainBranch. Examples are probation, a damaged record, and a parent branch that must go first.
-//   - All records wait. That belongs in gate.admit. Examples are a full window, and a receiver that is about to subscribe.
-//   - It is never sent, and its branch continues. session.publishItem skips it, and ackLoop acknowledges it like any other.
-//     Examples are expired and superseded messages.
+//   - All records wait. That belongs in session.admit. Examples are a full window, and a receiver that is about to subscribe.
+//   - It is never sent, and its branch continues. Relay.outcome decides that, and ackLoop acknowledges the record like
+//     any other. Examples are expired and superseded messages.
 //
-// session.tryRecord sends a record on probation or a requeued dead letter outside this path, and has its own checks.
+// session.tryRecord sends a record on probation or a requeued dead letter without admit, and has its own checks.
 //
 // # Parts
 //

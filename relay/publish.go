@@ -37,13 +37,18 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 // publishBatch publishes the records of a batch in order, each as soon as it is admitted. It stops at the first that is
 // not, and returns how many it has handled.
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
-	gate := s.newGate(batch)
+	s.r.commands.followReceivers(batch.items)
+	s.inOrder = map[string]int64{}
+	batchBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
+
 	for sent < len(batch.items) {
-		p := s.publicationAt(ctx, batch, sent)
-		if admitted, err := gate.admit(ctx, &p); !admitted {
+		p := publication{items: batch.items[sent : sent+batch.span(sent)], index: sent, batchBytes: batchBytes}
+		p.messages = s.r.recordMessages(ctx, &p.items[0].Record, batch.messages[sent:sent+1])
+		p.size = wireSize(p.messages)
+
+		if admitted, err := s.admit(ctx, &p); !admitted {
 			return sent, err
 		}
-
 		s.publish(&p)
 		sent += len(p.items)
 	}
@@ -52,21 +57,17 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 
 // publication is what is published at once: one record, or the records of a frame.
 type publication struct {
-	// index is the position of its first record in the batch.
-	index int
 	items []outbox.Item
 	// messages has one message, or two for a command that is sent on both forms of topic. size is their total.
 	messages []message
 	size     int64
+	// index is the position of its first record in a batch that was read for batchBytes.
+	index      int
+	batchBytes int64
 
 	// admit finds out whether the record must be skipped: because it is superseded, or because it has expired.
 	order   outbox.RetainedOrder
 	expired bool
-}
-
-func (s *session) publicationAt(ctx context.Context, batch outboundBatch, i int) publication {
-	messages := s.r.recordMessages(ctx, &batch.items[i].Record, batch.messages[i:i+1])
-	return publication{index: i, items: batch.items[i : i+batch.span(i)], messages: messages, size: wireSize(messages)}
 }
 
 // publish passes an admitted publication to the MQTT client, and its records to ackLoop. Neither channel blocks, because
@@ -87,36 +88,38 @@ func (s *session) publish(p *publication) {
 	}
 }
 
-// publishItem publishes a record, unless it is withheld, expired or superseded. It returns the entry for ackLoop.
+// publishItem publishes a record, unless it is skipped. It returns the entry for ackLoop.
 func (s *session) publishItem(p *publication) inFlightRecord {
 	it := &p.items[0]
 	f := newInFlightRecord(it)
 	f.size, f.alone = p.size, s.inFlightBytes.Add(p.size) == p.size
+	f.forDevice = it.SkippedMessage() && s.r.device != nil
 
-	switch {
-	case it.Withheld:
-		f.forDevice = it.Kind == record.Message && !it.FromDeviceQueue && s.r.device != nil
-		f.delivery = skippedDelivery{}
-	case p.expired:
-		f.delivery = skippedDelivery{}
-		f.shipped.Expired = []int64{it.LSN}
-	case p.order.Superseded():
-		f.delivery = skippedDelivery{}
-		s.r.skipOvertaken(&f.shipped, it)
-	default:
+	if s.r.outcome(&f.shipped, it, p.order.Position, p.expired, p.order.Superseded()) {
 		f.delivery = s.publishRecord(&it.Record, p.messages)
-		if it.Kind == record.Message {
-			f.shipped.Retained = s.messageSent(it, p.order)
-		}
-		if it.Kind == record.Command {
-			f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
-		}
-		s.r.metrics.published.Inc()
+		s.messagesSent(f.shipped.Retained)
 		s.r.o.Receiver.warnOfEcho(it, s.r.log)
 	}
 
 	f.sentAt = time.Now() // after Publish, which may have waited for the connection's limits
 	return f
+}
+
+// outcome reports whether a record is sent or skipped, and notes in shipped what its acknowledgement must store besides the
+// LSN. position applies to a message; see outbox.RetainedOrder.
+func (r *Relay) outcome(shipped *outbox.Shipped, it *outbox.Item, position int64, expired, superseded bool) (sent bool) {
+	switch {
+	case it.Withheld:
+	case expired:
+		shipped.Expired = []int64{it.LSN}
+	case superseded:
+		r.skipOvertaken(shipped, it)
+	case it.Kind == record.Message:
+		shipped.Retained = []outbox.Retained{{Topic: it.Topic, Position: position}}
+	case it.Kind == record.Command:
+		shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
+	}
+	return !it.Withheld && !expired && !superseded
 }
 
 // recordMessages returns the messages that deliver a record from the outbox. encoded holds the one message from encode.
@@ -133,6 +136,7 @@ func (s *session) publishRecord(rec *record.Record, messages []message) (d mqtt.
 	for _, m := range messages {
 		d = s.conn.Publish(m.topic, rec.Kind == record.Message && rec.Retain, m.payload)
 	}
+	s.r.metrics.published.Inc()
 	return d
 }
 

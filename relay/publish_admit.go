@@ -8,34 +8,18 @@ import (
 	"postrider/outbox"
 )
 
-// gate admits the publications of one batch, in order.
-type gate struct {
-	s *session
-	// readBytes is the size that the batch was read for.
-	readBytes int64
-	// inOrder has, by topic, the branch of the batch's last message, if that was neither superseded nor moved by a restore.
-	inOrder map[string]int64
-}
-
-func (s *session) newGate(batch outboundBatch) gate {
-	s.r.commands.followReceivers(batch.items)
-
-	readBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
-	return gate{s: s, readBytes: readBytes, inOrder: map[string]int64{}}
-}
-
 // admit waits until p may be published. If it returns false without an error, p and the rest of the batch stay pending,
 // and are read again.
 //
 // A wait here delays every branch, so it must be short or concern the whole connection. A record that must wait while the
 // other branches ship is left out by the outbox instead; the package comment says where.
-func (g *gate) admit(ctx context.Context, p *publication) (admitted bool, err error) {
-	s, first := g.s, &p.items[0]
+func (s *session) admit(ctx context.Context, p *publication) (admitted bool, err error) {
+	first := &p.items[0]
 
 	s.giveWay(p)
 	s.awaitReceiver(ctx, first)
 	s.r.health.publisher.Beat()
-	if p.order, err = g.awaitTopicOrder(ctx, first); err != nil {
+	if p.order, err = s.awaitTopicOrder(ctx, first); err != nil {
 		return false, unlessStopping(ctx, err)
 	}
 	if !s.awaitWindow(ctx, len(p.items), p.size) {
@@ -52,7 +36,8 @@ func (g *gate) admit(ctx context.Context, p *publication) (admitted bool, err er
 
 	var expiryKnown bool // false if the clock was set after the read, or is not yet synchronized
 	p.expired, expiryKnown = s.r.box.CheckExpiry(first)
-	return expiryKnown && ctx.Err() == nil && !g.linkHasSlowed(p), nil
+	linkHasSlowed := p.index > 0 && s.window.tooSlowFor(p.batchBytes) // the rest would delay fresh records
+	return expiryKnown && !linkHasSlowed && ctx.Err() == nil, nil
 }
 
 // unlessStopping returns err, or nil if the end of ctx may have caused it.
@@ -78,11 +63,6 @@ func (s *session) checkSequence(it *outbox.Item) error {
 			it.LSN, it.Key.Branch, last)
 	}
 	return nil
-}
-
-// linkHasSlowed reports whether the rest of the batch is too large for the link by now, and would delay fresh records.
-func (g *gate) linkHasSlowed(p *publication) bool {
-	return p.index > 0 && g.s.window.tooSlowFor(g.readBytes)
 }
 
 // awaitReceiver delays a message for the devices until the receiver has subscribed, so that no answer is lost. With a Device,

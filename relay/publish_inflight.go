@@ -33,10 +33,11 @@ type inFlightRecord struct {
 
 func newInFlightRecord(it *outbox.Item) inFlightRecord {
 	return inFlightRecord{
-		shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded},
-		kind:    it.Kind,
-		key:     it.Key,
-		endsRun: it.Type == record.TypeRunDone || it.Type == record.TypeRunFailed,
+		shipped:  outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded},
+		delivery: skippedDelivery{}, // until the record is published
+		kind:     it.Kind,
+		key:      it.Key,
+		endsRun:  it.Type == record.TypeRunDone || it.Type == record.TypeRunFailed,
 	}
 }
 

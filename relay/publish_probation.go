@@ -220,17 +220,8 @@ func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64,
 		return s.r.box.Requeued(ctx, s.fence, it, expired)
 	}
 
-	shipped := outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
-	switch {
-	case expired:
-		shipped.Expired = []int64{it.LSN}
-	case superseded:
-		s.r.skipOvertaken(&shipped, it)
-	case it.Kind == record.Message && !it.Withheld:
-		shipped.Retained = []outbox.Retained{{Topic: it.Topic, Position: position}}
-	case it.Kind == record.Command && !it.Withheld:
-		shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
-	}
+	shipped := newInFlightRecord(it).shipped
+	s.r.outcome(&shipped, it, position, expired, superseded)
 	return s.r.box.Ack(ctx, s.fence, []outbox.Shipped{shipped})
 }
 
@@ -253,7 +244,6 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	one.encode(s.r.topics)
 	messages := s.r.recordMessages(ctx, &t.Record, one.messages)
 	sent := s.publishRecord(&t.Record, messages)
-	s.r.metrics.published.Inc()
 
 	probe, err := s.sendTrialProbe(ctx)
 	if err != nil {

@@ -50,18 +50,18 @@ func (s *session) awaitMessageOrder(ctx context.Context, it *outbox.Item) (outbo
 }
 
 // awaitTopicOrder is awaitMessageOrder without the lookup for a message that continues a series of its branch.
-func (g *gate) awaitTopicOrder(ctx context.Context, it *outbox.Item) (outbox.RetainedOrder, error) {
+func (s *session) awaitTopicOrder(ctx context.Context, it *outbox.Item) (outbox.RetainedOrder, error) {
 	if it.Kind != record.Message || it.Withheld {
 		return outbox.RetainedOrder{}, nil
 	}
-	if g.inOrder[it.Topic] == it.Branch {
+	if s.inOrder[it.Topic] == it.Branch {
 		return outbox.RetainedOrder{Position: it.ID}, nil
 	}
 
-	order, err := g.s.awaitMessageOrder(ctx, it)
-	delete(g.inOrder, it.Topic)
+	order, err := s.awaitMessageOrder(ctx, it)
+	delete(s.inOrder, it.Topic)
 	if order.Position == it.ID && !order.Superseded() {
-		g.inOrder[it.Topic] = it.Branch
+		s.inOrder[it.Topic] = it.Branch
 	}
 	return order, err
 }
@@ -89,12 +89,13 @@ func (s *session) uncommittedPosition(topic string) int64 {
 	return s.uncommitted[topic]
 }
 
-// messageSent notes that a message is in flight, and returns the value for Shipped.Retained.
-func (s *session) messageSent(it *outbox.Item, order outbox.RetainedOrder) []outbox.Retained {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.uncommitted[it.Topic] = order.Position
-	return []outbox.Retained{{Topic: it.Topic, Position: order.Position}}
+// messagesSent notes that messages are in flight.
+func (s *session) messagesSent(sent []outbox.Retained) {
+	for _, m := range sent {
+		s.mu.Lock()
+		s.uncommitted[m.Topic] = m.Position
+		s.mu.Unlock()
+	}
 }
 
 // messagesCommitted forgets messages whose PUBACKs are committed. The caller holds s.mu.

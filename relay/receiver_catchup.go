@@ -35,12 +35,10 @@ func (v *Receiver) catchUp(ctx context.Context, conn *mqtt.Subscriber) error {
 			return err
 		}
 	}
-	select {
-	case <-conn.Subscribed():
-		v.retained.requested.Store(true)
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := awaitClosed(ctx, conn.Subscribed()); err != nil {
+		return err
 	}
+	v.retained.requested.Store(true)
 
 	if v.hasNewRecipients() || v.ingress.HasStates() && !v.rulesMoved {
 		if err := conn.AwaitQueue(ctx); err != nil {

@@ -108,10 +108,8 @@ func (v *Receiver) surplusControlFilters() []string {
 
 // controlLoop keeps the control filters of one connection current. It calls subscribed once they have been granted.
 func (v *Receiver) controlLoop(ctx context.Context, conn *mqtt.Subscriber, subscribed func()) error {
-	select {
-	case <-conn.Subscribed():
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := awaitClosed(ctx, conn.Subscribed()); err != nil {
+		return err
 	}
 
 	v.control.answers = map[string]error{}

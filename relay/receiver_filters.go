@@ -58,10 +58,8 @@ func without[T comparable](list, remove []T) []T {
 // filterLoop reports the SUBACKs, and then removes the filters that are no longer configured. The replies queue behind
 // messages, so consume must run meanwhile.
 func (v *Receiver) filterLoop(ctx context.Context, conn *mqtt.Subscriber) error {
-	select {
-	case <-conn.Subscribed():
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := awaitClosed(ctx, conn.Subscribed()); err != nil {
+		return err
 	}
 
 	if err := v.reportSubscribed(ctx, conn); err != nil {
@@ -109,10 +107,8 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 	}
 
 	if v.filtersMoved != nil {
-		select {
-		case <-v.filtersMoved:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := awaitClosed(ctx, v.filtersMoved); err != nil {
+			return err
 		}
 	}
 

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"postrider/internal/mqtt"
@@ -37,7 +36,7 @@ type reception struct {
 	// paused signals that the end of the queue must be found again.
 	paused retry.Wake
 
-	mu sync.Mutex
+	guard
 	// maxAge is the node's shortest maximum age. If it is 0, pauses are ignored, and nothing is saved.
 	maxAge time.Duration
 	// Every message from before heard has been taken.
@@ -62,12 +61,6 @@ func newReception(stored *storedSession, role, clientID string, maxAge time.Dura
 	return &reception{
 		sessions: stored.sessions, role: role, session: fmt.Sprintf("%x", id[:8]), paused: retry.NewWake(), maxAge: maxAge,
 	}
-}
-
-func (r *reception) update(change func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	change()
 }
 
 // load continues from the last holder of the relay lock.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"postrider/internal/mqtt"
@@ -16,7 +15,7 @@ import (
 type receiverHealth struct {
 	loop retry.Heartbeat
 
-	mu         sync.Mutex
+	guard
 	running    bool
 	subscribed bool
 	// missingFilters explains which subscriptions this connection lacks, or returns "".
@@ -29,12 +28,6 @@ type receiverHealth struct {
 	refusal error
 	since   time.Time
 	retryAt time.Time
-}
-
-func (c *receiverHealth) update(change func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	change()
 }
 
 func (c *receiverHealth) setRunning(on bool) { c.update(func() { c.running = on }) }

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 
 	"postrider/internal/mqtt"
@@ -20,7 +19,7 @@ type retainedGate struct {
 	// uncommitted counts the retained messages of this connection whose inputs are not stored yet.
 	uncommitted atomic.Int64
 
-	mu     sync.Mutex
+	guard
 	opened bool
 	// served has the rules that were served when the gate opened, so that a new rule also gets a message that comes late.
 	served []ingress.Rule
@@ -28,12 +27,6 @@ type retainedGate struct {
 	// taken has the topics whose retained message is committed, until the new rules are recorded as served. A lost
 	// connection then repeats nothing.
 	taken map[string]bool
-}
-
-func (g *retainedGate) update(change func()) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	change()
 }
 
 func (g *retainedGate) close() {

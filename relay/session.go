@@ -43,8 +43,10 @@ type session struct {
 	// flushRequests makes ackLoop commit its batch, and then close the channel that it has received.
 	flushRequests chan chan struct{}
 
-	// publishLoop owns these three fields. lastPublished has, for each branch, the last LSN that it passed to the client.
+	// publishLoop owns the next four fields. lastPublished has, for each branch, the last LSN that it passed to the client.
 	lastPublished map[int64]int64
+	// inOrder has, by topic, the branch of the batch's last message, if that was neither superseded nor moved by a restore.
+	inOrder map[string]int64
 	// receiverLate is true after a wait for the receiver has timed out, until the receiver is back.
 	receiverLate bool
 	// trialTurn is true if a trial may go before the next batch.
