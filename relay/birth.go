@@ -312,7 +312,8 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 			if err != nil {
 				return err
 			}
-			shipped, newTenant := stored.ShipSeq != b.announcedSeq.Load(), int64(len(stored.Tenants)) != b.announcedTenants.Load()
+			shipped := stored.ShipSeq != b.announcedSeq.Load()
+			newTenant := int64(len(stored.Tenants)) != b.announcedTenants.Load()
 			current = !shipped && !newTenant
 			if !newTenant && (!shipped || time.Since(announcedAt) < announceInterval) {
 				continue

@@ -127,8 +127,8 @@ func (s *session) publishFrame(items []outbox.Item, frame message, size int64) {
 	}
 }
 
-// publishAndFlush runs publishLoop until ctx ends. If stopping has ended too, it then flushes the open batches, for at most as long
-// as acking lasts. startGrace starts the grace period of the records in flight.
+// publishAndFlush runs publishLoop until ctx ends. If stopping has ended too, it then flushes the open batches, for
+// at most as long as acking lasts. startGrace starts the grace period of the records in flight.
 func (s *session) publishAndFlush(ctx, stopping, acking context.Context, startGrace func()) error {
 	reader := s.newBatchReader()
 	defer reader.wait()

@@ -47,7 +47,8 @@ func (f *inFlightRecord) String() string {
 		return ""
 	}
 	if f.frameEnd != 0 {
-		return fmt.Sprintf("%s/%s batch of records %d to %d, %d bytes", f.key.Tenant, f.key.Run, f.shipped.LSN, f.frameEnd, f.size)
+		return fmt.Sprintf("%s/%s batch of records %d to %d, %d bytes",
+			f.key.Tenant, f.key.Run, f.shipped.LSN, f.frameEnd, f.size)
 	}
 	return fmt.Sprintf("%s/%s record %d, %d bytes", f.key.Tenant, f.key.Run, f.shipped.LSN, f.size)
 }
