@@ -112,12 +112,7 @@ func (j *job) failed(err error) *entry {
 }
 
 func (j *job) hasEnded() bool {
-	select {
-	case <-j.ended:
-		return true
-	default:
-		return false
-	}
+	return retry.Closed(j.ended)
 }
 
 func (j *job) await(limit time.Duration) {

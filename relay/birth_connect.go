@@ -119,12 +119,10 @@ func (b *Birth) connectUnchecked(ctx context.Context, dial dialFunc) (Conn, erro
 		return nil, err
 	}
 
-	select {
-	case <-conn.Lost():
+	if retry.Closed(conn.Lost()) {
 		err := cmp.Or(conn.Err(), errLost)
 		conn.Close()
 		return nil, err
-	default:
 	}
 
 	if !b.warned {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/retry"
 )
 
 // pubackCheckInterval is how often the PUBACK timeout is checked while records are in flight.
@@ -144,11 +145,9 @@ func (w *ackWaiter) next(ctx context.Context) (f inFlightRecord, ok bool, err er
 // await waits for the PUBACK of f. acked is false after an error, and when the grace period has ended.
 func (w *ackWaiter) await(ctx context.Context, f *inFlightRecord) (acked bool, err error) {
 	for {
-		select {
-		case <-f.delivery.Done(): // takes precedence over the timers
+		if retry.Closed(f.delivery.Done()) { // takes precedence over the timers
 			err := f.delivery.Error()
 			return err == nil, err
-		default:
 		}
 
 		select {

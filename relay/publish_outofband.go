@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/retry"
 )
 
 const (
@@ -138,10 +139,8 @@ func (c *sideChannel) awaitPuback(ctx context.Context, d mqtt.Delivery, timeout 
 		}
 	}
 
-	select {
-	case <-d.Done():
+	if retry.Closed(d.Done()) {
 		return d.Error()
-	default:
-		return err
 	}
+	return err
 }

@@ -272,12 +272,10 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 		}
 	}
 
-	select {
-	case <-sent.Done(): // the record's own result takes precedence over a simultaneous error
+	if retry.Closed(sent.Done()) { // the record's own result takes precedence over a simultaneous error
 		return sent.Error()
-	default:
-		return err
 	}
+	return err
 }
 
 // classifyFailure decides whether a lost connection counts against a record, and stores the result.

@@ -60,10 +60,8 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 			}
 		}
 
-		select {
-		case <-conn.Lost(): // the batch will be redelivered; committing it would duplicate inputs without an ID
+		if retry.Closed(conn.Lost()) { // the batch will be redelivered; committing it would duplicate inputs without an ID
 			return conn.Err()
-		default:
 		}
 
 		b.fill(v, conn.C())

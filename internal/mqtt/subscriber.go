@@ -166,12 +166,7 @@ func (s *Subscriber) Subscribed() <-chan struct{} { return s.subscribed }
 
 // Answered reports whether Subscribed is closed.
 func (s *Subscriber) Answered() bool {
-	select {
-	case <-s.subscribed:
-		return true
-	default:
-		return false
-	}
+	return retry.Closed(s.subscribed)
 }
 
 // Refused returns an error that names the QoS 0 filters that the broker refused. It returns nil if there are none, and

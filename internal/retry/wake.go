@@ -47,3 +47,13 @@ func (w Wake) WaitTicks(ctx context.Context, tick time.Duration, limit int) int 
 	}
 	return min(int(time.Since(start)/tick), limit)
 }
+
+// Closed reports whether c has been closed, without waiting. Nothing must be sent on c.
+func Closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

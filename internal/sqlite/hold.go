@@ -131,12 +131,7 @@ func (h *Hold) Committed() bool {
 		return true
 	}
 
-	select {
-	case <-h.of.done:
-		return h.of.committed
-	default:
-		return false
-	}
+	return retry.Closed(h.of.done) && h.of.committed
 }
 
 // runInChain is runUnit, and notes whether the unit can wait for the successors of others.

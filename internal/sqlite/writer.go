@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/internal/retry"
 )
 
 // Unit is a write unit: an atomic part of a write transaction. A unit may run more than once, so the caller must not act on
@@ -174,10 +176,8 @@ func (w *writer) submit(ctx context.Context, unit Unit) error {
 	}
 
 	r := &request{unit: unit, done: make(chan error, 1)}
-	select {
-	case <-w.quit:
+	if retry.Closed(w.quit) {
 		return ErrClosed
-	default:
 	}
 	select {
 	case w.queue <- r:

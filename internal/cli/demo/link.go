@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/relay"
 )
 
@@ -127,7 +128,7 @@ func (c *conn) wait(ready <-chan struct{}) bool {
 	case <-c.Lost():
 	case <-c.stopped:
 	}
-	return !isClosed(c.Lost()) && !isClosed(c.stopped)
+	return !retry.Closed(c.Lost()) && !retry.Closed(c.stopped)
 }
 
 // pace waits until the next record is due, and reports the same result as wait. It catches up on delays of up to 50 ms.

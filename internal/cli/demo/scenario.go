@@ -11,6 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/retry"
 )
 
 const (
@@ -107,12 +108,14 @@ func (sc *scenario) drain(ctx context.Context) error {
 	losses := min(max(3, total/20), 150)
 	sc.link.open(faultPlan{interval: sc.o.Drain / time.Duration(max(1, total)), firstLoss: total / 5, losses: losses, panicAt: losses + total*2/5, permitAt: losses + total*13/20})
 
-	if err := sc.waitFor(ctx, "PUBACKs to be lost", func(counts) (bool, error) { return isClosed(sc.link.lost), nil }); err != nil {
+	lost := func(counts) (bool, error) { return retry.Closed(sc.link.lost), nil }
+	if err := sc.waitFor(ctx, "PUBACKs to be lost", lost); err != nil {
 		return err
 	}
 	sc.screen.bullet(fmt.Sprintf("%d PUBACKs are lost (the broker's acknowledgements), then the connection drops. "+
 		"The broker has these records, but the relay cannot know that and resends them.", losses))
-	if err := sc.waitFor(ctx, "the relay to panic", func(counts) (bool, error) { return isClosed(sc.link.panicked), nil }); err != nil {
+	panicked := func(counts) (bool, error) { return retry.Closed(sc.link.panicked), nil }
+	if err := sc.waitFor(ctx, "the relay to panic", panicked); err != nil {
 		return err
 	}
 	sc.screen.bullet("The relay panics and is restarted automatically. The runs are unaffected.")
@@ -264,15 +267,6 @@ func feedResult(fed <-chan error) (bool, error) {
 		return true, err
 	default:
 		return false, nil
-	}
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
 	}
 }
 

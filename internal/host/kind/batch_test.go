@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/retry"
 	"postrider/internal/test/testkit"
 )
 
@@ -162,7 +163,7 @@ func deadlineOn(t *testing.T) manualDeadline {
 func (c manualDeadline) Done() <-chan struct{} { return c.passed }
 
 func (c manualDeadline) Err() error {
-	if isClosed(c.passed) {
+	if retry.Closed(c.passed) {
 		return context.DeadlineExceeded
 	}
 	return nil

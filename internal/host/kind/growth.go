@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/retry"
 )
 
 // Without an explicit limit, an Exec has one slot per core, and one more for each process whose steps wait instead of
@@ -127,7 +128,7 @@ func (p *process) owesReply() bool {
 	}
 
 	c := p.inFlight()
-	return c != nil && c.step.Replay != agent.ReplayCheck && isClosed(c.wrote)
+	return c != nil && c.step.Replay != agent.ReplayCheck && retry.Closed(c.wrote)
 }
 
 // scheduleShrink arranges a call of shrink, if the pool has grown and none is pending. The caller holds e.mu.

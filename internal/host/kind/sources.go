@@ -33,7 +33,7 @@ func findSources(dir string, commands [][]string) (files []string) {
 		}
 		switch {
 		case len(words) > 1 && words[0] == "cd":
-			dir = resolve(dir, words[len(words)-1])
+			dir = inDir(dir, words[len(words)-1])
 		case len(words) > 0:
 			files = append(files, commandSources(dir, words)...)
 		}
@@ -52,20 +52,20 @@ func commandSources(dir string, words []string) (files []string) {
 		}
 
 		var found []string
-		switch path := resolve(dir, word); {
+		switch path := inDir(dir, word); {
 		case !wantsCode && files == nil && interpreter.MatchString(filepath.Base(word)):
 			program, wantsCode = filepath.Base(word), true
 		case wantsCode && word == "run":
 		case wantsCode && program == "go" && word == "-C":
-			dir = resolve(dir, next)
+			dir = inDir(dir, next)
 			i++
 		case wantsCode && program == "go" && strings.HasPrefix(word, "-C="):
-			dir = resolve(dir, word[len("-C="):])
+			dir = inDir(dir, word[len("-C="):])
 		case wantsCode && strings.HasSuffix(program, "sh") && shellCommandFlag.MatchString(word):
 			return append(files, findSources(dir, splitCommand(next))...)
 		case wantsCode && strings.HasPrefix(program, "python") && word == "-m":
 			module, _, _ := strings.Cut(next, ".")
-			found = append(fileSources(resolve(dir, module+".py")), treeSources(resolve(dir, module))...)
+			found = append(fileSources(inDir(dir, module+".py")), treeSources(inDir(dir, module))...)
 			wantsCode = false
 		case wantsCode && (word == "-c" || word == "-e" && !strings.HasSuffix(program, "sh")): // the code is in the command
 			wantsCode = false
@@ -84,13 +84,6 @@ func commandSources(dir string, words []string) (files []string) {
 		files = append(files, found...)
 	}
 	return files
-}
-
-func resolve(dir, path string) string {
-	if filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(dir, path)
 }
 
 // isSource reports whether a file is named like code. Hidden files include the lock files of editors.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"postrider/internal/retry"
 )
 
 const (
@@ -191,7 +193,7 @@ func control(f *os.File, use func(fd uintptr)) {
 // Kill sends SIGTERM to the group, and then SIGKILL: when the output has ended, after KillGrace, or when ctx is done.
 // It returns when Done is closed.
 func (p *Process) Kill(ctx context.Context) {
-	if p.o.KillOnExit && closed(p.Done) {
+	if p.o.KillOnExit && retry.Closed(p.Done) {
 		return // the group may have been gone for long enough that its ID was reused
 	}
 
@@ -222,7 +224,7 @@ func (p *Process) killGroup(ctx context.Context, ended <-chan struct{}) {
 }
 
 // HasExited reports whether Exited is closed.
-func (p *Process) HasExited() bool { return closed(p.Exited) }
+func (p *Process) HasExited() bool { return retry.Closed(p.Exited) }
 
 // Status describes how the child has exited.
 func (p *Process) Status() string {
@@ -230,15 +232,6 @@ func (p *Process) Status() string {
 		return "exit status 0"
 	}
 	return p.Err.Error()
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // outputPipe reads a child's output. After the file's deadline it returns the data that is still in the pipe, and then

@@ -15,6 +15,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/retry"
 )
 
 const (
@@ -194,7 +195,9 @@ func agentReplyID(line []byte) string {
 }
 
 // Usable reports whether the process takes calls.
-func (p *AppProcess) Usable() bool { return !closed(p.session.ended) && !p.session.child.HasExited() }
+func (p *AppProcess) Usable() bool {
+	return !retry.Closed(p.session.ended) && !p.session.child.HasExited()
+}
 
 // Acquire keeps a usable process from being stopped until Release, and reports whether it is usable. It retires a process
 // that has run out of descriptors or memory.
@@ -327,7 +330,7 @@ func (p *AppProcess) Running(key string, onResult func(json.RawMessage)) (pid in
 	defer p.mu.Unlock()
 
 	f := p.running[key]
-	if f == nil || closed(p.session.released) {
+	if f == nil || retry.Closed(p.session.released) {
 		return 0
 	}
 	f.onResult = onResult
@@ -403,7 +406,7 @@ func (p *AppProcess) Terminating() bool {
 }
 
 // Done reports whether the process and its group have ended.
-func (p *AppProcess) Done() bool { return closed(p.session.released) }
+func (p *AppProcess) Done() bool { return retry.Closed(p.session.released) }
 
 // Close stops the process even if functions are running, and waits for it. If ctx ends first, the process is killed.
 func (p *AppProcess) Close(ctx context.Context) { _ = p.server.Close(ctx) } // never fails

@@ -198,12 +198,3 @@ func argsOf(r agent.ToolRequest) []byte {
 	}
 	return r.Args
 }
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}

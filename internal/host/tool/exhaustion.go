@@ -3,6 +3,8 @@ package tool
 import (
 	"bytes"
 	"encoding/json"
+
+	"postrider/internal/retry"
 )
 
 // noteFailure tells the supervisor of a stdio server that a call has failed with this result.
@@ -21,7 +23,7 @@ func (c *session) noteFailure(result json.RawMessage) {
 // retireIfExhausted ends the session of a process that has run out of descriptors or memory, and reports whether it did.
 // The calls in flight may finish.
 func (c *session) retireIfExhausted() bool {
-	if c.child == nil || closed(c.ended) {
+	if c.child == nil || retry.Closed(c.ended) {
 		return false
 	}
 

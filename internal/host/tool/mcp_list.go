@@ -14,6 +14,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/glob"
+	"postrider/internal/retry"
 )
 
 const (
@@ -103,7 +104,7 @@ func (c *session) renewList(ctx context.Context) error {
 	if _, isStatus := errors.AsType[*statusError](err); isStatus {
 		c.endIfLost(err)
 	}
-	if closed(c.ended) {
+	if retry.Closed(c.ended) {
 		return err
 	}
 

@@ -216,7 +216,7 @@ func (s *server) EndAttempt(key string) bool {
 	s.mu.Lock()
 	c := s.current
 	s.mu.Unlock()
-	if c != nil && closed(c.established) && c.child != nil && c.child.PID == group.ID {
+	if c != nil && retry.Closed(c.established) && c.child != nil && c.child.PID == group.ID {
 		s.end(c, errRetired)
 	}
 	return false
@@ -244,14 +244,14 @@ func (s *server) withSession(ctx context.Context, f func(c *session, fresh bool)
 			return s.outage(errClosed, 0)
 		}
 
-		fresh := !closed(c.established)
+		fresh := !retry.Closed(c.established)
 		select {
 		case <-c.established:
 		case <-c.ended:
 		case <-ctx.Done():
 			return s.outage(fmt.Errorf("wait for the connection: %w", context.Cause(ctx)), 0)
 		}
-		if wait > 0 || !closed(c.established) {
+		if wait > 0 || !retry.Closed(c.established) {
 			return s.outage(c.cause, wait)
 		}
 
@@ -259,7 +259,7 @@ func (s *server) withSession(ctx context.Context, f func(c *session, fresh bool)
 		if err == nil {
 			return nil
 		}
-		if fresh || retried || !closed(c.ended) {
+		if fresh || retried || !retry.Closed(c.ended) {
 			return s.outage(err, 0)
 		}
 	}
@@ -274,7 +274,7 @@ func (s *server) session() (c *session, wait time.Duration) {
 		return nil, 0
 	}
 	previous := s.current
-	if previous != nil && !closed(previous.ended) {
+	if previous != nil && !retry.Closed(previous.ended) {
 		return previous, 0
 	}
 	if wait := time.Until(s.retryAt); wait > 0 {
@@ -290,19 +290,19 @@ func (s *server) session() (c *session, wait time.Duration) {
 func (s *server) end(c *session, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if closed(c.ended) {
+	if retry.Closed(c.ended) {
 		return
 	}
 
-	if closed(c.established) && (c.answered.Load() || time.Since(c.started) > stableAfter) {
+	if retry.Closed(c.established) && (c.answered.Load() || time.Since(c.started) > stableAfter) {
 		s.failures = 0
 	} else {
-		if s.failures > 0 || !closed(c.established) { // the first restart of a server that worked is immediate
+		if s.failures > 0 || !retry.Closed(c.established) { // the first restart of a server that worked is immediate
 			s.retryAt = time.Now().Add(s.backoff.Limit(s.failures))
 		}
 		s.failures++
 	}
-	if !closed(c.established) {
+	if !retry.Closed(c.established) {
 		s.failure = cause
 	}
 
@@ -310,7 +310,8 @@ func (s *server) end(c *session, cause error) {
 	close(c.ended)
 
 	switch {
-	case s.ctx.Err() != nil, !closed(c.established), errors.Is(cause, errRetired): // the caller reports a failure to connect
+	case s.ctx.Err() != nil, !retry.Closed(c.established), errors.Is(cause, errRetired):
+		// The caller reports a failure to connect.
 	case !s.throttle.Allow("lost " + s.name):
 	case s.app != nil:
 		s.log.Warn("lost an app's tool process", "err", s.describe(cause))

@@ -239,7 +239,7 @@ func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMe
 			state = x.state
 		case state == "" || err == nil || x.oversized.Load():
 			return result, err
-		case isOutage && !closed(c.ended):
+		case isOutage && !retry.Closed(c.ended):
 			wait = outage.RetryAfter
 		default:
 			return nil, uncertainf("the %s has begun the call, but continuing it failed: %s", s.title(), s.describe(err))

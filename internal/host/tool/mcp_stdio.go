@@ -18,6 +18,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 
 	"postrider/internal/host/subprocess"
+	"postrider/internal/retry"
 )
 
 // closeGrace is the time between closing stdin and SIGTERM.
@@ -99,9 +100,9 @@ func (p *process) write(ctx context.Context, frame []byte) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case p.child.HasExited(), closed(p.eof):
+	case p.child.HasExited(), retry.Closed(p.eof):
 		return p.exitError()
-	case closed(p.closing):
+	case retry.Closed(p.closing):
 		return errClosed
 	}
 
@@ -156,7 +157,7 @@ func (p *process) exitError() error {
 		return &exitError{"the process closed its stdout"}
 	}
 	text := "the process exited (" + p.child.Status() + ")"
-	if p.lastLine != "" && !closed(p.session.established) { // later lines may repeat the arguments of a call
+	if p.lastLine != "" && !retry.Closed(p.session.established) { // later lines may repeat the arguments of a call
 		text += ": " + p.lastLine
 	}
 	return &exitError{text}
@@ -230,7 +231,7 @@ func (p *process) decode(line, tail []byte) jsonrpc.Message {
 		if msg, err := jsonrpc.DecodeMessage(line); err == nil {
 			return msg
 		}
-		if c := p.session; c.server.app != nil && !closed(c.established) {
+		if c := p.session; c.server.app != nil && !retry.Closed(c.established) {
 			return p.decodeImportOutput(line)
 		}
 

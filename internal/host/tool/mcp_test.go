@@ -70,7 +70,7 @@ func TestMCPCallsDoNotDisturbEachOther(t *testing.T) {
 		expect(t, call(t, s, "s.echo", ""), "ok: ~")
 		record(dir, "release", "now")
 		expect(t, testkit.Receive(t, "the slow call", slow), `ok: "finally"`)
-		if closed(session.ended) {
+		if retry.Closed(session.ended) {
 			t.Errorf("the session has ended: %v", session.cause)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 
 	"postrider/internal/freeport"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/retry"
 	"postrider/internal/test/bintest"
 	"postrider/internal/test/testkit"
 )
@@ -92,7 +93,7 @@ func TestPythonMCPSDK(t *testing.T) {
 				session := older.current
 				expect(t, callStructured(t, older, "s.flush", ""), `ok: ~ | {"result":"flushed"}`)
 				count(t, dir, "began", 1)
-				if closed(session.ended) {
+				if retry.Closed(session.ended) {
 					t.Errorf("the session has ended: %v", session.cause)
 				}
 			}

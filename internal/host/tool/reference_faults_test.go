@@ -12,6 +12,7 @@ import (
 
 	"postrider/internal/freeport"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/retry"
 	"postrider/internal/test/bintest"
 	"postrider/internal/test/testkit"
 )
@@ -102,7 +103,7 @@ func TestReferenceMCPServers(t *testing.T) {
 		expect(t, call(t, s, "s.move_file", move), "error: ~")
 		expect(t, call(t, s, "s.read_text_file", `{"path":"`+root+`/large.txt"}`), "error: the tool ran, but its result exceeds the limit~")
 		expect(t, call(t, s, "s.read_text_file", `{"path":"`+root+`/b.txt"}`), `ok: {"content":"pump 3\n"}`)
-		if closed(session.ended) {
+		if retry.Closed(session.ended) {
 			t.Errorf("the session has ended: %v", session.cause)
 		}
 	})
