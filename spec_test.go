@@ -24,6 +24,13 @@ var (
 	allRuns = []run{door, {"north", "pump"}, {"south", "door"}, {"south", "pump"}, {"west", "door"}, {"west", "pump"}}
 )
 
+// The metrics of the lag.
+const (
+	pendingRecords = "postrider_outbox_pending_records"
+	pendingBytes   = "postrider_outbox_pending_bytes"
+	oldestPending  = "postrider_outbox_oldest_pending_timestamp_seconds"
+)
+
 // 1. A step's state, its records and the consumption of its input commit together, or not at all.
 func TestStateAndRecordsCommitTogether(t *testing.T) {
 	t.Parallel()
@@ -64,7 +71,7 @@ func TestRunsFinishWithTheBrokerDown(t *testing.T) {
 			equal(t, "the run's status", s.show(r).Status, "done")
 		}
 		equal(t, "shipped records", s.metric("postrider_relay_acked_total"), 0)
-		equal(t, "pending records", s.metric("postrider_outbox_pending_records"), float64(s.countOutbox()))
+		equal(t, "pending records", s.metric(pendingRecords), float64(s.countOutbox()))
 	}
 
 	t.Run("connections are refused", func(t *testing.T) {
@@ -141,12 +148,14 @@ func TestRelayDiesInMidBatch(t *testing.T) {
 	s := newSite(t)
 	s.startNodeWithoutRelay()
 	s.stepAllRuns(numbers(1, 20)...)
+	backlog := s.metric(pendingRecords)
 
-	// The broker gets the start of the backlog. The rest is still in flight, and never arrives.
+	// The broker acknowledges the first 30 records. The next ones are still in flight, and never arrive.
 	s.loseEventsAfter(30)
 	kill := s.startRelayProcess()
-	testkit.Eventually(t, "records are in flight", func() bool { return s.lostEvents() > 0 })
-	s.awaitFold()
+	testkit.Eventually(t, "the relay is in mid-batch", func() bool {
+		return s.lostEvents() > 0 && s.metric(pendingRecords) <= backlog-30
+	})
 
 	// The relay is killed while the runs take steps, and they continue without it.
 	var killing sync.WaitGroup
@@ -154,7 +163,8 @@ func TestRelayDiesInMidBatch(t *testing.T) {
 	s.stepAllRuns(numbers(21, 30)...)
 	killing.Wait()
 	s.stepAllRuns(numbers(31, 40)...)
-	equal(t, "steps that did not succeed", s.metric("postrider_steps_total")-s.metric("postrider_steps_total", "ok"), 0)
+	attempts := s.metric("postrider_steps_total")
+	equal(t, "every attempt has succeeded", s.metric("postrider_steps_total", "ok") >= attempts, true)
 
 	// The next relay continues after the last acknowledged record.
 	s.stopLosingEvents()
@@ -193,25 +203,20 @@ func TestOnlyTheLiveBranchShipsAfterARewind(t *testing.T) {
 // 7. The lag is a metric: the number, size and age of the records that wait for the broker.
 func TestLagIsAMetric(t *testing.T) {
 	t.Parallel()
-	const (
-		records = "postrider_outbox_pending_records"
-		bytes   = "postrider_outbox_pending_bytes"
-		oldest  = "postrider_outbox_oldest_pending_timestamp_seconds"
-	)
 	s := newSite(t)
 	s.startNodeOffline()
 
 	// The backlog of each tenant grows, and its oldest record stays the same.
 	begin := unixSeconds()
 	s.stepAllRuns("one")
-	end, size := unixSeconds(), s.metric(bytes)
-	equal(t, "pending records", s.metric(records), 12) // a run's first record announces its start
+	end, size := unixSeconds(), s.metric(pendingBytes)
+	equal(t, "pending records", s.metric(pendingRecords), 12) // a run's first record announces its start
 
 	s.stepAllRuns("two", "three")
-	equal(t, "the pending bytes have grown", 0 < size && size < s.metric(bytes), true)
+	equal(t, "the pending bytes have grown", 0 < size && size < s.metric(pendingBytes), true)
 	for _, tenant := range []string{"north", "south", "west"} {
-		since := s.metric(oldest, tenant)
-		equal(t, "pending records of "+tenant, s.metric(records, tenant), 8)
+		since := s.metric(oldestPending, tenant)
+		equal(t, "pending records of "+tenant, s.metric(pendingRecords, tenant), 8)
 		equal(t, "the oldest record is from the first steps", begin <= since && since <= end, true)
 	}
 
@@ -220,7 +225,7 @@ func TestLagIsAMetric(t *testing.T) {
 	s.awaitShipped()
 
 	expect(t, "the broker's events", s.published(door), "one", "two", "three")
-	for _, name := range []string{records, bytes, oldest} {
+	for _, name := range []string{pendingRecords, pendingBytes, oldestPending} {
 		equal(t, name, s.metric(name), 0)
 	}
 }
