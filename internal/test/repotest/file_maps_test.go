@@ -10,7 +10,7 @@ import (
 )
 
 // mapped lists the packages whose doc.go must have both sections below. Any other package is checked if it has the first.
-var mapped = []string{"executor", "fold", "outbox"}
+var mapped = []string{"executor", "fold", "outbox", "relay"}
 
 // A package comment guides a new reader with two sections of indented lines:
 //
