@@ -1,10 +1,12 @@
-package llm_test
+package node_test
 
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -21,16 +23,49 @@ import (
 	"postrider/node"
 )
 
-// host is a running node with the agent pumps.
-type host struct {
+// The tests of the llm agent on a whole node are here because package llm has internal tests. Next to those, they would
+// make Go compile a second copy of every package between node and llm.
+
+// payTool lists the tool pay, with a schema, and a tool of the server files.
+const payTool = `tools:
+  - files.read_*
+  - name: pay
+    description: Pay an invoice.
+    parameters: {type: object, properties: {amount: {type: number, multipleOf: 0.01}}, additionalProperties: false}
+`
+
+// fileServer stands for an MCP server.
+type fileServer struct{ agent.Tool }
+
+func (fileServer) ListTools(context.Context) ([]agent.ToolInfo, error) {
+	return []agent.ToolInfo{{Name: "files.read_file", Description: "Read a file."}, {Name: "files.write_file"}}, nil
+}
+
+// loadLLM returns the agent pumps, whose model is at url.
+func loadLLM(t *testing.T, url, settings string, o llm.Options) *llm.Agent {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "agent.md")
+	text := "---\nmodel: m\nbase_url: " + url + "\n" + settings + "\n---\nYou look after pumps.\n"
+	testkit.Must(t, os.WriteFile(path, []byte(text), 0o600))
+
+	f, err := llm.Load(path)
+	testkit.Must(t, err)
+	a, err := llm.New("pumps", f, o)
+	testkit.Must(t, err)
+	return a
+}
+
+// llmNode is a running node with the agent pumps.
+type llmNode struct {
 	*node.Node
 	t *testing.T
 }
 
-func startNode(t *testing.T, settings string, model llmtest.Model, unattended ...string) host {
+func startLLMNode(t *testing.T, settings string, model llmtest.Model, unattended ...string) llmNode {
 	t.Helper()
-	tools := llm.FixtureTools()
-	a := llm.FixtureAgent(t, llmtest.Start(t, model).URL, settings, llm.Options{Tools: tools})
+	echo := agent.ToolFunc(func(_ context.Context, r agent.ToolRequest) (json.RawMessage, error) { return r.Args, nil })
+	tools := agent.Tools{"pay": echo, "files.*": fileServer{echo}}
+	a := loadLLM(t, llmtest.Start(t, model).URL, settings, llm.Options{Tools: tools})
 	n, err := node.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"),
 		node.Options{Name: "n1", Agents: map[string]agent.Agent{"pumps": a}, Tools: tools,
 			Unattended: unattended, Logger: slog.New(slog.DiscardHandler)})
@@ -42,10 +77,10 @@ func startNode(t *testing.T, settings string, model llmtest.Model, unattended ..
 		}
 	})
 	t.Cleanup(func() { running.Wait(); n.Close() })
-	return host{n, t}
+	return llmNode{n, t}
 }
 
-func (h host) say(run, text string) {
+func (h llmNode) say(run, text string) {
 	h.t.Helper()
 	if _, err := h.Send(context.Background(), node.Input{Agent: "pumps", Run: run, Data: []byte(`{"text":` + llmtest.Quote(text) + "}")}); err != nil {
 		h.t.Fatal(err)
@@ -53,7 +88,7 @@ func (h host) say(run, text string) {
 }
 
 // await waits until a run has the given status and number of turns.
-func (h host) await(run, status string, turns int64) (d query.RunDetail) {
+func (h llmNode) await(run, status string, turns int64) (d query.RunDetail) {
 	h.t.Helper()
 	testkit.Eventually(h.t, fmt.Sprintf("run %s is %s after %d turns", run, status, turns), func() bool {
 		d, _ = query.Show(context.Background(), h.Store(), "default", run)
@@ -63,10 +98,17 @@ func (h host) await(run, status string, turns int64) (d query.RunDetail) {
 	return d
 }
 
+func (h llmNode) awaitExhaustedBudget(run string, turns int64) {
+	h.t.Helper()
+	if reason := h.await(run, "paused", turns).LastError; !strings.Contains(reason, "token budget exhausted") {
+		h.t.Errorf("run %s is paused for the reason %q, want its token budget", run, reason)
+	}
+}
+
 func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 	t.Parallel()
 	var turns atomic.Int64
-	h := startNode(t, llm.PayTool+"max_history: 12KiB", func(llmtest.Request) llmtest.Reply {
+	h := startLLMNode(t, payTool+"max_history: 12KiB", func(llmtest.Request) llmtest.Reply {
 		var text string
 		for len(text) < 400 {
 			text += rand.Text() // does not compress much
@@ -104,9 +146,9 @@ func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 
 func TestBudgetFollowsTheLineageThroughResumeAndRewind(t *testing.T) {
 	t.Parallel()
-	h := startNode(t, llm.PayTool+"max_run_tokens: 300", llmtest.Script(llmtest.Calls("pay", "{}")))
+	h := startLLMNode(t, payTool+"max_run_tokens: 300", llmtest.Script(llmtest.Calls("pay", "{}")))
 	h.say("r", "go")
-	llm.Contains(t, "the reason", h.await("r", "paused", 3).LastError, "token budget exhausted")
+	h.awaitExhaustedBudget("r", 3)
 	if _, err := admin.Resume(context.Background(), h.Store(), "default", "r", ""); err != nil {
 		t.Fatal(err)
 	}
@@ -121,12 +163,12 @@ func TestBudgetFollowsTheLineageThroughResumeAndRewind(t *testing.T) {
 
 func TestConversationThatBreaksTheServerDoesNotHoldOthers(t *testing.T) {
 	t.Parallel()
-	for _, failure := range []string{"500", "lost connection"} {
+	for failure, reply := range map[string]llmtest.Reply{"500": llmtest.Error(500, "boom"), "lost connection": {Drop: true}} {
 		t.Run(failure, func(t *testing.T) {
 			t.Parallel()
-			h := startNode(t, "", func(r llmtest.Request) llmtest.Reply {
+			h := startLLMNode(t, "", func(r llmtest.Request) llmtest.Reply {
 				if strings.Contains(r.Body, "poison") {
-					return llm.ServerErrors[failure]
+					return reply
 				}
 				return llmtest.Text("ok")
 			})
@@ -145,8 +187,8 @@ func TestUnattendedAgentPausesOnlyAtItsTokenBudget(t *testing.T) {
 	t.Parallel()
 	loop := llmtest.Calls("pay", "{}")
 	model := llmtest.Script(llmtest.Error(402, "no credit"), loop)
-	h := startNode(t, llm.PayTool+"max_turns: 2\nmax_run_tokens: 300", model, "pumps")
+	h := startLLMNode(t, payTool+"max_turns: 2\nmax_run_tokens: 300", model, "pumps")
 	h.say("r", "go")
 	h.say("r", "again")
-	llm.Contains(t, "the reason", h.await("r", "paused", 3).LastError, "token budget exhausted")
+	h.awaitExhaustedBudget("r", 3)
 }

@@ -1,4 +1,4 @@
-package llm_test
+package node_test
 
 import (
 	"context"
@@ -53,7 +53,7 @@ func TestEachQuestionKeepsItsTrace(t *testing.T) {
 	})}
 
 	o := llm.Options{Tools: tools}
-	a := llm.NewReloadable("pumps", llm.FixtureAgent(t, server.URL, "tools: [pay]", o), o)
+	a := llm.NewReloadable("pumps", loadLLM(t, server.URL, "tools: [pay]", o), o)
 	n, err := node.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"),
 		node.Options{Name: "n1", Agents: map[string]agent.Agent{"pumps": a}, Tools: tools, Logger: slog.New(slog.DiscardHandler)})
 	testkit.Must(t, err)
@@ -66,7 +66,7 @@ func TestEachQuestionKeepsItsTrace(t *testing.T) {
 		testkit.Must(t, err)
 	}
 	close(allHeld)
-	host{n, t}.await("r", "idle", 6)
+	llmNode{n, t}.await("r", "idle", 6)
 
 	got := map[string]string{}
 	for name, trace := range calls.Range {
