@@ -20,14 +20,20 @@ const buildTimeout = 30 * time.Minute
 var buildDir string
 
 // Main runs a package's tests, and then removes the binaries that were built for them. Call it from TestMain.
-func Main(m *testing.M) {
+func Main(m *testing.M) { Tests{m}.Run() }
+
+// Tests lets another function, such as leaktest.Main, run a package's tests as Main does.
+type Tests struct{ *testing.M }
+
+// Run returns the exit code.
+func (m Tests) Run() int {
 	var err error
 	if buildDir, err = os.MkdirTemp("", "postrider-test-"); err != nil {
 		panic(err)
 	}
 	defer func() { _ = os.RemoveAll(buildDir) }()
 
-	m.Run()
+	return m.M.Run()
 }
 
 // Path returns a binary that is quick to build, because it shares its compiled packages with the tests.

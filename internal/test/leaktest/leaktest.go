@@ -3,21 +3,20 @@
 package leaktest
 
 import (
-	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 )
 
 // Main runs the tests, checks for leaked goroutines and exits. Call it from TestMain.
-func Main(m *testing.M) { goleak.VerifyTestMain(settling{m}) }
+func Main(m goleak.TestingM) { goleak.VerifyTestMain(settling{m}) }
 
 // settling waits after the tests for goroutines that are already ending. The MQTT client cleans up in goroutines that nobody
 // can wait for, and on a busy machine they need longer than the half second that goleak allows.
-type settling struct{ *testing.M }
+type settling struct{ tests goleak.TestingM }
 
 func (s settling) Run() int {
-	code := s.M.Run()
+	code := s.tests.Run()
 	for deadline := time.Now().Add(20 * time.Second); code == 0 && time.Now().Before(deadline); {
 		if goleak.Find() == nil { // waits between its own attempts
 			break

@@ -2,7 +2,6 @@ package adminapi_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"os"
 	"os/exec"
@@ -10,6 +9,7 @@ import (
 	"testing"
 
 	"postrider/executor"
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/testkit"
 )
 
@@ -110,15 +110,13 @@ func command(t *testing.T, dir, line string) string {
 	for i := range args {
 		args[i] = strings.ReplaceAll(args[i], "\u00a0", " ")
 	}
-	self, err := os.Executable()
-	must(t, err)
+	binary := bintest.Path(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
-	// A prebuilt binary starts much faster. TestScript runs the commands under the race detector.
-	cmd := exec.CommandContext(ctx, cmp.Or(os.Getenv("TEST_BINARY"), self), args...)
+	cmd := exec.CommandContext(ctx, binary, args...) // TestScript runs the commands under the race detector
 	var stderr bytes.Buffer
-	cmd.Dir, cmd.Env, cmd.Stderr = dir, []string{asCLI + "=1", "GORACE=atexit_sleep_ms=0"}, &stderr
-	cmd.Env = append(cmd.Env, "GOMAXPROCS=1", "GOGC=400") // cheaper for short commands
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=400"} // cheaper for short commands
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("postrider %s: %v: %s", line, err, &stderr)

@@ -17,8 +17,8 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/fold"
-	"postrider/internal/cli"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/testkit"
 	"postrider/internal/web/adminapi"
@@ -26,15 +26,8 @@ import (
 	"postrider/node"
 )
 
-// asCLI is the environment variable that makes the test binary act as the postrider command.
-const asCLI = "ADMINAPI_TEST_AS_CLI"
-
-func TestMain(m *testing.M) {
-	if os.Getenv(asCLI) != "" {
-		os.Exit(cli.Main(nil))
-	}
-	leaktest.Main(m)
-}
+// The commands run in the real binary. If these tests imported package cli, Go would compile it a second time.
+func TestMain(m *testing.M) { leaktest.Main(bintest.Tests{M: m}) }
 
 const (
 	adminToken = "admin-token-for-tests"
