@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"os"
+	"os/exec"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +44,22 @@ func TestHeapHeadroomFollowsTheLoad(t *testing.T) {
 	}
 }
 
+// inOwnProcess reports whether the test runs alone in its process. If not, it runs the test in a new one.
+func inOwnProcess(t *testing.T) bool {
+	t.Helper()
+	const variable = "CLI_TEST_ALONE"
+	if os.Getenv(variable) != "" {
+		return true
+	}
+
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), variable+"=1")
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
+		t.Errorf("in its own process: %v\n%s", err, out)
+	}
+	return false
+}
+
 // The collector belongs to the process, so this test cannot be parallel.
 func TestTuningTheGarbageCollector(t *testing.T) {
 	percent := func() uint64 { return readMetric("/gc/gogc:percent") }
@@ -50,6 +69,12 @@ func TestTuningTheGarbageCollector(t *testing.T) {
 	node := &appNode{app: &app{}}
 
 	t.Run("load raises the percentage", func(t *testing.T) {
+		// Cobra never frees a command tree, so the other tests can leave a live heap of more than a gigabyte. The headroom
+		// is then less than one percent of it.
+		if !inOwnProcess(t) {
+			return
+		}
+
 		stop := node.tuneGC(t.Context())
 		testkit.Eventually(t, "the percentage rises", func() bool {
 			runtime.KeepAlive(make([]byte, 10*busyHeadroom)) // a high rate, even on a slow machine
