@@ -3,13 +3,15 @@ package tool
 import (
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // This file reads the errors that HTTP clients and ssh print. A network failure counts as a lost answer unless its
 // report shows that the request was not sent. TestRecordedErrorsOfHTTPClients has the output of the real clients.
 
-func anyOf(patterns ...string) *regexp.Regexp {
-	return regexp.MustCompile(`(?im)` + strings.Join(patterns, "|"))
+// anyOf compiles its patterns at their first use, which saves every command a few milliseconds at its start.
+func anyOf(patterns ...string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?im)` + strings.Join(patterns, "|")) })
 }
 
 // quotedStatus returns a pattern for the ways in which clients and programs quote one of the HTTP statuses.
@@ -113,17 +115,17 @@ func readReports(outputs ...string) (lost, refused bool) {
 			unsent, failed, declined := r.connecting, false, false
 			for _, line := range r.messages {
 				switch {
-				case refusedEarly.MatchString(line):
+				case refusedEarly().MatchString(line):
 					unsent = true
-				case brokenResponse.MatchString(line):
+				case brokenResponse().MatchString(line):
 					return true, refused
-				case neverSent.MatchString(line):
+				case neverSent().MatchString(line):
 					unsent = true
-				case rejected.MatchString(line):
+				case rejected().MatchString(line):
 					declined = true
-				case networkFailure.MatchString(line):
+				case networkFailure().MatchString(line):
 					failed = true
-				case brokenJSON.MatchString(line):
+				case brokenJSON().MatchString(line):
 					unparsed = true
 				}
 			}
@@ -140,7 +142,7 @@ func readReports(outputs ...string) (lost, refused bool) {
 	}
 
 	all := strings.Join(outputs, "")
-	empty := noMessage.MatchString(all[max(len(all)-200, 0):])
+	empty := noMessage().MatchString(all[max(len(all)-200, 0):])
 	return redirected && refused || !answered && (unparsed || empty && !refused), refused
 }
 
