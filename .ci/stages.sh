@@ -92,6 +92,7 @@ stage_race_rest() {
 
 	packages=${affected:-$(go list ./...)}
 	packages=$(tr ' ' '\n' <<<"$packages" | awk -v omit="^postrider/($quick|$sequential)\$" '$0 !~ omit' | paste -sd' ' -)
+	build_binary
 	[[ -z $packages ]] || run make race "PACKAGES=$packages"
 
 	# A program that embeds a node checks SQLite's pointers too.

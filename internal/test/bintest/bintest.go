@@ -5,6 +5,7 @@ package bintest
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -96,6 +97,41 @@ func binary(t testing.TB, build func() (string, error)) string {
 	return path
 }
 
+// TrackSource prevents a stale pass. Go's test cache does not see the files that a child process such as go build reads,
+// but it records the size and modification time of every file in a directory that the test lists.
+func TrackSource(t testing.TB) {
+	t.Helper()
+	if err := listSource(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+var listSource = sync.OnceValue(func() error {
+	root, err := moduleRoot()
+	if err != nil {
+		return err
+	}
+
+	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		isOutput := path == root+"/site" || path == root+"/dist" // another stage of CI may be replacing it
+		if err == nil && d.IsDir() && path != root && (isOutput || strings.HasPrefix(d.Name(), ".")) {
+			return fs.SkipDir
+		}
+		return err
+	})
+})
+
+var moduleRoot = sync.OnceValues(func() (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), buildTimeout)
+	defer cancel()
+
+	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	if err != nil {
+		return "", fmt.Errorf("find the module: %w", err)
+	}
+	return filepath.Dir(strings.TrimSpace(string(goMod))), nil
+})
+
 var plainBuild = sync.OnceValues(func() (string, error) {
 	path := filepath.Join(buildDir, "plain", "postrider")
 	return path, runInModule("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", path, ".")
@@ -111,13 +147,13 @@ func runInModule(name string, args ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), buildTimeout)
 	defer cancel()
 
-	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	root, err := moduleRoot()
 	if err != nil {
-		return fmt.Errorf("find the module: %w", err)
+		return err
 	}
 
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Dir = filepath.Dir(strings.TrimSpace(string(goMod)))
+	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
 	}

@@ -35,7 +35,7 @@ func current(t testing.TB, dir string) binary {
 	if *pin != "" {
 		return pinned(t).in(t, dir)
 	}
-	must(t, trackSource())
+	bintest.TrackSource(t)
 	return binary{t, bintest.Path(t), dir}
 }
 

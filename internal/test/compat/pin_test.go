@@ -3,14 +3,12 @@ package compat
 import (
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/released"
 )
 
@@ -24,21 +22,9 @@ func sourceDir(t testing.TB) string {
 	if *pin != "" {
 		return pinned(t).Extract(t)
 	}
-	must(t, trackSource())
+	bintest.TrackSource(t)
 	return repoRoot
 }
-
-// trackSource prevents a stale pass. Go's test cache does not see the files that a child process such as go build reads,
-// but it records the size and modification time of every file in a directory that the test lists.
-var trackSource = sync.OnceValue(func() error {
-	return filepath.WalkDir(repoRoot, func(path string, d fs.DirEntry, err error) error {
-		isOutput := path == repoRoot+"/site" || path == repoRoot+"/dist" // another stage of CI may be replacing it
-		if err == nil && d.IsDir() && path != repoRoot && (isOutput || strings.HasPrefix(d.Name(), ".")) {
-			return fs.SkipDir
-		}
-		return err
-	})
-})
 
 // pinned returns the release that -pin names.
 func pinned(t testing.TB) *release {

@@ -110,6 +110,7 @@ func command(t *testing.T, dir, line string) string {
 	for i := range args {
 		args[i] = strings.ReplaceAll(args[i], "\u00a0", " ")
 	}
+	bintest.TrackSource(t)
 	binary := bintest.Path(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
