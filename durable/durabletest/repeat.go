@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -130,6 +131,9 @@ func (s step) repeat(ctx context.Context) string {
 		return err.Error()
 	}
 
+	if reflect.DeepEqual(effects, s.effects) { // the usual case, and much cheaper than members
+		return ""
+	}
 	if got, want := members(effects), members(s.effects); !maps.Equal(got, want) {
 		return cmp.Or(s.mismatch(ctx), difference(got, want))
 	}
