@@ -14,8 +14,9 @@ BINARY = postrider
 RELEASE_TAGS = nethttpomithttp2
 
 # The binary and the tests have the same settings, so they share their compiled packages. With -trimpath, all clones share
-# them too. As variables, the settings also reach the tests that build a program.
-SHARED_FLAGS = -trimpath -tags=$(RELEASE_TAGS)
+# them too. As variables, the settings also reach the tests that build a program. The linker drops the data for debuggers
+# from both, so the compiler need not produce it; stack traces and profiles keep their lines.
+SHARED_FLAGS = -trimpath -tags=$(RELEASE_TAGS) -gcflags=all=-dwarf=false
 dist docs test stress race fuzz: export GOFLAGS := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS)) $(SHARED_FLAGS)
 dist docs test stress fuzz: export CGO_ENABLED = 0
 
@@ -32,10 +33,13 @@ build: ## ./postrider, a static binary
 	@echo 'Compiling $(BINARY). The first build takes a few minutes.'
 	CGO_ENABLED=0 go build -buildvcs=$(BUILDVCS) $(SHARED_FLAGS) -ldflags '-s -w' -o $(BINARY) .
 
+# The compiler and the linker run hundreds of times, and only briefly. They save a further tenth if they hardly collect.
+TOOLS = -toolexec 'env GOGC=1600 GOMEMLIMIT=2GiB'
+
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores. make lint runs go vet.
 PACKAGES = ./fold ./executor ./relay . ./internal/sqlite ./node ./outbox ./...
-SUITE = -vet=off -p 4 -parallel 8 -timeout 20m $(PACKAGES)
+SUITE = $(TOOLS) -vet=off -p 4 -parallel 8 -timeout 20m $(PACKAGES)
 
 # A file system in memory saves the cost of fsync. It must allow programs to run, and have 4 GiB to spare.
 MEMORY_DIR := $(shell test -w /dev/shm && findmnt -bnro AVAIL,OPTIONS /dev/shm 2>/dev/null | \

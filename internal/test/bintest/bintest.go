@@ -60,7 +60,7 @@ func Program(t testing.TB, pkg string) string {
 	build, _ := programs.LoadOrStore(pkg, sync.OnceValues(func() (string, error) {
 		path := filepath.Join(buildDir, pkg, filepath.Base(pkg))
 		return path, runInModule("env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-trimpath",
-			"-tags=nethttpomithttp2", "-ldflags=-s -w", "-o", path, pkg)
+			"-tags=nethttpomithttp2", "-gcflags=all=-dwarf=false", "-ldflags=-s -w", "-o", path, pkg)
 	}))
 
 	path, err := build.(func() (string, error))()

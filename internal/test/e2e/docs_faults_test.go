@@ -129,7 +129,8 @@ func followPage(t *testing.T, page string, env ...string) {
 // the packages, even in a copy of the repository.
 func goSettings(t *testing.T) []string {
 	binary(t)
-	return []string{"CGO_ENABLED=0", "GOFLAGS=" + strings.TrimSpace(output(t, "go", "env", "GOFLAGS")) + " -trimpath -tags=nethttpomithttp2"}
+	const shared = " -trimpath -tags=nethttpomithttp2 -gcflags=all=-dwarf=false"
+	return []string{"CGO_ENABLED=0", "GOFLAGS=" + strings.TrimSpace(output(t, "go", "env", "GOFLAGS")) + shared}
 }
 
 // copyRepository copies the files that git does not ignore to a temporary directory.
