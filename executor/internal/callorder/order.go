@@ -9,6 +9,8 @@
 //   - any that is undone, and is started or uncertain.
 //
 // A call that waits to start blocks only later ones, so calls never wait for each other in a cycle.
+//
+// Its tests are in packages executor and runner.
 package callorder
 
 import (

@@ -17,4 +17,6 @@
 //
 // call.go loads and stores a call, create.go adds those of a step, start.go starts one, cancel.go cancels and expires
 // them, and status.go has the other transitions. Package callorder decides which calls may start.
+//
+// Its tests are in packages executor and runner.
 package calls

@@ -4,4 +4,6 @@
 //	checkpoint.go  encodes, reads and checks states
 //	fork.go        moves all runs to new branches after a restore or copy
 //	rekey.go       does the same after a rollback, and gives pending records new keys
+//
+// Its tests are in packages executor and admin.
 package history

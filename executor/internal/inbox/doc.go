@@ -20,4 +20,6 @@
 //	qualify.go                             the IDs of commands after a rollback
 //	state.go                               an input's state as SQL
 //	*_legacy.go                            dead letters that version 0.1.0 stored
+//
+// Most of its tests are in package executor.
 package inbox

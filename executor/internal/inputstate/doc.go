@@ -19,4 +19,6 @@
 //
 // The table has no triggers or counters, and the functions write no other table. The caller tells the input's run
 // (runstate.Withdraw, runstate.WakeForRequeued), maintains its ID in table seen, and answers it if it is a question.
+//
+// Its tests are in packages executor and admin.
 package inputstate

@@ -50,4 +50,6 @@
 //
 // A workflow is restored if its journal began before the restore, or with a marked input. docs/reference/restore.md
 // describes these rules for operators.
+//
+// Most of its tests are in package executor.
 package restored

@@ -14,4 +14,6 @@
 //
 // disk.go applies the disk budget, and disk_report.go reports on it. horizon.go finds the oldest history. dead_letters.go
 // and outcomes.go delete what only the budget may. recovery.go decides about the records that others may still need.
+//
+// Most of its tests are in package executor.
 package retention

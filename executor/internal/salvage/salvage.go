@@ -10,6 +10,8 @@
 //
 // The last row cannot make the node repeat a call. Package restored reads such rows only to recognize what has happened since
 // the last restore, and a salvaged copy is restored before it is used.
+//
+// Its tests are in package executor.
 package salvage
 
 import (

@@ -3,6 +3,8 @@
 // A tick is stored in the same transaction as its schedule's position, so it counts once whenever the process is
 // killed. Only the latest due tick of a schedule is stored; it reports the earlier ones as missed. A schedule has at
 // most one pending input, and the ticks for one run are stored in the order of their times.
+//
+// Most of its tests are in package executor.
 package ticker
 
 import (

@@ -6,6 +6,8 @@
 //
 // A run has up to two rows in table setup, named "failure ID" and "waits ID". They are written in the transaction that
 // changes the run's state. The next step repairs a row that was lost, except that of a refused answer.
+//
+// Its tests are in package executor.
 package waits
 
 import (

@@ -3,6 +3,8 @@
 // hold up retention. It also warns while no fold confirms shipped events.
 //
 // The folds are stored in table fold, so that a tracker also works without a broker and in a process without a relay.
+//
+// Its tests are in package outbox.
 package folds
 
 import (
