@@ -78,7 +78,7 @@ type Birth struct {
 	// lastOlder is the last state of an older database that caused queued inputs to be discarded.
 	lastOlder olderStateID
 
-	// admission refuses the Receiver, and displaced refuses the Device; see birth_displaced.go. deciding is locked while
+	// admission refuses the Receiver, and displaced refuses the Device; see birth_admission.go. deciding is locked while
 	// displaced is changed and stored.
 	admission, displaced admission
 	deciding             channelLock

@@ -18,7 +18,7 @@ import (
 // A second refusal without an acknowledged frame in between leaves only single events. Either limit expires, so that a
 // wrong verdict or a corrected broker needs no restart. A frame never goes on probation, and so never becomes a dead letter.
 //
-// Frames that get a PUBACK and are dropped lead to the same limits; see publish_ack_frame.go, and the type drops.
+// Frames that get a PUBACK and are dropped lead to the same limits; see the types unprovenFrame and drops.
 
 const (
 	// failuresOfAcceptedSize replaces failuresBeforeProbation if the broker has acknowledged a frame of about that size.
