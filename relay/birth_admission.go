@@ -25,24 +25,11 @@ var (
 // admission tells the Receiver whether the node's inputs belong to this database. Birth sets it. A Device and a DeviceStatus
 // use the type too, for the reason why they are not working.
 type admission struct {
-	mu sync.Mutex
+	watched
 	// refusal says why the Receiver must not connect. It is nil if the Receiver may.
 	refusal error
 	// takenBy is an older database that has received the inputs that are queued for this one, or nil.
 	takenBy *control.Birth
-	// changed is closed and replaced on every change.
-	changed chan struct{}
-}
-
-func (a *admission) update(change func()) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	change()
-	if a.changed != nil {
-		close(a.changed)
-	}
-	a.changed = make(chan struct{})
 }
 
 func (a *admission) set(refusal error)                  { a.update(func() { a.refusal = refusal }) }

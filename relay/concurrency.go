@@ -97,6 +97,24 @@ func (g *guard) update(change func()) {
 	change()
 }
 
+// watched is a guard whose changes other goroutines wait for.
+type watched struct {
+	mu sync.Mutex
+	// changed is closed and replaced by each update.
+	changed chan struct{}
+}
+
+func (w *watched) update(change func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	change()
+	if w.changed != nil {
+		close(w.changed)
+	}
+	w.changed = make(chan struct{})
+}
+
 // awaitClosed waits until c is closed. It returns the cause of ctx if that ends first.
 func awaitClosed(ctx context.Context, c <-chan struct{}) error {
 	select {

@@ -18,11 +18,6 @@ type metrics struct {
 	shipped                                 atomic.Int64 // the value of acked
 }
 
-func (m *metrics) countAcked(records int64) {
-	m.acked.Add(float64(records))
-	m.shipped.Add(records)
-}
-
 // Shipped returns the number of records that the relay has marked as shipped, including those that it skipped.
 func (r *Relay) Shipped() int64 { return r.metrics.shipped.Load() }
 

@@ -197,11 +197,6 @@ func (w *ackWaiter) checkTimeout(f *inFlightRecord, now time.Time) error {
 func (s *session) releaseWindow(size int64) {
 	s.inFlightBytes.Add(-size)
 	<-s.slots
-	s.wakePublisher()
-}
-
-// wakePublisher makes waitWhile check its condition again.
-func (s *session) wakePublisher() {
 	s.windowFreed.Signal()
 }
 
@@ -294,13 +289,6 @@ func (w *ackWaiter) accept(ctx context.Context, f *inFlightRecord) error {
 		w.unproven = unprovenFrame{records: []inFlightRecord{*f}, survived: time.After(survivalTime)}
 		return nil
 	}
-	return w.add(ctx, f)
-}
-
-func (w *ackWaiter) add(ctx context.Context, f *inFlightRecord) error {
-	if !isSkipped(f.delivery) {
-		w.s.r.noteAcked(f)
-	}
 	return w.batch.add(ctx, f)
 }
 
@@ -308,7 +296,7 @@ func (w *ackWaiter) acceptUnproven(ctx context.Context) error {
 	records := w.unproven.records
 	w.unproven = unprovenFrame{}
 	for i := range records {
-		if err := w.add(ctx, &records[i]); err != nil {
+		if err := w.batch.add(ctx, &records[i]); err != nil {
 			return err
 		}
 	}

@@ -65,7 +65,10 @@ func newAckBatch(s *session, stop <-chan struct{}) *ackBatch {
 	return b
 }
 
+// add adds a record that has had its PUBACK or was skipped, and commits the batch if that fills it.
 func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
+	b.s.r.noteAcked(f)
+
 	shipped := f.shipped
 	earlier := b.marks[f.shipped.Branch]
 	shipped.Expired = append(earlier.Expired, shipped.Expired...)
@@ -134,7 +137,7 @@ func (b *ackBatch) finishDeferred() {
 	b.s.acksCommitted(d.list, d.n)
 }
 
-// flush commits the batch now.
+// flush commits the batch now, with outbox.Outbox.Ack.
 func (b *ackBatch) flush(ctx context.Context) error {
 	b.timer.Stop()
 	b.finishDeferred()
@@ -210,7 +213,8 @@ func (b *ackBatch) store(ctx context.Context, list []outbox.Shipped) error {
 // noteShipped reports the progress of n records to the supervisor, the Birth and the metrics.
 func (s *session) noteShipped(n int) {
 	s.r.o.Birth.shipped()
-	s.r.metrics.countAcked(int64(n))
+	s.r.metrics.acked.Add(float64(n))
+	s.r.metrics.shipped.Add(int64(n))
 
 	if s.handledOwn.Load() { // passing the Device's messages says nothing about this broker
 		s.acked.Store(true)

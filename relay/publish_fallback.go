@@ -140,9 +140,10 @@ func (b *fallback) ended(first *inFlightRecord) {
 
 // noteAcked passes a PUBACK to the fallback, and reports a refusal.
 func (r *Relay) noteAcked(f *inFlightRecord) {
-	if r.o.Batch == 0 {
+	if r.o.Batch == 0 || isSkipped(f.delivery) {
 		return
 	}
+
 	refused := r.fallback.acked(f)
 	if refused == nil {
 		return

@@ -103,7 +103,7 @@ func (s *session) messagesCommitted(acked []outbox.Retained) {
 	for _, m := range acked {
 		if s.uncommitted[m.Topic] == m.Position {
 			delete(s.uncommitted, m.Topic)
-			s.wakePublisher()
+			s.windowFreed.Signal()
 		}
 	}
 }

@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -182,10 +183,13 @@ func newReceiver(
 	box *outbox.Outbox, decoder *ingress.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions,
 	stored *storedSession, role string,
 ) *Receiver {
+	// The throttle lets the connections subscribe to many filters faster than a cloud broker would allow.
+	broker.Throttle = cmp.Or(broker.Throttle, &mqtt.Throttle{})
+
 	return &Receiver{
 		box:        box,
 		ingress:    decoder,
-		broker:     withThrottle(broker),
+		broker:     broker,
 		receive:    receive,
 		o:          o.withDefaults(),
 		connection: setup.Connection{Role: role, Inbound: true},
@@ -215,12 +219,6 @@ func (v *Receiver) moveRules(broker mqtt.Options, o ReceiverOptions, birth *Birt
 	moved := make(chan struct{})
 	v.filtersMoved, d.onSubscribed = moved, sync.OnceFunc(func() { close(moved) })
 	return d, true
-}
-
-// withThrottle lets the connections subscribe to many filters faster than a cloud broker would allow.
-func withThrottle(broker mqtt.Options) mqtt.Options {
-	broker.Throttle = cmp.Or(broker.Throttle, &mqtt.Throttle{})
-	return broker
 }
 
 func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
@@ -267,8 +265,8 @@ func (v *Receiver) run(ctx context.Context) {
 		delay := v.limitDelay(end, retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures))
 		v.health.ended(end.err, end.stable(), delay)
 		v.reportDown(end.err)
-		if isRefusal(end.err) { // the queue has been read, and nothing more will come
-			v.reportCaughtUp()
+		if _, refused := errors.AsType[*mqtt.SubscribeError](end.err); refused {
+			v.reportCaughtUp() // the queue has been read, and nothing more will come
 		}
 
 		if reason := restartReason(end.err); v.throttle.Allow(reason) {

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,12 +113,6 @@ func (v *Receiver) finishConnection(ctx context.Context, conn *mqtt.Subscriber) 
 			v.log.Warn("new rules will get their retained messages again", "err", err)
 		}
 	}
-}
-
-// isRefusal reports whether a session has ended because the broker refuses a filter.
-func isRefusal(err error) bool {
-	_, refused := errors.AsType[*mqtt.SubscribeError](err)
-	return refused
 }
 
 // retainedGate decides who gets the retained messages that follow a SUBSCRIBE. It is closed until the end of the queue: a

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	"postrider/internal/mqtt"
@@ -59,26 +58,16 @@ type topicAccess struct {
 	node   string
 	log    *slog.Logger
 
-	mu    sync.Mutex
+	watched
 	forms [2]formAccess
 	// nonce is part of each probe of the current connection.
 	nonce string
 	// awaited is the probe in flight, or nil after it has come back.
 	awaited []byte
-	// update closes and replaces changed.
-	changed chan struct{}
 }
 
 func newTopicAccess(topics record.Topics, node string, log *slog.Logger) *topicAccess {
-	return &topicAccess{topics: topics, node: node, log: log, changed: make(chan struct{})}
-}
-
-func (a *topicAccess) update(change func()) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	change()
-	close(a.changed)
-	a.changed = make(chan struct{})
+	return &topicAccess{topics: topics, node: node, log: log, watched: watched{changed: make(chan struct{})}}
 }
 
 // await reports whether ok became true before limit or the end of ctx. It calls ok with the lock held.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"postrider/executor/internal/calls"
 	"postrider/internal/sqlite"
@@ -18,11 +19,11 @@ type metrics struct {
 
 func newMetrics(reg prometheus.Registerer, keys []string) *metrics {
 	m := &metrics{
-		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
+		attempts: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 			Name: "postrider_call_attempts_total",
 			Help: "Attempts of calls, by tool or server and by outcome.",
 		}, []string{"tool", "outcome"}),
-		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
+		duration: promauto.With(reg).NewHistogram(prometheus.HistogramOpts{
 			Name:    "postrider_call_duration_seconds",
 			Help:    "Time that a tool took for one attempt of a call.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 2, 20),
@@ -33,9 +34,6 @@ func newMetrics(reg prometheus.Registerer, keys []string) *metrics {
 		for _, outcome := range []string{outcomeOK, outcomeError, outcomeUncertain, outcomeUnreachable} {
 			m.attempts.WithLabelValues(key, outcome)
 		}
-	}
-	if reg != nil {
-		reg.MustRegister(m.attempts, m.duration)
 	}
 
 	return m

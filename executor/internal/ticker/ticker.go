@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
@@ -52,15 +53,12 @@ type Ticker struct {
 func New(
 	store *sqlite.Store, write inbox.WriteFunc, schedules []Schedule, log *slog.Logger, reg prometheus.Registerer,
 ) *Ticker {
-	ticks := prometheus.NewCounterVec(prometheus.CounterOpts{
+	ticks := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 		Name: "postrider_schedule_ticks_total",
 		Help: "Ticks of schedules: stored as an input, or missed and reported by a later tick.",
 	}, []string{"outcome"})
 	ticks.WithLabelValues("stored")
 	ticks.WithLabelValues("missed")
-	if reg != nil {
-		reg.MustRegister(ticks)
-	}
 
 	t := &Ticker{store: store, write: write, log: log, ticks: ticks}
 	for _, s := range schedules {
