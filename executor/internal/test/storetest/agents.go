@@ -21,7 +21,7 @@ func Scripted(_ context.Context, s agent.Step) (agent.Effects, error) {
 	}
 	if e.State == nil {
 		var n int
-		fmt.Sscan(string(s.State), &n)
+		_, _ = fmt.Sscan(string(s.State), &n) // a state that is no number counts as 0
 		e.State = fmt.Append(nil, n+1)
 	}
 	return e, nil
