@@ -34,7 +34,8 @@ build: ## ./postrider, a static binary
 	CGO_ENABLED=0 go build -buildvcs=$(BUILDVCS) $(SHARED_FLAGS) -ldflags '-s -w' -o $(BINARY) .
 
 # The compiler and the linker run hundreds of times, and only briefly. They save a further tenth if they hardly collect.
-TOOLS = -toolexec 'env GOGC=1600 GOMEMLIMIT=2GiB'
+# The limit keeps the largest packages near the memory that they need with GOGC = 400.
+TOOLS = -toolexec 'env GOGC=1600 GOMEMLIMIT=1280MiB'
 
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores. make lint runs go vet.
