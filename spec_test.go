@@ -1,4 +1,5 @@
-// This file specifies Postrider: seven behaviors, with one test each. Every test has a site of its own:
+// This file specifies Postrider's core: seven behaviors, with one test each. docs/guarantees.md has the promises that build
+// on them. Every test has a site of its own:
 //
 //	node (executor ─▶ outbox ─▶ relay) ─▶ link ─▶ broker ─▶ fold
 //

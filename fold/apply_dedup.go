@@ -10,9 +10,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// insertOnce makes the fold idempotent. The unique index on the key (branch, lsn) lets the INSERT add an event only once.
-// If the key exists, insertVersion compares the content, to tell a duplicate from a conflict. The common case, a new
-// key, takes one statement and no hashing.
+// insertOnce makes the fold idempotent. Table record has the events, and its unique index record_key allows one shown
+// row for each key (branch, lsn), so the INSERT adds an event only once. If the key exists, insertVersion compares the
+// content: a duplicate is only counted, and a conflicting version gets a further row. The common case, a new key, takes
+// one statement and no hashing.
 func (b *batch) insertOnce(
 	ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record,
 ) (added bool, err error) {
@@ -27,7 +28,9 @@ func (b *batch) insertOnce(
 			return false, err
 		}
 	}
-	if _, confirmed := b.f.confirmedBranches.Load(branch.id); confirmed { // the event may be superseded
+
+	// A restored node has confirmed what this branch contains, so even an event under a new key may have to stay hidden.
+	if _, confirmed := b.f.confirmedBranches.Load(branch.id); confirmed {
 		return b.insertVersion(ctx, tx, branch, r)
 	}
 

@@ -32,8 +32,8 @@
 //   - Each batch of messages is stored in one transaction. A message is acknowledged to the broker only after that
 //     transaction has committed.
 //   - A redelivery changes nothing except a counter. Different content under an existing key is a conflict. Both
-//     versions are kept, and the one with the smaller content hash is shown. The conflict is logged at Error level,
-//     counted in a metric and reported by Verify.
+//     versions are kept, and the one with the smaller content hash is shown, unless a restored node confirms the
+//     other. The conflict is logged at Error level, counted in a metric and reported by Verify.
 //   - The order of arrival does not matter. After any mix of duplication, reordering, lost acknowledgements, crashes
 //     and rewinds, Show and Verify return the same results as after a single in-order delivery, except for the number
 //     of duplicates.

@@ -10,18 +10,30 @@
 //
 // Append writes a step's records inside the step's own transaction. Drain returns pending records without removing
 // them, in ascending LSN order within each branch. It serves branches and tenants in turn, and returns the records that
-// a parent branch keeps in the lineage before those of its child. Ack advances a branch's shipped LSN once the broker
-// has acknowledged the records.
+// a parent branch keeps in the lineage before those of its child.
 //
-// A record is pending while shipped < LSN ≤ exportable on its branch. A rewind lowers exportable, and the unshipped
-// records beyond it are withheld.
+// A record has no flag of its own. It is pending while shipped < LSN ≤ exportable on its branch. Once the broker has
+// acknowledged the records, Ack or DeferAck raises shipped; both end in the UPDATE of Outbox.advance. A record that the
+// relay skips, and a dead letter, are passed in the same way. A rewind lowers exportable, so Drain never returns the
+// unshipped records beyond it.
 //
-// Every read for publishing verifies the record's checksum. A damaged record holds only its own branch; see damage.go.
+// Every read for publishing verifies the record's checksum. A damaged record blocks only its own branch; see damage.go.
 //
 // The messages on one topic leave in commit order, across branches; see topic_order.go.
 //
 // A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a
 // send. Once a newer lease exists, those methods change nothing and return ErrFenced.
+//
+// # Holding a branch back
+//
+// A reason for a branch to wait while the others ship has a place in each of these functions:
+//
+//	Outbox.drainBranch  drain.go            returns no records of the branch
+//	Outbox.UntilRetry   drain_due.go        tells an idle relay when to drain again, if no commit ends the wait
+//	Outbox.overtakes    topic_order.go      lets other branches pass on a shared topic, where they would wait as well
+//	Outbox.readSuspect  drain_probation.go  reads a record on probation or a requeued one, which Drain does not return
+//
+// Package relay describes the other ways to hold a record back.
 //
 // # Files
 //

@@ -272,7 +272,8 @@ func sizeOf(items []Item) (n int64) {
 	return n
 }
 
-// drainBranch returns one branch's next records and advances the cursor.
+// drainBranch returns one branch's next records and advances the cursor. It returns none while the branch must wait. For a
+// new reason to wait, see "Holding a branch back" in the package comment.
 func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, limit int, budget int64) ([]Item, error) {
 	from := position{c.shipped, c.shippedBytes}
 	if p, ok := after.branches[c.id]; ok && p.lsn > from.lsn {
@@ -283,7 +284,7 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		defer after.afterTurn(c)
 	}
 
-	if from.lsn >= c.exportable || c.onProbation || after.pausedBranches[c.id] {
+	if from.lsn >= c.exportable || c.onProbation || after.pausedBranches[c.id] { // the relay pauses no branch
 		return nil, nil
 	}
 	if c.parent.Valid && max(c.parentShipped.Int64, after.branches[c.parent.Int64].lsn) < c.parentExportable.Int64 {

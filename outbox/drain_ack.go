@@ -16,8 +16,9 @@ type Shipped struct {
 	Expired  []int64   // LSNs of the records that expired and were not sent
 	Commands []Awaited // the commands that were sent
 
-	Retained   []Retained // the messages that were sent, retained or not
-	Superseded []int64    // LSNs of the retained messages that were skipped as superseded
+	// Retained has every message that was sent, also one without the retain flag, because all keep the order of their topic.
+	Retained   []Retained
+	Superseded []int64 // LSNs of the retained messages that were skipped as superseded
 	// Overtaken has the messages that were skipped for a later one, other than the superseded ones. They become dead
 	// letters.
 	Overtaken []Overtaken
@@ -106,7 +107,8 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 	}
 }
 
-// advance raises the shipped LSN of the queue that s is about, and returns that queue. seq numbers the shipment.
+// advance is where records stop being pending. It raises the shipped LSN of the queue that s is about, and returns that
+// queue. seq numbers the shipment.
 func (o *Outbox) advance(ctx context.Context, tx *sqlite.Tx, s *Shipped, seq int64) (q *queue, advanced bool, err error) {
 	if o.queue == branchQueue {
 		n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1,
@@ -120,7 +122,10 @@ func (o *Outbox) advance(ctx context.Context, tx *sqlite.Tx, s *Shipped, seq int
 		if err != nil {
 			return nil, false, fmt.Errorf("acknowledge branch %d up to %d: %w", s.Branch, s.LSN, err)
 		}
-		if n > 0 || o.routing.deviceBroker.Load() { // otherwise s may be about leftovers, which the branch has passed
+
+		// Without a device broker, this relay also sends the messages that one has left in the device queue. The branch has
+		// already passed those, so an acknowledgement that changed no row may belong to that queue.
+		if n > 0 || o.routing.deviceBroker.Load() {
 			return branchQueue, n > 0, nil
 		}
 	}

@@ -84,7 +84,7 @@ type roundRobin struct {
 }
 
 // Settle reports that a branch is acknowledged up to lsn. If that covers every record that Drain returned, the cursor
-// forgets the branch, because the shipped LSN now gives the same position.
+// forgets the branch, because the shipped LSN now gives the same position. Unlike Outbox.Settle, it stores nothing.
 func (c *Cursor) Settle(branch, lsn int64) {
 	c.order.settle(branch, lsn)
 	if s := c.order.stuck[branch]; s != nil && s.lsn <= lsn {

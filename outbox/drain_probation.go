@@ -13,7 +13,8 @@ import (
 )
 
 // Hold puts the record at lsn on probation, if it is the branch's first pending record. Drain then skips the branch,
-// and Suspect returns the record.
+// and Suspect returns the record, which the relay sends as a trial. So Hold, and the column hold_us, cannot serve to
+// merely delay a branch.
 func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		err := o.updateProgress(ctx, tx, "SET hold_us = ? WHERE id = ? AND shipped = ? AND shipped < exportable",

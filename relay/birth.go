@@ -102,7 +102,7 @@ type Birth struct {
 	announcedSeq, announcedTenants atomic.Int64
 	retainedInventory              atomic.Pointer[retainedInventory]
 
-	// Each of these signals wakes one loop of run.
+	// Each of these signals wakes one loop of run. Between sessions, problemsChanged wakes standby.
 	asked           retry.Wake // a probe or a request for the state has arrived
 	replaced        retry.Wake // another message has overwritten the retained state
 	advanced        retry.Wake // the ship sequence has grown

@@ -21,7 +21,8 @@ type commandSender struct {
 	shared
 	forward forwardState
 
-	// exchange knows the broker's ACL and the other nodes. It is nil without a Receiver.
+	// exchange knows the broker's ACL and the other nodes. It is nil without a Receiver, and for the publisher of a
+	// Device, which sends no commands.
 	exchange *peerExchange
 
 	// Commands are retried one at a time for a while after the broker has rejected a burst.

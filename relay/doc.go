@@ -15,7 +15,7 @@
 //	session.publishLoop  publish.go            drains a batch from the outbox, and admits and publishes each record
 //	session.admit        publish_admit.go      waits until a record may be published
 //	session.ackLoop      publish_ack.go        waits for the PUBACKs, in publish order
-//	ackBatch.flush       publish_ack_batch.go  acknowledges the records in the outbox, which makes them shipped
+//	ackBatch.add         publish_ack_batch.go  collects them for outbox.Outbox.Ack or DeferAck, which marks the records shipped
 //	Receiver.consume     receiver_batch.go     commits inputs, and only then acknowledges them to the broker
 //
 // # Sessions
@@ -41,22 +41,30 @@
 //
 // # Holding a record back
 //
-// A committed record can be kept from the broker in three ways. The effect on the other records decides which:
+// A pending record can be kept from the broker in three ways. The effect on the other records decides which:
 //
-//   - Its branch waits, and the others ship. The outbox then leaves the branch out of [outbox.Outbox.Drain]; see its
-//     drainBranch. Examples are probation, a damaged record, and a parent branch that must go first.
-//   - All records wait. That belongs in session.admit. Examples are a full window, and a receiver that is about to subscribe.
-//   - It is never sent, and its branch continues. Relay.outcome decides that, and ackLoop acknowledges the record like
-//     any other. Examples are expired and superseded messages.
+//   - Its branch waits, and the others ship. That belongs in the outbox; see "Holding a branch back" in its package
+//     comment. Examples are probation, a damaged record, and a parent branch that must go first.
+//   - All records wait, or the batch is read again. That belongs in session.admit. Examples are a full window, a receiver
+//     that is about to subscribe, and a rewind since the read.
+//   - It is never sent, and its branch continues. isSent decides that, and Relay.noteOutcome passes the reason to the outbox.
+//     Examples are expired and superseded messages.
 //
-// session.tryRecord sends a record on probation or a requeued dead letter without admit, and has its own checks.
+// Not everything that is published passes those places:
+//
+//	what                                        sent by                    Drain  admit  isSent
+//	a pending record                            session.publishItem        yes    yes    yes
+//	a compressed batch of pending events        session.publishFrame       yes    yes    no
+//	a record on probation, or a requeued one    session.tryRecord          no     no     yes
+//	a shipped command without a receipt         commandSender.retryBurst   no     no     no
+//	a shipped event that a fold has requested   replySender.publish        no     no     no
 //
 // # Parts
 //
 // The package has five parts. Each owns the fields of the types in its files, and the others only call its methods;
-// TestRelayPartsOwnTheirState checks that. New and NewDevice connect them.
+// TestRelayPartsOwnTheirState checks that. The constructors connect them.
 //
-//	publishing  Relay, session               ships the outbox, and lends its connection to the others as a sideChannel
+//	publishing  Relay, session               ships the outbox, and runs the loops of the other parts on its connection
 //	receiving   Receiver                     commits inputs, and passes control messages to the other parts
 //	presence    Birth                        announces the node's state, and decides whether the database may use its name
 //	repair      repairer                     answers the folds that ask for heads or missing events

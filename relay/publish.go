@@ -95,7 +95,8 @@ func (s *session) publishItem(p *publication) inFlightRecord {
 	f.size, f.alone = p.size, s.inFlightBytes.Add(p.size) == p.size
 	f.forDevice = it.SkippedMessage() && s.r.device != nil
 
-	if s.r.outcome(&f.shipped, it, p.order.Position, p.expired, p.order.Superseded()) {
+	s.r.noteOutcome(&f.shipped, it, p.order.Position, p.expired, p.order.Superseded())
+	if isSent(it, p.expired, p.order.Superseded()) {
 		f.delivery = s.publishRecord(&it.Record, p.messages)
 		s.messagesSent(f.shipped.Retained)
 		s.r.o.Receiver.warnOfEcho(it, s.r.log)
@@ -105,9 +106,15 @@ func (s *session) publishItem(p *publication) inFlightRecord {
 	return f
 }
 
-// outcome reports whether a record is sent or skipped, and notes in shipped what its acknowledgement must store besides the
-// LSN. position applies to a message; see outbox.RetainedOrder.
-func (r *Relay) outcome(shipped *outbox.Shipped, it *outbox.Item, position int64, expired, superseded bool) (sent bool) {
+// isSent decides whether a record is published or skipped, for publishLoop and for the trials. Either way, it is then
+// acknowledged, and its branch continues.
+func isSent(it *outbox.Item, expired, superseded bool) bool {
+	return !it.Withheld && !expired && !superseded
+}
+
+// noteOutcome notes in shipped what the acknowledgement of a record must store: why it was skipped, or what must be tracked
+// after it was sent. position applies to a message; see outbox.RetainedOrder.
+func (r *Relay) noteOutcome(shipped *outbox.Shipped, it *outbox.Item, position int64, expired, superseded bool) {
 	switch {
 	case it.Withheld:
 	case expired:
@@ -119,7 +126,6 @@ func (r *Relay) outcome(shipped *outbox.Shipped, it *outbox.Item, position int64
 	case it.Kind == record.Command:
 		shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
 	}
-	return !it.Withheld && !expired && !superseded
 }
 
 // recordMessages returns the messages that deliver a record from the outbox. encoded holds the one message from encode.

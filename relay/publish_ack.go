@@ -13,9 +13,9 @@ import (
 // pubackCheckInterval is how often the PUBACK timeout is checked while records are in flight.
 const pubackCheckInterval = 10 * time.Millisecond
 
-// ackLoop waits for PUBACKs in publish order, and adds each acknowledged record to an ackBatch. ackBatch.flush commits them
-// with outbox.Outbox.Ack, and only then do they stop being pending. The loop returns at the first record that gets no PUBACK,
-// after committing the earlier records, so a failure causes duplicates and never gaps.
+// ackLoop waits for PUBACKs in publish order, and adds each acknowledged record to an ackBatch. They stop being
+// pending only when the batch is committed to the outbox. The loop returns at the first record that gets no PUBACK, after
+// committing the earlier records, so a failure causes duplicates and never gaps.
 func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error) {
 	w := &ackWaiter{
 		s:     s,
@@ -40,7 +40,10 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		}
 
 		w.measure(&f)
-		s.releaseWindow(f.size)
+		s.inFlightBytes.Add(-f.size)
+		<-s.slots
+		s.windowFreed.Signal()
+
 		if err := w.accept(ctx, &f); err != nil {
 			return err
 		}
@@ -191,13 +194,6 @@ func (w *ackWaiter) checkTimeout(f *inFlightRecord, now time.Time) error {
 		return fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, limit.Round(time.Millisecond))
 	}
 	return nil
-}
-
-// releaseWindow frees the slot and the bytes of an acknowledged record.
-func (s *session) releaseWindow(size int64) {
-	s.inFlightBytes.Add(-size)
-	<-s.slots
-	s.windowFreed.Signal()
 }
 
 // markUnacked records that the session has stopped waiting for the PUBACK of f. It is not safe for concurrent use.

@@ -20,7 +20,8 @@ const (
 	maxAckBranches = 128 // every Drain reads the branches whose acknowledgements are not yet committed
 )
 
-// ackBatch collects acknowledgements for one transaction. It is committed:
+// ackBatch collects acknowledgements for one transaction. flush commits them at once, with outbox.Outbox.Ack. tick leaves
+// them to the node's next transaction, with outbox.Outbox.DeferAck. The batch is committed:
 //
 //   - at once, if it is full or a fold awaits a reply, which covers only committed acknowledgements;
 //   - within promptAckDelay, if it has a command, a message or the session's first record. A crash before the commit
@@ -137,7 +138,7 @@ func (b *ackBatch) finishDeferred() {
 	b.s.acksCommitted(d.list, d.n)
 }
 
-// flush commits the batch now, with outbox.Outbox.Ack.
+// flush commits the batch now.
 func (b *ackBatch) flush(ctx context.Context) error {
 	b.timer.Stop()
 	b.finishDeferred()

@@ -16,9 +16,9 @@ const (
 	maxYield   = time.Second // maximum time that a resend waits for the live records
 )
 
-// sideChannel is all that repair and commands know of a session. It sends replies to folds, retried commands and forwarded
-// inputs out of band. They use the same connection as the live records, which are the pending records that publishLoop
-// ships, but they do not count towards the window.
+// sideChannel is how the loops of repair and commands use a session. It sends replies to folds, retried commands and
+// forwarded inputs out of band. They use the same connection as the live records, which are the pending records that
+// publishLoop ships, but they do not count towards the window.
 //
 // A burst is a group of messages that are published together and then awaited together. A sender locks the channel until
 // its burst is acknowledged, so one is in flight at a time. A trial locks it too.

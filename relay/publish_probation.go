@@ -80,7 +80,8 @@ type probation struct {
 	probeTopic         string
 	// trial is the trial in progress, or nil.
 	trial *trial
-	// kindAcked says for each kind whether a record has had a PUBACK. ackLoop writes it too.
+	// kindAcked says for each kind whether a record has had a PUBACK. ackLoop writes it too. At a device broker, all
+	// entries are true from the start.
 	kindAcked [record.Message + 1]bool
 }
 
@@ -184,7 +185,7 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 				"tenant", it.Key.Tenant, "run", it.Key.Run, "topic", it.Topic)
 		}
 	}
-	if !expired && !superseded && !it.Withheld {
+	if isSent(it, expired, superseded) {
 		p.trial = &trial{Item: it, probed: probe != nil, connAge: time.Since(s.connectedAt)}
 		if err := s.sendIsolated(ctx, p.trial); err != nil {
 			p.probeNext = true
@@ -221,7 +222,7 @@ func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64,
 	}
 
 	shipped := newInFlightRecord(it).shipped
-	s.r.outcome(&shipped, it, position, expired, superseded)
+	s.r.noteOutcome(&shipped, it, position, expired, superseded)
 	return s.r.box.Ack(ctx, s.fence, []outbox.Shipped{shipped})
 }
 

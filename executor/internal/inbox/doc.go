@@ -18,6 +18,9 @@
 //	question.go, answer.go                 the answers that the node gives in place of a run, and late answers
 //	cancel.go                              the cancellation of a run, by an operator or by its parent
 //	qualify.go                             the IDs of commands after a rollback
+//	series.go, rearm.go                    the runs that one schedule or topic starts; timers that are set again
+//	topic_wait.go, device.go               waits for a topic; the connect inputs of devices
+//	original_name.go, stall.go             a run's name as it was written; a look at a run's next input
 //	state.go                               an input's state as SQL
 //	*_legacy.go                            dead letters that version 0.1.0 stored
 //
