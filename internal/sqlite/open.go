@@ -45,16 +45,12 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 		spare.release(startBytes, 0)
 	}
 
-	// A current file keeps the probe's connection, which has parsed the schema. An upgrade needs the file for itself.
-	read := openReaders(abs)
-	found, err := probeWith(ctx, read, path, abs, schema)
-	if found != fileCurrent {
-		_ = read.Close() // it has only read
-		read = nil
-	}
-	switch {
-	case err != nil:
+	found, err := probe(ctx, path, abs, schema)
+	if err != nil {
 		return nil, err
+	}
+	var read *sql.DB
+	switch {
 	case found == fileOutdated && o.ReadOnly:
 		if read, err = openOlder(ctx, path, abs, schema); err != nil {
 			return nil, err
@@ -91,7 +87,7 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 	}
 	warnAboutLocks(o.Logger, abs)
 	if read == nil {
-		read = openReaders(abs)
+		read = openPool(dsn(abs, "ro", "&_busy_timeout=5000&_query_only=on&_dqs=0"), readConnections)
 	}
 	s := &Store{path: abs, disk: o.Disk, clock: &clock{Clocks: o.Clocks, revises: schema.RevisesDowntime},
 		read: read, beforeRead: o.BeforeRead}
@@ -140,10 +136,6 @@ const readConnections = 8
 // again, which would be much of an idle node's work if it happened every minute.
 const readLifetime = time.Hour
 
-func openReaders(abs string) *sql.DB {
-	return openPool(dsn(abs, "ro", "&_busy_timeout=5000&_query_only=on&_dqs=0"), readConnections)
-}
-
 type fileState int
 
 const (
@@ -156,12 +148,6 @@ const (
 // probe classifies the file through a read-only SQLite connection. It returns an error if the file is neither empty nor a
 // usable database of the given schema.
 func probe(ctx context.Context, path, abs string, schema Schema) (fileState, error) {
-	read := openReaders(abs)
-	defer read.Close()
-	return probeWith(ctx, read, path, abs, schema)
-}
-
-func probeWith(ctx context.Context, read *sql.DB, path, abs string, schema Schema) (fileState, error) {
 	fi, err := os.Stat(abs)
 	switch {
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
@@ -193,7 +179,7 @@ func probeWith(ctx context.Context, read *sql.DB, path, abs string, schema Schem
 	if err := prepareWALFiles(path, abs); err != nil {
 		return 0, err
 	}
-	id, version, tables, err := queryHeader(ctx, read)
+	id, version, tables, err := readHeader(ctx, abs, "&_busy_timeout=5000")
 	shareWALFiles(abs)
 	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 		return 0, err
@@ -222,10 +208,6 @@ func hasCurrentHeader(ctx context.Context, abs string, schema Schema) bool {
 func readHeader(ctx context.Context, abs, params string) (id int32, version, tables int, err error) {
 	db := openPool(dsn(abs, "ro", "&_query_only=on"+params), 1)
 	defer db.Close()
-	return queryHeader(ctx, db)
-}
-
-func queryHeader(ctx context.Context, db *sql.DB) (id int32, version, tables int, err error) {
 	err = db.QueryRowContext(ctx, `SELECT (SELECT application_id FROM pragma_application_id), (SELECT user_version FROM pragma_user_version),
 		(SELECT count(*) FROM sqlite_master)`).Scan(&id, &version, &tables)
 	return id, version, tables, err
