@@ -67,10 +67,9 @@ func (f *followedPeers) follow(node string) (settled <-chan struct{}) {
 
 // followedNodes returns the nodes whose states the Receiver must subscribe to.
 func (x *peerExchange) followedNodes() []string {
-	f := &x.followed
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Sorted(maps.Keys(f.byName))
+	x.followed.mu.Lock()
+	defer x.followed.mu.Unlock()
+	return slices.Sorted(maps.Keys(x.followed.byName))
 }
 
 // statesSubscribed notes that the broker has answered the subscriptions to the states of these nodes.
