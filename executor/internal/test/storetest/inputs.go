@@ -76,7 +76,8 @@ func (n *Node) Row(run, id string) int64 {
 // Inputs lists the IDs and states of all inputs of a run.
 func (n *Node) Inputs(run string) string {
 	n.T.Helper()
-	list, more, err := query.Inputs(context.Background(), n.Store(), query.InputFilter{Tenant: "d", Run: run, States: query.InputStates, Limit: 100})
+	list, more, err := query.Inputs(context.Background(), n.Store(), query.InputFilter{Tenant: "d", Run: run,
+		States: query.InputStates, Limit: 100})
 	if err != nil || more {
 		n.T.Fatalf("inputs of %s: more %t, %v", run, more, err)
 	}

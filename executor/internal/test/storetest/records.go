@@ -18,7 +18,8 @@ func (n *Node) Exported(run string) (list []string) {
 		records := n.Column(`SELECT o.lsn || ' ' || CASE o.kind WHEN 3 THEN o.topic WHEN 2 THEN o.to_agent || '@' || o.to_node ELSE o.type END
 			FROM outbox o JOIN branch b ON b.id = o.branch WHERE o.branch = ? AND o.lsn <= CAST(? AS INTEGER) ORDER BY o.lsn DESC`, branch, upTo)
 		list = append(list, records...)
-		upTo, branch = n.Value("SELECT fork_lsn FROM branch WHERE id = ?", branch), n.Value("SELECT parent FROM branch WHERE id = ?", branch)
+		upTo, branch = n.Value("SELECT fork_lsn FROM branch WHERE id = ?", branch),
+			n.Value("SELECT parent FROM branch WHERE id = ?", branch)
 	}
 	slices.Reverse(list)
 	return list
@@ -37,7 +38,8 @@ func (n *Node) Commands() (list []string) {
 	n.T.Helper()
 	for _, it := range n.Pending() {
 		if it.Kind == record.Command {
-			list = append(list, fmt.Sprintf("%s %d: %s@%s %s %s %s hops %d", it.Key.Run, it.LSN, it.ToAgent, it.ToNode, it.ToRun, it.InputID, it.Data, it.Hops))
+			list = append(list, fmt.Sprintf("%s %d: %s@%s %s %s %s hops %d", it.Key.Run, it.LSN, it.ToAgent, it.ToNode, it.ToRun,
+				it.InputID, it.Data, it.Hops))
 		}
 	}
 	return list
@@ -53,7 +55,8 @@ func (n *Node) Ship(branch string, lsn int64) {
 	testkit.Must(n.T, err)
 	for _, it := range items {
 		if it.Key.Branch == branch && it.LSN == lsn {
-			testkit.Must(n.T, box.Ack(context.Background(), fence, []outbox.Shipped{{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}}))
+			testkit.Must(n.T, box.Ack(context.Background(), fence, []outbox.Shipped{{Branch: it.Branch, LSN: it.LSN,
+				Bytes: it.Bytes, Recorded: it.Recorded}}))
 			return
 		}
 	}
@@ -73,7 +76,8 @@ func (n *Node) AckPending(count int, dies func(i int) bool) []outbox.Item {
 	marks := make([]outbox.Shipped, len(items))
 	for i, it := range items {
 		if dies != nil && dies(i) {
-			n.Exec("INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, 'poison', 3, 1, 1)", it.Branch, it.LSN)
+			n.Exec("INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, 'poison', 3, 1, 1)",
+				it.Branch, it.LSN)
 		}
 		marks[i] = outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
 	}

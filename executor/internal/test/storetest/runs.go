@@ -23,7 +23,8 @@ func (n *Node) Show(run string) query.RunDetail {
 func (n *Node) MustBe(run, status, state string) {
 	n.T.Helper()
 	if d := n.Show(run); d.Status != status || state != "" && string(d.State) != state {
-		n.T.Errorf("run %s is %s with state %s (last error %q), want %s with %s", run, d.Status, d.State, d.LastError, status, state)
+		n.T.Errorf("run %s is %s with state %s (last error %q), want %s with %s", run, d.Status, d.State, d.LastError, status,
+			state)
 	}
 }
 
