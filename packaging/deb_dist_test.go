@@ -55,7 +55,7 @@ func checkSandboxOverrides(t *testing.T, s *terminal) {
 	s.expect(security, "cannot alter kernel tunables", "has no elevated networking privileges")
 
 	const dropIn = "/etc/systemd/system/postrider.service.d"
-	s.run("mkdir " + dropIn + "; sed -n '/^.Service.$/,/^```/{/^```/!p}' /usr/share/doc/postrider/docs/reference/sandbox.md >" +
+	s.run("mkdir " + dropIn + "; sed -n '/^.Service.$/,/^```/{/^```/!p}' /usr/share/doc/postrider/docs/reference/machine.md >" +
 		dropIn + "/override.conf")
 	if out := s.run("systemd-analyze verify postrider.service 2>&1"); strings.Contains(out, "postrider") {
 		t.Errorf("systemd-analyze verify with the overrides: %s", out)

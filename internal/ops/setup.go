@@ -17,7 +17,7 @@ import (
 )
 
 // Setup is how a node is set up, and what keeps it from working. It contains no secret. Without a running process, it
-// is the setup as last started. docs/reference/status.md describes the fields.
+// is the setup as last started. docs/reference/metrics.md#status describes the fields.
 type Setup struct {
 	Node         string          `json:"node"`
 	Running      bool            `json:"running"`

@@ -1,4 +1,4 @@
-// Package console serves the web console of a node or a fold, as described in docs/reference/console.md.
+// Package console serves the web console of a node or a fold, as described in docs/console.md.
 //
 // Pages are rendered on the server with gomponents, which escapes all text and attributes. Users' JSON is never decoded into
 // numbers. A page is rendered into memory before it is sent, so a slow client holds no database transaction. Open pages refresh

@@ -25,7 +25,7 @@ func openSite(t *testing.T, path string) *tab {
 
 func TestSiteSearchWorksOffline(t *testing.T) {
 	t.Parallel()
-	b := openSite(t, "/docs/reference/units.html")
+	b := openSite(t, "/docs/reference/settings.html")
 
 	for query, page := range map[string]string{
 		"Litestream":         "operating/backup.html",
