@@ -10,8 +10,8 @@ import (
 	"postrider/internal/schedule"
 )
 
-// Schedule sends an input of type schedule.tick to a run of the tenant "default". docs/schedules.md describes the
-// input, and what happens after downtime.
+// Schedule sends an input of type schedule.tick to a run of the tenant "default". docs/reference/schedules.md
+// describes the input, and what happens after downtime.
 type Schedule struct {
 	Spec  string // a cron expression such as "CRON_TZ=Europe/Berlin 0 22 * * *", or "@every 30s"
 	Agent string // hosted here, or with a route
