@@ -1,4 +1,4 @@
-# The rules of .ci/run --since, which CONTRIBUTING.md describes.
+# The rules of .ci/run --since, which docs/internals/tests.md describes.
 
 # The minutes that a change may add to the quick tier. Together they take at most 45 on two cores.
 BUDGET=27
