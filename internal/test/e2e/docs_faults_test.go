@@ -31,7 +31,7 @@ func TestTutorialCommands(t *testing.T) {
 // The guides assume an installed program.
 func TestGuideCommands(t *testing.T) {
 	t.Parallel()
-	for _, guide := range []string{"agents", "workflows", "testing", "go", "operating/rewind"} {
+	for _, guide := range []string{"agents", "workflows", "testing", "devices", "go", "operating/rewind"} {
 		t.Run(guide, func(t *testing.T) {
 			t.Parallel()
 			followPage(t, "docs/"+guide+".md", pathWith(filepath.Dir(binary(t))))
