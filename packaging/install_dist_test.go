@@ -232,6 +232,22 @@ func TestDistGoInstall(t *testing.T) {
 	s.getStarted("postrider")
 }
 
+// The app is written and built as in docs/go.md. Its binary must then work without the clone.
+func TestDistGoAppFromAGitURL(t *testing.T) {
+	t.Parallel()
+	s := newTerminal(t)
+	s.run("git clone -q file://" + checkout(t) + ` source; cd source
+		export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath"
+		go run . init ../app --sdk --lang go; cd ../app
+		go mod tidy; go test; go build -o ../shop .
+		cd ..; rm -rf source app`)
+
+	_, stop := s.startNode("./shop dev")
+	s.run("./shop send order order-1 --type start --data 1250; ./shop send order order-1 --type delivered")
+	s.await("./shop fold show order-1", `"charged 1250"`)
+	stop()
+}
+
 func TestDistDemoOnARM(t *testing.T) {
 	t.Parallel()
 	for platform, emulator := range map[string]string{"linux_arm64": "qemu-aarch64-static", "linux_armv7": "qemu-arm-static -cpu cortex-a7"} {

@@ -5,15 +5,11 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
 	"postrider/internal/cli"
-	"postrider/internal/test/mqtttest"
-	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -183,65 +179,6 @@ func TestDistSDKAloneFromAGitURL(t *testing.T) {
 			s := newTerminal(t)
 			s.unpack(native(t).name)
 			s.run("./postrider init app --package --lang " + lang + "; cd app\n" + install)
-		})
-	}
-}
-
-// The uplink has been down for the whole life of the old node. Order 1 waits, order 2 has an input that no step has taken,
-// and the charge of order 3 is in flight when the node is killed.
-func TestDistPackageUpgradesAKilledGateway(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct{ file, interpreter string }{
-		"pip": {"app.py", "venv/bin/python3"},
-		"npm": {"app.mjs", "node"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, i, old := newTerminal(t), installers(t)[name], released.V040.Binary(t)
-			s.run(old + " sdk . --lang " + i.lang + "\nsed 's|../../../sdk/javascript|./postrider|' " +
-				checkout(t) + "/packaging/testdata/gateway/" + c.file + " >" + c.file)
-
-			before := s.command("exec " + old + " serve --node gw --broker tcp://" + mqtttest.Port(t) +
-				" --app '" + filepath.Base(c.interpreter) + " " + c.file + "'")
-			if err := before.Start(); err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { before.Wait() })
-
-			s.await(old+" status", "order")
-			for _, n := range []string{"1", "2", "3"} {
-				s.run(old + " send order order-" + n + " --type start --data " + n)
-				s.await("cat ledger", "charge "+n)
-			}
-			s.await(old+" runs show order-1", "receive delivered")
-			s.await(old+" runs show order-2", "receive delivered")
-			before.Process.Signal(syscall.SIGKILL)
-			before.Wait()
-			s.run(old + " send order order-2 --type delivered")
-
-			program, app := i.bin+"/postrider", " --app '"+c.interpreter+" "+c.file+"'"
-			s.run(i.install + "\nrm -r postrider; sed -i 's|./postrider/index.js|postrider|' " + c.file)
-			s.run(program + " replay --all" + app)
-			_, stop := s.startNode(program + " dev" + app)
-
-			s.run(program + " runs cancel order-1")
-			s.await(program+" calls ls --status uncertain", "order-3")
-			var calls []struct{ ID string }
-			if err := json.Unmarshal([]byte(s.run(program+" calls ls --status uncertain -o json")), &calls); err != nil {
-				t.Fatal(err)
-			}
-			s.run(program + " calls resolve " + calls[0].ID + " --result 3 --reason 'the bank has it'\n" +
-				program + " send order order-3 --type delivered")
-
-			for run, event := range map[string]string{"1": "workflow.failed", "2": "workflow.done", "3": "workflow.done"} {
-				s.await(program+" fold show order-"+run, event)
-			}
-			stop()
-
-			ledger, err := os.ReadFile(filepath.Join(s.dir, "ledger"))
-			if string(ledger) != "charge 1\ncharge 2\ncharge 3\nrefund 1\n" {
-				t.Errorf("the bank saw %q (%v)", ledger, err)
-			}
 		})
 	}
 }

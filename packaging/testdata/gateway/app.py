@@ -1,10 +1,11 @@
-"""An app for the SDK of 0.4.0. The file ledger has what the bank saw, and a charge of 3 cents hangs."""
+"""An app for the SDK of 0.5.0. The file ledger has what the bank saw, and a charge of 3 cents hangs."""
 
 import time
 
 from postrider import App, Workflow
 
-app = App()
+app = App(strict=True)
+valves = app.devices("valve", ["lawn", "bed"], command="valves/{}/set", report="valves/{}/state", rest="CLOSE")
 
 
 def note(line: str) -> None:
@@ -25,6 +26,11 @@ def refund(cents: int) -> None:
     note(f"refund {cents}")
 
 
+@app.tool(approve=True)
+def pay(cents: int) -> None:
+    note(f"pay {cents}")
+
+
 @app.workflow
 async def order(ctx: Workflow, cents: int) -> int:
     receipt = await ctx.call(charge, cents)
@@ -32,6 +38,22 @@ async def order(ctx: Workflow, cents: int) -> int:
     await ctx.receive("delivered", timeout="1d")
     await ctx.sleep("1s")
     return receipt
+
+
+@app.workflow
+async def invoice(ctx: Workflow, cents: int) -> None:
+    await ctx.call(pay, cents)
+
+
+@app.workflow
+async def basket(ctx: Workflow, cents: int) -> None:
+    await ctx.ask("order", f"order-{cents}", "start", cents)
+
+
+@app.workflow(unattended=True)
+async def water(ctx: Workflow, seconds: int) -> None:
+    valves.hold(ctx, ctx.run_name, "OPEN", seconds)
+    await ctx.sleep(seconds)
 
 
 app.main()
