@@ -128,34 +128,49 @@ func printUsage(c *cobra.Command) error {
 	return err
 }
 
-// withBriefHelp makes -h print one screen for a command that declares its common flags. pflag does not tell a shorthand
-// from its flag, so this looks at the arguments.
+// withBriefHelp opens the help of a command with an example and its common flags, if it declares any. With -h, the help
+// ends there. pflag does not tell a shorthand from its flag, so this looks at the arguments.
 func withBriefHelp(full func(*cobra.Command, []string)) func(*cobra.Command, []string) {
 	return func(c *cobra.Command, given []string) {
-		var flags strings.Builder
-		list := func(f *pflag.Flag, text string) {
-			placeholder, _ := pflag.UnquoteUsage(f)
-			fmt.Fprintf(&flags, "  --%-29s %s\n", f.Name+" "+placeholder, text)
-		}
-		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if brief := f.Annotations[config.BriefAnnotation]; brief != nil {
-				list(f, brief[0])
-			}
-		})
-		if flags.Len() == 0 || !slices.Contains(given, "-h") || slices.Contains(given, "--help") {
+		flags := commonFlags(c)
+		if flags == "" {
 			full(c, given)
 			return
 		}
 
-		list(c.Flag("db"), "database (default: "+c.Flag("db").DefValue+")")
 		example, _, _ := strings.Cut(c.Example, "\n")
 		out := c.OutOrStdout()
-		fmt.Fprintf(out, "%s.\n\nExample:\n%s\n\nCommon flags:\n%s\n", c.Short, example, &flags)
+		fmt.Fprintf(out, "%s.\n\nExample:\n%s\n\nCommon flags:\n%s\n", c.Short, example, flags)
+
+		if !slices.Contains(given, "-h") || slices.Contains(given, "--help") {
+			full(c, given)
+			fmt.Fprintf(out, "\nRun \"%s -h\" for only the common flags.\n", c.CommandPath())
+			return
+		}
 		if c.HasSubCommands() {
 			fmt.Fprintf(out, "Commands: %s\n\n", subcommandNames(c))
 		}
 		fmt.Fprintf(out, "Run \"%s --help\" for the description and all flags.\n", c.CommandPath())
 	}
+}
+
+// commonFlags lists the flags of c that most users need, one per line. It returns "" if c declares none.
+func commonFlags(c *cobra.Command) string {
+	var out strings.Builder
+	list := func(f *pflag.Flag, text string) {
+		placeholder, _ := pflag.UnquoteUsage(f)
+		fmt.Fprintf(&out, "  --%-27s %s\n", f.Name+" "+placeholder, text)
+	}
+
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if brief := f.Annotations[config.BriefAnnotation]; brief != nil {
+			list(f, brief[0])
+		}
+	})
+	if out.Len() > 0 {
+		list(c.Flag("db"), "database (default: "+c.Flag("db").DefValue+")")
+	}
+	return out.String()
 }
 
 // commandUsages lists the subcommands of c that are in a group, one per line.

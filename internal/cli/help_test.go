@@ -183,3 +183,21 @@ func TestShortHelpFitsOneScreen(t *testing.T) {
 		t.Error("-h shortens the help of a command without common flags")
 	}
 }
+
+func TestHelpOpensWithTheCommonFlags(t *testing.T) {
+	for command, want := range map[string]string{
+		"serve": "node app broker broker-user broker-password-file device-broker listen admin-token-file max-disk db",
+		"dev":   "app mqtt device-broker listen db",
+	} {
+		help, _ := helpOf(t, command)
+		firstScreen := strings.Join(strings.Split(help, "\n")[:18], "\n")
+
+		var got []string
+		for _, m := range regexp.MustCompile(`(?m)^  --(\S+)`).FindAllStringSubmatch(firstScreen, -1) {
+			got = append(got, m[1])
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s --help opens with %q, want %s", command, got, want)
+		}
+	}
+}

@@ -21,7 +21,7 @@ func (a *app) initCommand() *cobra.Command {
 	var withSDK, withPackage bool
 	c := &cobra.Command{
 		Use:   "init DIR",
-		Short: "Write a working app or agent in Python, Node.js or Go, or an LLM agent",
+		Short: "Write a working app in Python, JavaScript or Go (with --sdk), or a single agent",
 		Long: `Write a small program into DIR, and print the commands that run it from the current directory. It needs no network, and
 nothing to be installed but its language.
 
@@ -222,11 +222,10 @@ func (a *app) initAgent(dir string, language starter.Language) error {
 		return a.printJSON(ops.Object("agent", name, "lang", language.Name, "files", files, "dev", dev, "send", send))
 	}
 
-	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, send it an input:\n\n  %s\n",
+	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\n"+
+		"Then, in a second terminal in this directory, send it an input:\n\n  %s\n\n"+
+		"To write workflows, tools and agents as ordinary functions, with tests, run init with --sdk.\n",
 		strings.Join(files, " and "), dev, send)
-	if err == nil {
-		_, err = fmt.Fprint(a.Stdout, "\nTo write workflows, tools and agents as ordinary functions, with tests, run init with --sdk.\n")
-	}
 	return err
 }
 

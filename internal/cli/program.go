@@ -56,6 +56,7 @@ func (a *app) adoptProgram(ctx context.Context, root *cobra.Command) error {
 		if example, takesApp := programExamples[c.Name()]; takesApp {
 			c.Long = "The app of this program is built in, so " + c.Name() + " needs no --app or --agent.\n\n" + c.Long
 			c.Example = example
+			delete(c.Flag("app").Annotations, config.BriefAnnotation)
 			if err := addFlags(c, a.program.Flags); err != nil {
 				return err
 			}

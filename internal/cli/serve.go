@@ -22,13 +22,13 @@ func (a *app) serveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a node: host agents and ship their records to a broker",
-		Long: `Run a node: host its agents, commit their steps to a database and ship the resulting records to a broker. The first
-start creates the database and sets the node name permanently, so later starts may omit --node. Only one node process
-can use a database at a time.
+		Long: `A node hosts agents, commits their steps to a database and ships the resulting records to a broker. The first start
+creates the database and sets the node name permanently, so later starts may omit --node. Only one node process can
+use a database at a time.
 
 An app is a program, written with an SDK, that declares its own agents, tools, subscriptions and schedules:
 
-  --app 'python3 shop.py'
+  --app 'python3 app.py'
 
 Besides those, there are four kinds of agents:
 
@@ -40,11 +40,10 @@ Besides those, there are four kinds of agents:
 After you edit the files of an app or an agent, run postrider reload.
 
 ` + brokerHelp + "\n\n" + inputsHelp,
-		Example: "  postrider serve --broker tcp://broker:1883 --node gw-1 --app 'python3 shop.py'\n" +
-			"  postrider serve --broker tcp://broker:1883 --node line-1 --agent counter=exec:'python3 counter.py'\n" +
-			"  postrider serve --broker tls://broker --broker-user line-1 --broker-password-file /etc/postrider/password \\\n" +
-			"    --agent counter=go:counter\n" +
-			"  postrider serve --broker off --node line-1 --agent counter=go:counter",
+		Example: "  postrider serve --node gw-1 --app 'python3 app.py' --broker tcp://broker:1883\n" +
+			"  postrider serve --node gw-1 --app 'python3 app.py' --device-broker tcp://127.0.0.1:1883 \\\n" +
+			"    --broker tls://fleet --broker-user gw-1 --broker-password-file /etc/postrider/password\n" +
+			"  postrider serve --node gw-1 --agent counter=exec:'python3 counter.py' --broker off",
 		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
 	return a.service(c, config.Serve, a.serve)
@@ -59,20 +58,20 @@ func (a *app) devCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a node with an embedded broker and fold, for development",
-		Long: `Run a node as serve does, with an MQTT broker and a fold in the same process.` + sample +
+		Long: `The node works as under serve, with an MQTT broker and a fold in its process.` + sample +
 			`When the source files of an app or an exec agent change, it is reloaded before
 its next step. The agents, subscriptions and schedules that an edit adds to an app or removes from it take effect too.
 
 Two databases are created if they do not exist: the node's at --db, and the fold's next to it with the extension
 .fold.db. The broker has no authentication, so anyone who can reach its address can use it. It keeps nothing on disk.
 
-On a terminal, the log has short, colored lines. NO_COLOR=1 turns off the colors, and --log-format text gives the
-lines that serve writes.
+The start ends with the console's address and a command to try. On a terminal, the log has short, colored lines.
+NO_COLOR=1 turns off the colors, and --log-format text gives the lines that serve writes.
 
 ` + inputsHelp,
-		Example: "  postrider dev --app 'python3 shop.py'\n" +
-			"  postrider dev --agent counter=exec:'python3 counter.py'\n" +
-			"  postrider dev --agent counter=go:counter --mqtt 127.0.0.1:0 --db /tmp/try.db",
+		Example: "  postrider dev --app 'python3 app.py'\n" +
+			"  postrider dev --app 'node app.mjs' --device-broker tcp://127.0.0.1:1883 --mqtt 127.0.0.1:0\n" +
+			"  postrider dev --agent counter=exec:'python3 counter.py' --db /tmp/try.db",
 		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
 	return a.service(c, config.Dev, a.serve)

@@ -43,7 +43,8 @@ type setting struct {
 
 	help   string             // has the value's placeholder in backquotes
 	helpIn map[Command]string // replaces help for single commands
-	brief  string             // if set, -h lists the flag with this text
+	brief  string             // if set, the help lists the flag among the common ones, with this text
+	rareIn Command            // the commands that do not count it as common
 
 	// value points to the variable that receives the flag, and holds the default. A *[]string makes the flag repeatable.
 	value any
@@ -81,7 +82,7 @@ func (d setting) define(c *cobra.Command, command Command) {
 		flags.DurationVar(p, d.name, *p, help)
 	}
 
-	if d.brief != "" && command&services != 0 {
+	if d.brief != "" && command&services&^d.rareIn != 0 {
 		annotate(flags.Lookup(d.name), BriefAnnotation, d.brief)
 	}
 	if d.env {

@@ -76,10 +76,12 @@ func connectionSettings(b *node.Broker) []setting {
 func deviceSettings(b *node.Broker) (settings []setting) {
 	rename := func(name string) string { return strings.Replace(name, "broker", "device-broker", 1) }
 	for _, d := range connectionSettings(b) {
+		d.brief = ""
 		switch d.name {
 		case "broker":
 			d.help = "`URL` of a second broker for the agents' subscriptions and messages, " +
 				"which then work while the first is down; it inherits no credentials or other settings"
+			d.brief = "second broker, for local devices"
 		case "broker-client-id":
 			d.help = "MQTT client `ID` at the device broker; the node also connects as ID-in " +
 				"(default: the other broker's, with the suffix -device)"
@@ -88,7 +90,7 @@ func deviceSettings(b *node.Broker) (settings []setting) {
 		}
 
 		d.name, d.with, d.needs = rename(d.name), rename(d.with), rename(d.needs)
-		d.in, d.helpIn, d.brief = relays, nil, ""
+		d.in, d.helpIn = relays, nil
 		settings = append(settings, d)
 	}
 	return settings
@@ -105,8 +107,7 @@ func (s *Settings) relaySettings() []setting {
 			brief: "address of the embedded broker",
 			help:  "run the embedded broker on `ADDR`; port 0 picks a free port"},
 		{name: "no-relay", in: Serve | Doctor, env: true, value: &s.NoRelay,
-			brief: "keep records for a separate relay",
-			help:  "do not connect to a broker; run postrider relay separately to ship records"},
+			help: "do not connect to a broker; run postrider relay separately to ship records"},
 		{name: "on-poison", in: relays, env: true, value: new("dead-letter"), relay: true,
 			choices: []string{"dead-letter", "hold"}, parse: setIf("hold", &s.Messaging.HoldPoison),
 			help: "`ACTION` for a record that repeatedly makes the broker disconnect: dead-letter, " +
@@ -131,7 +132,6 @@ func (s *Settings) messagingSettings() []setting {
 		{name: "public", in: relays, env: true, value: &m.Public, relay: true,
 			help: "accept inputs for `AGENT` from any MQTT client on the topic .../agents/AGENT/inbox"},
 		{name: "subscribe", in: relays, env: true, value: new([]string), relay: true, parse: s.parseSubscription,
-			brief: "turn MQTT messages into inputs",
 			help: "turn messages on other topics into inputs, as `FILTER=AGENT[/RUN]`; " +
 				"{n} in RUN is level n of the topic, counted from 0, and {n...} is the topic from that level on"},
 		{name: "device-status", in: relays, env: true, value: &m.DeviceStatus, relay: true,

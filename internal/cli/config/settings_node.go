@@ -9,18 +9,17 @@ import (
 func (s *Settings) agentSettings() []setting {
 	return []setting{
 		{name: "node", in: nodes, env: true, value: &s.Name, parse: optionalName,
-			brief:  "name of the node, unique in the fleet",
+			brief: "name of the node, unique in the fleet", rareIn: Dev,
 			help:   "node `NAME`, unique in the fleet; required on the first start",
 			helpIn: map[Command]string{Dev: "node `NAME` (default: the host name)"}},
 		{name: "app", in: relays | Replay, env: true, value: &s.Apps,
-			brief: "program that is written with an SDK",
+			brief: "app to host; init --sdk writes one",
 			help:  "host the agents, tools, subscriptions and schedules that the program `COMMAND` declares",
 			helpIn: map[Command]string{
 				Relay:  "receive the subscriptions that the program `COMMAND` declares when the relay starts",
 				Replay: "`COMMAND` that starts the new code of an app",
 			}},
 		{name: "agent", in: nodes | Replay, env: true, value: &s.AgentSpecs,
-			brief:  "agent of the kind exec, http, llm or go",
 			help:   "agent to host, as `NAME=KIND:SPEC`",
 			helpIn: map[Command]string{Replay: "new code of an agent, as `NAME=KIND:SPEC`"}},
 		{name: "agent-header", in: nodes | Replay, env: true, value: new([]string),
@@ -101,11 +100,10 @@ func (s *Settings) httpSettings() []setting {
 			help: "`FILE` with the token for HTTP inputs; required unless --listen is a loopback address"},
 		{name: "share-results", in: nodes, env: true, value: new([]string),
 			parse: func(v string) error { s.ShareResults = append(s.ShareResults, splitList(v)...); return nil },
-			brief: "let the input token read its results",
 			help:  "let all who may send HTTP inputs read the results and progress of `AGENT`; may list several"},
 		{name: "admin-token-file", in: nodes | Fold, env: true, value: &s.AdminTokenFile, parse: notEmpty,
-			brief: "token for the web console and the admin API",
-			help:  "enable the admin API and the web console on --listen, with the tokens in `FILE`"},
+			brief: "token for the web console and the admin API", rareIn: Dev,
+			help: "enable the admin API and the web console on --listen, with the tokens in `FILE`"},
 		{name: "public-url", in: services, env: true, value: &s.PublicURL,
 			help: "http or https `URL` at which people reach the console, as through a reverse proxy; " +
 				"folds link to a node's URL"},
@@ -121,7 +119,7 @@ func (s *Settings) retentionSettings() []setting {
 	r := &s.Retention
 	return []setting{
 		{name: "max-disk", in: nodes, env: true, value: new(""), parse: s.parseMaxDisk,
-			brief: "delete old history beyond this: 2GB or 20%",
+			brief: "delete old history beyond this: 2GB or 20%", rareIn: Dev,
 			help: "keep the database and its write-ahead log within `LIMIT`, such as 2GB or 20% of the disk, by deleting " +
 				"the oldest history; states, pending work and unsent records stay (default: 0, which sets no limit)"},
 		{name: "dedup-window", in: nodes, env: true, value: &r.DedupWindow, min: minute,

@@ -40,16 +40,15 @@ func printKept(s *screen, self, db, foldDB string) {
 	}
 }
 
-// printNextSteps suggests commands to try.
+// printNextSteps suggests the first steps with the app that init writes.
 func printNextSteps(s *screen, self string) {
-	s.heading("", "What to try next (leave dev running and use a second terminal)")
-	for _, c := range [][2]string{
-		{self + " dev", "start your own node"},
-		{self + " send counter run-1", "send an input to an agent"},
-		{self + " fold show run-1", "show the received events"},
-		{self + " rewind run-1 --to 0", "undo the run's steps"},
-		{self + " init my-agent", "write your own agent"},
-	} {
-		s.println(fmt.Sprintf("   %-29s  %s", c[0], c[1]))
-	}
+	s.heading("", "What to try next: an app that charges for an order, and awaits its delivery")
+	s.println("   " + self + " init shop --sdk")
+	s.println("   " + self + " dev --app 'python3 shop/app.py'")
+
+	s.println("")
+	s.println("   In a second terminal:")
+	s.println("   " + self + " send order order-1 --type start --data 1250")
+	s.println("   " + self + " send order order-1 --type delivered")
+	s.println("   " + self + " fold show order-1")
 }
