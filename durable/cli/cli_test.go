@@ -110,6 +110,7 @@ func TestMistakesOfTheProgramAndItsFlags(t *testing.T) {
 func TestCommandsKnowTheBuiltInApp(t *testing.T) {
 	p := newProgram(t)
 	node := p.start("dev --mqtt 127.0.0.1:0 --approve charge --unattended stock --subscribe shelf/+=stock/stock")
+	testkit.Eventually(t, "dev logs its banner", func() bool { return node.Count(" console=") > 0 })
 	match(t, node.String(), `\./shop send order run-1 --type start --data`, "agents=order,stock ")
 
 	p.await("status", `shelf/\+`)

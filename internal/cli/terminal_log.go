@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,22 +65,34 @@ func plainAttr(a slog.Attr) slog.Attr {
 	return slog.String(a.Key, terminalEscaper.Replace(strings.ToValidUTF8(text, "\uFFFD")))
 }
 
-// terminalHandler prints an agent's output and a suggested command without quotes, so that they can be read and copied.
+// terminalHandler prints an agent's output and the banner without quotes, so that they can be read and copied.
 type terminalHandler struct{ slog.Handler }
 
 func (h terminalHandler) Handle(ctx context.Context, r slog.Record) error {
+	if text := banner(r); text != "" {
+		return h.Handler.Handle(ctx, slog.NewRecord(r.Time, r.Level, text, r.PC))
+	}
+
 	short := slog.NewRecord(r.Time, r.Level, cmdkit.Escape(r.Message), r.PC)
 	for a := range r.Attrs {
-		switch {
-		case a.Key == "text":
+		if a.Key == "text" {
 			short.Message += ": " + cmdkit.Escape(a.Value.String())
-		case a.Key == "command" && r.NumAttrs() == 1:
-			short.Message += ":\n\n  " + cmdkit.Escape(a.Value.String()) + "\n"
-		default:
+		} else {
 			short.AddAttrs(a)
 		}
 	}
 	return h.Handler.Handle(ctx, short)
+}
+
+// banner lays out the record of logBanner on several lines. It returns "" for any other record.
+func banner(r slog.Record) string {
+	attrs := slices.Collect(r.Attrs)
+	if len(attrs) != 2 || attrs[0].Key != "console" || attrs[1].Key != "command" {
+		return ""
+	}
+
+	console, command := cmdkit.Escape(attrs[0].Value.String()), cmdkit.Escape(attrs[1].Value.String())
+	return fmt.Sprintf("the node has started\n\n  console: %s\n  %s:\n\n    %s\n", console, cmdkit.Escape(r.Message), command)
 }
 
 func (h terminalHandler) WithAttrs(attrs []slog.Attr) slog.Handler {

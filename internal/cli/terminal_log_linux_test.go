@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	hostapp "postrider/internal/host/app"
 )
 
 // logOnTerminal returns what appears on a terminal when a command with these arguments calls write.
@@ -97,10 +99,14 @@ func TestLoggedTextCannotControlTheTerminal(t *testing.T) {
 	}
 }
 
-func TestSuggestedCommandCanBeCopiedFromTheTerminal(t *testing.T) {
-	const command = `postrider send order run-1 --data '{"text":"a\\b"}'`
-	got := logOnTerminal(t, "dev", func(log *slog.Logger) { log.Info("run this", "command", command) })
-	if !strings.Contains(got, "\n  "+command+"\n") {
+func TestBannerCanBeCopiedFromTheTerminal(t *testing.T) {
+	const command = ` send order run-1 --data '{"text":"a\\b"}'`
+	got := logOnTerminal(t, "dev", func(log *slog.Logger) {
+		example := exampleSend{"order", hostapp.Input{Example: []byte(`{"text": "a\\b"}`)}}
+		(&app{Log: log, db: "postrider.db"}).logBanner("http://127.0.0.1:8420/", []exampleSend{example})
+	})
+
+	if !strings.Contains(got, "\n  console: http://127.0.0.1:8420/\n") || !strings.Contains(got, command+"\n") {
 		t.Errorf("the terminal shows %q", got)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"postrider/internal/test/testkit"
 )
 
 // devStarter runs the app of init --sdk.
@@ -19,12 +21,14 @@ func (p *project) devStarter() *node {
 	return p.dev("first/app")
 }
 
-// suggestion returns the command that dev has suggested, or "".
+// suggestion waits for the banner of dev, and returns its command.
 func (n *node) suggestion() string {
-	quoted := regexp.MustCompile(`msg="to send an input.* command=(".*")`).FindStringSubmatch(n.stderr.String())
-	if quoted == nil {
-		return ""
-	}
+	var quoted []string
+	testkit.Eventually(n.t, "dev logs its banner", func() bool {
+		quoted = regexp.MustCompile(` console=\S+ command=(".*")\n`).FindStringSubmatch(n.stderr.String())
+		return quoted != nil
+	})
+
 	command, err := strconv.Unquote(quoted[1])
 	must(n.t, err)
 	return command
@@ -75,7 +79,7 @@ func TestSuggestedCommandFitsTheDeclarations(t *testing.T) {
 		"topics and devices": {
 			fmt.Sprintf(handlers, `@on("hall/+")`) + `app.devices("bulb", ["a"], command="set/{}", report="is/{}", rest="OFF")`,
 			`app.agent("lamp").on("hall/+", () => {}); app.devices("bulb", ["a"], { command: "set/{}", report: "is/{}", rest: "OFF" });`,
-			"",
+			" status --db ",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -85,7 +89,7 @@ func TestSuggestedCommandFitsTheDeclarations(t *testing.T) {
 					`import { App } from "../../../sdk/javascript/index.js"; const app = new App({ strict: true });`+
 						c.javascript+"app.main();"))
 
-				if got := p.dev("short").suggestion(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+				if got := p.dev("short").suggestion(); !strings.Contains(got, c.want) {
 					t.Errorf("dev suggests %q, want %q", got, c.want)
 				}
 			})

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -47,31 +48,37 @@ func exampleSends(declared []hostapp.Agent, specs []string) []exampleSend {
 	return others
 }
 
-// logExampleSend logs a command that sends an input, if possible one that works as it stands.
-func (a *app) logExampleSend(declared []hostapp.Agent, specs []string) {
-	examples := exampleSends(declared, specs)
-	if len(examples) == 0 {
-		return
-	}
-	e := examples[max(slices.IndexFunc(examples, func(e exampleSend) bool { return !e.lacksData() }), 0)]
-
-	command := programName() + " send " + e.agent + " run-1"
+// arguments returns the arguments of the command that sends the input.
+func (e exampleSend) arguments() string {
+	args := "send " + e.agent + " run-1"
 	if e.Type != "" {
-		command += " --type " + shellQuote(e.Type)
+		args += " --type " + shellQuote(e.Type)
 	}
+
 	var data bytes.Buffer
 	if e.lacksData() {
-		command += " --data JSON"
+		args += " --data JSON"
 	} else if json.Compact(&data, e.Example) == nil {
-		command += " --data " + shellQuote(data.String())
+		args += " --data " + shellQuote(data.String())
+	}
+	return args
+}
+
+// logBanner ends the start of dev with the console's URL, which may be "", and a command to try. That command sends an
+// input, if possible one that works as it stands.
+func (a *app) logBanner(console string, examples []exampleSend) {
+	message, args := "to see the node's agents and topics, run this command in another terminal", "status"
+	if len(examples) > 0 {
+		e := examples[max(slices.IndexFunc(examples, func(e exampleSend) bool { return !e.lacksData() }), 0)]
+		message, args = "to send an input, run this command in another terminal", e.arguments()
+		if e.lacksData() {
+			message += ", with your data for JSON"
+		}
 	}
 	if a.db != "postrider.db" {
-		command += " --db " + shellQuote(a.db)
+		args += " --db " + shellQuote(a.db)
 	}
 
-	if e.lacksData() {
-		a.Log.Info("to send an input, run this command in another terminal, with your data for JSON", "command", command)
-		return
-	}
-	a.Log.Info("to send an input, run this command in another terminal", "command", command)
+	//nolint:sloglint // the message is one of three constants
+	a.Log.Info(message, "console", cmp.Or(console, "off"), "command", programName()+" "+args)
 }
