@@ -31,7 +31,7 @@ func TestTutorialCommands(t *testing.T) {
 // The guides assume an installed program.
 func TestGuideCommands(t *testing.T) {
 	t.Parallel()
-	for _, guide := range []string{"agents", "workflows", "testing", "devices", "go", "operating/rewind"} {
+	for _, guide := range []string{"install", "agents", "workflows", "testing", "devices", "go", "operating/rewind"} {
 		t.Run(guide, func(t *testing.T) {
 			t.Parallel()
 			followPage(t, "docs/"+guide+".md", pathWith(filepath.Dir(binary(t))))
@@ -69,17 +69,24 @@ func TestGuideJavaScript(t *testing.T) {
 func pathWith(dir string) string { return "PATH=" + dir + ":" + os.Getenv("PATH") }
 
 var (
-	// foreground matches a command that the reader leaves running in its own terminal or in the background.
+	// foreground matches a command that the reader leaves running in its own terminal.
 	foreground = regexp.MustCompile(`^(postrider|go run \S+) dev( [^&\n]*&?)?\n$`)
+
+	// pause matches the pause after a command, with which a page lets the node work. The test waits for the exact condition
+	// instead: after dev, until the node is ready, and otherwise by polling.
+	pause = regexp.MustCompile(`(?m);? sleep \d( +#.*)?$`)
+
+	// throughDev matches a block up to a command that starts dev in the background.
+	throughDev = regexp.MustCompile(`(?ms)\A.*^(postrider|\./shop) dev [^\n]*&\n`)
 
 	// codeBlock matches a fenced block. Its groups are the file to save it as, its language, its code, and the expected output
 	// in a text block that follows it.
 	codeBlock = regexp.MustCompile("(?s)(?:Save this as `([\\w.]+)`:\n\n)?```(\\w*)\n(.*?)```\n(?:\n```text\n(.*?)```\n)?")
 
-	// readOnly matches a block of one command that changes nothing. Its result depends on work that the node does in the
+	// readOnly matches a block's last command if that changes nothing. Its result depends on work that the node does in the
 	// background, so it is polled.
-	readOnly = regexp.MustCompile(`^((postrider|go run \S+) (runs show|inbox ls|inbox dead|outbox ls|fold show|fold verify)|` +
-		`curl -s|mosquitto_sub) .*\n$`)
+	readOnly = regexp.MustCompile(`(?m)^((postrider|\./shop|go run \S+) ` +
+		`(health|runs show|calls ls|inbox ls|inbox dead|outbox ls|fold show|fold verify)|curl -s|cat|mosquitto_sub)\b.*\n\z`)
 
 	// varying matches ULIDs, which differ in every run.
 	varying = regexp.MustCompile(`\b[0-9A-Z]{26}\b`)
@@ -114,7 +121,14 @@ func followPage(t *testing.T, page string, env ...string) {
 			sh.expect(strings.TrimRight(code, " &\n")+" &\n", "")
 			awaitReady(t, httpAddr)
 		case readOnly.MatchString(code):
-			sh.poll(code, want)
+			code = pause.ReplaceAllString(code, "")
+			start, last := throughDev.FindString(code), readOnly.FindString(code)
+			if start != "" {
+				sh.expect(start, "")
+				awaitReady(t, httpAddr)
+			}
+			sh.expect(code[len(start):len(code)-len(last)], "")
+			sh.poll(last, want)
 		default:
 			// .ci/run runs the test suite itself.
 			sh.expect(regexp.MustCompile(`(?m)^make test\b.*`).ReplaceAllString(code, "make -n test"), want)

@@ -315,3 +315,22 @@ func TestGoGuideShowsWhatInitWrites(t *testing.T) {
 		}
 	}
 }
+
+// The walks run these files, so they must have each line that the README shows.
+func TestReadmeShowsTheOrderApps(t *testing.T) {
+	for language, file := range map[string]string{
+		"go":     "examples/go/order/main.go",
+		"python": "internal/cli/starter/templates/python/app.py",
+	} {
+		blocks := matches("(?s)```"+language+"\n(.*?)\n```", read(t, "README.md"))
+		if len(blocks) != 1 {
+			t.Fatalf("the README has %d blocks in %s, want 1", len(blocks), language)
+		}
+
+		for line := range strings.SplitSeq(blocks[0], "\n") {
+			if !strings.Contains(read(t, file), line) {
+				t.Errorf("%s lacks this line of the README: %s", file, line)
+			}
+		}
+	}
+}

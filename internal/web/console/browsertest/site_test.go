@@ -28,9 +28,9 @@ func TestSiteSearchWorksOffline(t *testing.T) {
 	b := openSite(t, "/docs/reference/settings.html")
 
 	for query, page := range map[string]string{
-		"Litestream":         "operating/backup.html",
-		"--tool-max-result":  "reference/calls.html",
-		"KeyError: 'cellar'": "tutorial.html",
+		"Litestream":        "operating/backup.html",
+		"--tool-max-result": "reference/calls.html",
+		"parcel locker":     "tutorial.html",
 	} {
 		eval[bool](b, `query => {
 			const box = document.querySelector(".md-search__input");
