@@ -42,6 +42,7 @@ var differences = []struct{ since, language, text string }{
 	{"0.6.0", "", "The text of device.unconfirmed also names the last report, if the device has answered with another value."},
 	{"0.6.0", "", "In a Sim, a forced cancellation of a device's run first ends its holds."},
 	{"0.6.0", "", "ask raises Uncertain instead of Failure if the child is aborted after one of its undos has failed."},
+	{"0.6.0", "", "A strict app emits workflow.not_called for an ask that is not sent, because its step ends the workflow."},
 	{"0.6.0", "", "A model's reply that ends in an error is retried, and one with cut tool calls fails as model_incomplete."},
 	{"0.6.0", "python", "Pydantic AI's max_retries is ignored, and an InstrumentedModel makes spans only with tracing=True."},
 	{"0.6.0", "python", "After result.cancel() in the OpenAI Agents SDK, to_input_list() has an output for each call."},

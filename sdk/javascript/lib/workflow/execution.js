@@ -315,6 +315,9 @@ export class Execution {
 
     for (const [id, waiting] of this.open) {
       if (waiting.kind === "call" || waiting.cancelling || (children && this.children.cancel(id, waiting))) continue;
+
+      // Rejecting a new ask withdraws its question.
+      if (waiting.kind === "ask" && this.isNew(id) && !waiting.detach) this.reportNotCalled(`ask ${waiting.name}`);
       this.#reject(id, new Cancelled(this.stopped));
     }
   }

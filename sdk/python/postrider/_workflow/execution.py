@@ -414,8 +414,11 @@ class Execution:
                 continue
             if children and waiting.child and self._cancels(id):
                 self._cancel_child(id)
-            else:
-                self.close(id, error=Cancelled(self.stopped))
+                continue
+
+            if waiting.kind == "ask" and self.is_new(id) and not waiting.detach:  # closing it withdraws the question
+                self.report_not_called(str(waiting))
+            self.close(id, error=Cancelled(self.stopped))
 
     def fail(self, reason: str) -> None:
         """Is like stop, and also withdraws the unstarted calls of earlier steps."""
