@@ -18,6 +18,9 @@ import (
 
 // BenchmarkReportSteps compares a whole executor, from its start, with a bare loop over as many runs on the same disk. The
 // loop commits one step of each run per transaction.
+//
+// Calling SQLite without database/sql would raise the rate by about a tenth, which does not justify unsafe code in the
+// commit path.
 func BenchmarkReportSteps(b *testing.B) {
 	for _, c := range []struct {
 		name        string

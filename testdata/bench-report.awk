@@ -1,18 +1,30 @@
-# Usage: awk -v all=0|1 -f bench-report.awk OUTPUT docs/reference/performance.md docs/internals/benchmarks.md
+# Usage: awk -v all=0|1 -f bench-report.awk OUTPUT docs/reference/performance.md docs/internals/benchmarks.md TARGETS
 #
 # Reads the benchmarks' output, and rewrites the results in the tables of both pages. The first page has absolute figures,
-# which the second does not repeat. The targets are defined only in the second page's table. A missed target is listed, but is
-# not a failure. A row without a new result is left as it is, unless the variable all is 1: then it is marked as not measured,
-# which is a failure.
+# which the second does not repeat. The file TARGETS has the targets of the benchmarks without a row on the second page.
+# A missed target is listed, but is not a failure. A row without a new result is left as it is, unless the variable all is 1:
+# then it is marked as not measured. That is a failure, and so is a target without a result.
+FILENAME == ARGV[4] {
+	of = NF == 4 ? $4 : "ratio"
+	if (/^#/) next
+	if (($1, of) in value) {
+		if (misses(value[$1, of], $2, $3)) missed = missed " " $1
+	} else if (all) {
+		print "not measured: " $1
+		failed = 1
+	}
+	next
+}
+
 FILENAME != ARGV[2] && FILENAME != ARGV[3] {
 	print
 	fflush()
 	failed = failed || /^(--- )?FAIL/
 	if (sub(/^BenchmarkReport/, "")) {
+		measured = 1
 		sub(/-[0-9]+$/, "", $1)
 		for (i = 4; i <= NF; i += 2) {
 			value[$1, $i] = $(i - 1)
-			if (!($1 in firstUnit) && $i != "ns/op") firstUnit[$1] = $i
 			if ($i ~ /^against-/) unit[$1] = substr($i, 9)
 		}
 	}
@@ -30,19 +42,14 @@ function rounded(v,    parts) {
 	return v
 }
 
-# result formats a cell of the second page. The argument of is "ratio", or the unit of an absolute result.
-function result(name, of,    text, u) {
+# result formats a cell of the second page.
+function result(name,    text, u) {
 	u = unit[name]
-	if (of != "ratio") {
-		text = (name in onFirstPage) ? "See Performance" : rounded(value[name, of]) " " of
-		return u == of ? text " (baseline: " rounded(value[name, "against-" u]) ")" : text
-	}
-
 	if (value[name, "ratio-min"] != value[name, "ratio-max"]) {
 		text = rounded(value[name, "ratio-min"]) " to " rounded(value[name, "ratio-max"]) "; "
 	}
 	text = text ((name in onFirstPage) ? "baseline:" : rounded(value[name, u]) " :")
-	return sprintf("%s (%s %s %s)", rounded(value[name, of]), text, rounded(value[name, "against-" u]), u)
+	return sprintf("%s (%s %s %s)", rounded(value[name, "ratio"]), text, rounded(value[name, "against-" u]), u)
 }
 
 function misses(v, relation, limit) {
@@ -79,12 +86,10 @@ isRow && section == "## Figures" {
 
 # | Measurement | Baseline | Target | Result | Benchmark |
 isRow && section == "## Results" {
-	split(cell[4], target, " ") # a dash, or else ≥ or ≤, the limit, and its unit unless it is a ratio
-	of = (3 in target) ? target[3] : "ratio"
-	if (cell[3] == "–" && cell[4] == "–") of = firstUnit[name] # neither a baseline nor a target
-	if ((name, of) in value) {
-		miss = misses(value[name, of], target[1], target[2]) # rounding could hide it
-		setCell(5, result(name, of) (miss ? "; **missed**" : ""))
+	split(cell[4], target, " ") # a dash, or else ≥ or ≤ and the limit
+	if ((name, "ratio") in value) {
+		miss = misses(value[name, "ratio"], target[1], target[2]) # rounding could hide it
+		setCell(5, result(name) (miss ? "; **missed**" : ""))
 		if (miss) missed = missed " " name
 	} else {
 		notMeasured(5)
@@ -97,5 +102,5 @@ END {
 	for (page in pages) printf "%s", pages[page] > page
 	print (rows == "" ? "no row was measured" : rows)
 	if (missed != "") print "\nmissed targets:" missed
-	exit failed || rows == ""
+	exit failed || !measured
 }
