@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/llmtest"
+	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
@@ -62,6 +63,14 @@ func TestHintsNameTheProgramButDataStaysAsItIs(t *testing.T) {
 	match(t, out, `is the run for "my postrider dev".*run shop runs ls`)
 	p.run("send", "order", "p", "--type", "start", "--data", `{"cents": 1, "note": "run postrider dev"}`, "--wait")
 	p.want(0, "runs show p", `run postrider dev`)
+}
+
+func TestHintOfAnOutageNamesTheProgram(t *testing.T) {
+	p := newProgram(t)
+	p.start("serve --node n --broker tcp://" + mqtttest.Port(t))
+	p.order("o", 5)
+
+	match(t, p.await("outbox ls", "hint: the relay is not connected"), "run shop status")
 }
 
 func TestOnlyServeAndDevRunTheSetup(t *testing.T) {

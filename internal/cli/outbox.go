@@ -154,6 +154,6 @@ func (a *app) explainPending(ctx context.Context, store *sqlite.Store) {
 	if reason, err := ops.PendingReason(ctx, store); err != nil {
 		a.Log.Debug("cannot read the relay's report", "err", err)
 	} else if reason != "" {
-		fmt.Fprintln(a.Stderr, "hint:", reason)
+		fmt.Fprintln(a.Stderr, "hint:", a.named(reason))
 	}
 }
