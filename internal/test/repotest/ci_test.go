@@ -246,7 +246,7 @@ func TestCITestsThePackagesThatACommitAffects(t *testing.T) {
 func TestQuickTierRunsTheReadmesCommands(t *testing.T) {
 	first := matches("(?s)```sh\n(.*?)```", read(t, "README.md"))[0]
 	out := newCheckout(t).sh(0, ".ci/run --dry-run demo test")
-	wantWords(t, "commands", matches(`(?m)^\+ (make \w+)$`, out), strings.Join(matches(`(?m)^(.+?) +#`, first), " "))
+	wantWords(t, "commands", matches(`(?m)^\+ (make \w+)$`, out), strings.Join(matches(`(?m)^(.+)$`, first), " "))
 	wantWords(t, "quick tier", stagesOf(t, "quick"), quickStages)
 }
 
