@@ -13,8 +13,7 @@ import (
 	"testing"
 	"time"
 
-	paho "github.com/eclipse/paho.mqtt.golang"
-
+	"postrider/internal/mqtt"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
@@ -44,7 +43,7 @@ func TestDistPackageUpgradesAKilledGateway(t *testing.T) {
 				checkout(t) + "/packaging/testdata/gateway/" + c.file + " >" + c.file)
 
 			fleet, devices := mqtttest.StartBroker(t), mqtttest.StartBroker(t)
-			uplink, valves := mqtttest.NewProxy(t, fleet.Addr()), startValves(t, devices.URL())
+			uplink, valves := mqtttest.NewProxy(t, fleet.Addr()), startValves(t, devices.URL(), "bed", "lawn")
 			fold, serve := " fold --broker "+fleet.URL(), " serve --node gw --broker "+uplink.URL()+" --device-broker "+devices.URL()
 
 			oldFold := s.start(old + fold)
@@ -187,28 +186,41 @@ type fakeValves struct {
 	commands map[string][]string // by valve, without immediate repeats
 }
 
-func startValves(t *testing.T, broker string) *fakeValves {
+func startValves(t *testing.T, broker string, names ...string) *fakeValves {
 	t.Helper()
-	v := &fakeValves{t: t, commands: map[string][]string{}}
-	client := paho.NewClient(paho.NewClientOptions().AddBroker(broker).SetClientID("valves"))
-	await := func(token paho.Token) {
-		testkit.Receive(t, "the broker answers the valves", token.Done())
-		testkit.Must(t, token.Error())
-	}
+	client, err := mqtt.Observe(t.Context(), mqtt.Options{Broker: broker, ClientID: "valves"})
+	testkit.Must(t, err)
 
-	await(client.Connect())
-	t.Cleanup(func() { client.Disconnect(0) })
-	await(client.Subscribe("valves/+/set", 1, v.obey))
+	v := &fakeValves{t: t, commands: map[string][]string{}}
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for {
+			select {
+			case m := <-client.C():
+				v.obey(client.Client, m)
+			case <-client.Lost():
+				return
+			}
+		}
+	})
+	t.Cleanup(func() {
+		client.Close()
+		serving.Wait()
+	})
+
+	for _, name := range names {
+		testkit.Must(t, client.Subscribe(t.Context(), "valves/"+name+"/set"))
+	}
 	return v
 }
 
-func (v *fakeValves) obey(client paho.Client, m paho.Message) {
-	name := strings.Split(m.Topic(), "/")[1]
-	client.Publish("valves/"+name+"/state", 1, false, m.Payload())
+func (v *fakeValves) obey(client *mqtt.Client, m mqtt.Message) {
+	name := strings.Split(m.Topic, "/")[1]
+	client.Publish("valves/"+name+"/state", false, m.Payload)
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.commands[name] = slices.Compact(append(v.commands[name], string(m.Payload())))
+	v.commands[name] = slices.Compact(append(v.commands[name], string(m.Payload)))
 }
 
 // expect waits until a valve has got as many commands as want lists, and compares them.
