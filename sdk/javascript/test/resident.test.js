@@ -14,6 +14,9 @@ const WAKE = { wake: "default/r" };
 const PING = { jsonrpc: "2.0", id: "ping", method: "ping" };
 const NO_CACHE = { POSTRIDER_SDK_CACHE_MIB: "0" };
 
+/** The app needs pipes. The shell ends with it, because it would keep stdout open while a test waits for a reply. */
+const COMMAND = 'cat | { "$0" residentapp.js | cat; kill $$; }';
+
 /** Returns a line, with the revision that it may have as a line of its own before it. */
 const unpack = ({ revision, ...line }) => (revision ? [revision, line] : [line]);
 
@@ -24,7 +27,7 @@ class Node {
   constructor(t, agent, { features = NEW, env } = {}) {
     this.agent = agent;
     this.features = features;
-    this.app = start(t, 'cat | "$0" residentapp.js | cat', fileURLToPath(new URL(".", import.meta.url)), env);
+    this.app = start(t, COMMAND, fileURLToPath(new URL(".", import.meta.url)), env);
   }
 
   request(state, input = null, fields = {}) {
