@@ -215,11 +215,14 @@ func (tr *trial) attemptEdit() (cancel func()) {
 	tr.proceed()
 	tr.write("version", "2")
 	tr.noteInAll("edit")
-	refusal := "cannot continue run " + tr.name
-	if tr.isGo() {
-		refusal = witness.ID
+
+	refusal, place := tr.reload(1), "generated"+tr.extension+":"
+	if tr.isGo() { // replay --all names only the first runs of each difference
+		wantText(tr.t, "the refusal", refusal, "journal rejected", place)
+		wantText(tr.t, "the replay of the witness", tr.cli(1, "replay", witness.ID, "--db", tr.db()), witness.ID, place)
+	} else {
+		wantText(tr.t, "the refusal", refusal, "cannot continue run "+tr.name, place)
 	}
-	wantText(tr.t, "the refusal", tr.reload(1), refusal, "generated"+tr.extension+":")
 	return func() { tr.cancel(witness.statement, false) }
 }
 
