@@ -1,6 +1,6 @@
 # The stage lint of .ci/run. Files are selected by their extension, so a new file needs no entry.
 
-GOLANGCI=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOLANGCI=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 ACTIONLINT=github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 # The files that the console embeds, as paths in their npm packages.

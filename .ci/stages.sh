@@ -261,7 +261,7 @@ stage_mosquitto() {
 }
 
 build_nats() {
-	run env GOBIN="$scratch" go install -tags= github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
+	run env GOBIN="$scratch" go install -tags= github.com/nats-io/nats-server/v2@v2.15.4
 	PATH=$scratch:$PATH
 }
 

@@ -30,7 +30,7 @@ type attributeLog struct {
 }
 
 func (l *attributeLog) step(_ context.Context, s agent.Step) (_ agent.Effects, err error) {
-	l.seen = append(l.seen, fmt.Sprintf("%s %s %s", s.Input.Subject, s.Input.Time, s.Input.Extensions))
+	l.seen = append(l.seen, fmt.Sprintf("%s %s %s", s.Input.Subject, s.Input.Time, []byte(s.Input.Extensions)))
 	if len(l.errs) > 0 {
 		err, l.errs = l.errs[0], l.errs[1:]
 	}

@@ -9,7 +9,7 @@
 # "standard" is Debian with the packages in PACKAGES. "minimal" has only Postrider, CA certificates and time zones.
 ARG BASE=standard
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

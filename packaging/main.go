@@ -29,13 +29,13 @@ type platform struct {
 	wheelTags    string // separated by dots, as in the wheel's name
 }
 
-// A static binary runs with glibc and with musl. Go needs macOS 12.
+// A static binary runs with glibc and with musl. Go needs macOS 13.
 var platforms = []platform{
 	{"linux_amd64", "linux", "amd64", "amd64", "x64", "manylinux2014_x86_64.musllinux_1_1_x86_64"},
 	{"linux_arm64", "linux", "arm64", "arm64", "arm64", "manylinux2014_aarch64.musllinux_1_1_aarch64"},
 	{"linux_armv7", "linux", "arm", "armhf", "arm", "manylinux2014_armv7l.musllinux_1_1_armv7l"},
-	{"macos_amd64", "darwin", "amd64", "", "x64", "macosx_12_0_x86_64"},
-	{"macos_arm64", "darwin", "arm64", "", "arm64", "macosx_12_0_arm64"},
+	{"macos_amd64", "darwin", "amd64", "", "x64", "macosx_13_0_x86_64"},
+	{"macos_arm64", "darwin", "arm64", "", "arm64", "macosx_13_0_arm64"},
 }
 
 func (p platform) env() []string {

@@ -192,11 +192,22 @@ func flagUsages(c *cobra.Command, group string) string {
 	for _, flags := range []*pflag.FlagSet{c.InheritedFlags(), c.LocalFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
 			if flagGroup(c, f) == group {
-				listed.AddFlag(f)
+				listed.AddFlag(withPlainUsage(f))
 			}
 		})
 	}
 	return listed.FlagUsagesWrapped(helpWidth)
+}
+
+// withPlainUsage returns a flag that pflag lists by its name alone, instead of as --name[=true|false].
+func withPlainUsage(f *pflag.Flag) *pflag.Flag {
+	if f.Value.Type() != "bool" {
+		return f
+	}
+
+	plain := *f
+	plain.Value = struct{ pflag.Value }{f.Value} // hides the method IsBoolFlag
+	return &plain
 }
 
 // describeVariables ends the description of c with the flags that have no variable.

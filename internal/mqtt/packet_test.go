@@ -11,7 +11,7 @@ import (
 func TestTheConnectPacketCarriesOurKeepAlive(t *testing.T) {
 	t.Parallel()
 	for interval, want := range map[time.Duration]uint16{1: 1, time.Second: 1, 1500 * time.Millisecond: 2, 5 * time.Second: 5, 1000 * time.Hour: 65535} {
-		for _, id := range []string{"c", string(make([]byte, 300))} { // remaining lengths of one and two bytes
+		for _, id := range []string{"c", string(bytes.Repeat([]byte("c"), 300))} { // remaining lengths of one and two bytes
 			p := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
 			p.ProtocolName, p.ProtocolVersion, p.ClientIdentifier, p.CleanSession = "MQTT", 4, id, true
 			var b bytes.Buffer

@@ -10,7 +10,7 @@ import (
 // itself, and leaves raw JSON unchanged.
 func TestControlCharactersAreEscapedInJSON(t *testing.T) {
 	text := "a\x7f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069\u00a0é\x1b<&>\xff\U0001f600"
-	want := `"a\u007f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069` + "\u00a0é" + `\u001b<&>\ufffd` + "\U0001f600" + `"`
+	want := `"a\u007f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069` + "\u00a0é" + `\u001b<&>` + "\ufffd\U0001f600" + `"`
 	if got := string(AppendJSON(nil, text)); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

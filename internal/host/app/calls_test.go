@@ -44,7 +44,7 @@ func TestOutcomesOfAFunction(t *testing.T) {
 		run := fmt.Sprint("r", i)
 		h.call(run, c.tool, c.args)
 		call := h.await(run, strings.Fields(c.want)[0], "")
-		if got := fmt.Sprintf("%s %s %s %s", call.Status, call.Outcome, call.Result, call.Error); got != c.want {
+		if got := fmt.Sprintf("%s %s %s %s", call.Status, call.Outcome, []byte(call.Result), call.Error); got != c.want {
 			t.Errorf("%s %s: got %q, want %q", c.tool, c.args, got, c.want)
 		}
 	}

@@ -1,6 +1,7 @@
 package llm
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -119,11 +120,13 @@ func (c *chat) finishCall(i int, status agent.CallStatus, result string) {
 		c.t.Fatalf("there is no call %d; events: %s, pause: %q", i, c.outcomes(), c.paused)
 	}
 	r := agent.CallResult{ID: c.calls[i].ID, Tool: c.calls[i].Tool, Status: status, Error: result}
-	if status == agent.CallOK {
-		r.Result, r.Error = []byte(result), ""
+	data := encode(r)
+	if status == agent.CallOK { // as in the executor, the result may nest deeper than encoding/json can write
+		r.Error = ""
+		data = bytes.Replace(encode(r), []byte(`"result":null`), []byte(`"result":`+result), 1)
 	}
 	c.calls = append(c.calls[:i:i], c.calls[i+1:]...)
-	c.run(&agent.Input{ID: "result", Type: agent.TypeCallResult, Data: encode(r)})
+	c.run(&agent.Input{ID: "result", Type: agent.TypeCallResult, Data: data})
 }
 
 func (c *chat) resume() {

@@ -22,7 +22,7 @@ func TestExpiredListIsReadAgain(t *testing.T) {
 	s.backoff.Max = time.Hour
 	c := s.current
 	m.on(methodList, listWith("old", `,"ttlMs":0`))
-	expect(t, schemas(t, s), "[{s.act  }] <nil>")
+	expect(t, schemas(t, s), "[{s.act  null}] <nil>")
 
 	c.list.expires = time.Now()
 	expect(t, schemas(t, s), "~old~")

@@ -165,7 +165,7 @@ func TestOddToolsDoNotHideTheOthers(t *testing.T) {
 	s, _, _ := stdioServer(t, "raw", "")
 	s.exclude = []string{"no*"}
 	tools, err := s.ListTools(bounded(t))
-	expect(t, fmt.Sprintf("%s %v", tools, err), `[{s.reply  } {s.env  } {s.hang  } {s.a/b.c  {"maximum":12345678901234567890}}] <nil>`)
+	expect(t, fmt.Sprintf("%s %v", tools, err), `[{s.reply  null} {s.env  null} {s.hang  null} {s.a/b.c  {"maximum":12345678901234567890}}] <nil>`)
 	expect(t, call(t, s, "s.noisy", ""), "error: ~has no tool~")
 }
 

@@ -36,6 +36,7 @@ func TestPinGoAPI(t *testing.T) {
 func exportedAPI(packages []*types.Package, renamedTypes map[string]string) []string {
 	a := api{names: map[string]string{}, seen: map[*types.Named]bool{}}
 	maps.Copy(a.names, renamedTypes)
+	a.names["jsontext.Value"] = "json.RawMessage" // its alias, which the pins use
 
 	var exports []types.Object
 	for _, p := range packages {

@@ -41,7 +41,7 @@ func TestDiff(t *testing.T) {
 	} {
 		var got []string
 		for _, change := range diff(nil, "", []byte(c[0]), []byte(c[1]), 0) {
-			got = append(got, fmt.Sprintf("%s %s>%s", change.path, change.before, change.after))
+			got = append(got, fmt.Sprintf("%s %s>%s", change.path, []byte(change.before), []byte(change.after)))
 		}
 		if strings.Join(got, ", ") != c[2] {
 			t.Errorf("%s to %s: got %q, want %s", c[0], c[1], got, c[2])
