@@ -16,6 +16,8 @@ const (
 	truncatedPayload = 64 << 10
 	// maxReply limits the remaining length of every packet other than a PUBLISH.
 	maxReply = 1024
+	// subackFailure is the only return code with which MQTT 3.1.1 refuses a filter.
+	subackFailure = 0x80
 )
 
 // Read serves paho's reader. paho gets only the replies that match a request, because it panics on some others and takes
@@ -96,6 +98,12 @@ func (c *conn) checkReply(kind byte, body []byte) (forward bool, err error) {
 			return false, protocolError("SUBACK has %d return codes for %d filters", codes, want.codes)
 		}
 		delete(c.requests, id)
+
+		for i, code := range body[2:] {
+			if code > 2 { // paho would drop the connection at a refusal with a code of MQTT 5
+				body[2+i] = subackFailure
+			}
+		}
 		return true, nil
 	}
 	return false, protocolError("unexpected packet of type %d with %d bytes", kind, len(body))

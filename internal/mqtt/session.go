@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/url"
 	"strings"
@@ -144,6 +145,7 @@ func (s *session) pahoOptions(u *url.URL, o Options, clean bool) *paho.ClientOpt
 	p.SetKeepAlive(0)                                               // conn sends the pings
 	p.SetWriteTimeout(pahoSendTimeout)                              // the default is 30 s
 	p.SetConnectTimeout((handshakeTimeouts + 1) * o.ConnectTimeout) // the context must expire first
+	p.SetLogger(slog.New(slog.DiscardHandler))                      // the default formats several lines for each packet, and discards them
 	p.SetCustomOpenConnectionFn(func(*url.URL, paho.ClientOptions) (net.Conn, error) { return s.conn, nil })
 	p.SetConnectionLostHandler(func(_ paho.Client, reason error) { // runs after paho has stopped and failed its tokens
 		s.fail(fmt.Errorf("%w: %w", ErrProtocol, reason)) // no-op if conn has already reported a reason

@@ -127,11 +127,11 @@ func TestOnNewSessionRunsBeforeTheSubscription(t *testing.T) {
 func TestRefusedSubscriptionIsAnError(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
-	for _, code := range []byte{0x80, 0} {
+	for code, want := range map[byte]byte{0x80: 0x80, 0: 0, 0x87: 0x80} { // 0x87 is a code of MQTT 5
 		f.Suback(code)
 		_, err := trySubscribe(t, mqtt.Options{Broker: f.URL(), ClientID: "s"}, mqtt.Subscription{Filters: []string{"a/#", "b/#"}})
 		var refused *mqtt.SubscribeError
-		if !errors.As(err, &refused) || refused.Code != code {
+		if !errors.As(err, &refused) || refused.Code != want {
 			t.Errorf("SUBACK code 0x%02x: %v", code, err)
 		}
 	}
