@@ -2,6 +2,7 @@ package value
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,14 +17,42 @@ import (
 // Decode reads JSON that the app has stored, in which any field may be missing.
 func Decode(data []byte, to any) error {
 	err := json.Unmarshal(data, to)
-	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		kind, _, hasValue := strings.Cut(e.Value, " ") // the rest is the user's value
-		if hasValue {
-			return fmt.Errorf("%s must be %s, but has a fraction or is out of range", describe(e.Field), describeType(e.Type))
-		}
-		return fmt.Errorf("%s must be %s, but is a JSON %s", describe(e.Field), describeType(e.Type), kind)
+	e, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return err
 	}
-	return err
+
+	subject := describe(declaredPath(reflect.TypeOf(to), strings.Split(e.Field, ".")))
+	kind, _, hasValue := strings.Cut(e.Value, " ") // the rest is the user's value
+	switch {
+	case errors.As(e.Err, new(base64.CorruptInputError)):
+		return fmt.Errorf("%s is a JSON string that is not valid base64", subject)
+	case hasValue:
+		return fmt.Errorf("%s must be %s, but has a fraction or is out of range", subject, describeType(e.Type))
+	}
+	return fmt.Errorf("%s must be %s, but is a JSON %s", subject, describeType(e.Type), kind)
+}
+
+// declaredPath returns a path within a value of the type, with [] for each index and each key of a map. A key is the
+// user's data, which must stay out of logs. One that contains dots spans several names.
+func declaredPath(t reflect.Type, names []string) (path string) {
+	for _, name := range names {
+		for t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+
+		switch kind := t.Kind(); {
+		case name == "" && path == "":
+		case kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map:
+			path, t = path+"[]", t.Elem()
+		case kind == reflect.Struct:
+			fields := fieldsOf(t)
+			if i := slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.name, name) }); i >= 0 {
+				path, t = path+"."+fields[i].name, fields[i].typ
+			}
+		}
+	}
+	return strings.TrimPrefix(path, ".")
 }
 
 // DecodeNew is Decode for a new input. It refuses a missing field unless that is a pointer, omitempty or omitzero, and
@@ -64,7 +93,7 @@ func HasNil(t reflect.Type) bool {
 
 func checkPresent(v any, t reflect.Type, path string) error {
 	switch {
-	case v == nil && !HasNil(t) && (path == "" || !implements[json.Unmarshaler](t)):
+	case v == nil && !HasNil(t) && (path == "" || !decodesJSON(t)):
 		return fmt.Errorf("%s must be %s, but is null", describe(path), describeType(t))
 	case v == nil || decodesItself(t):
 		return nil

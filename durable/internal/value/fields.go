@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"reflect"
 	"slices"
@@ -79,12 +80,22 @@ func implements[I any](t reflect.Type) bool {
 	return t.Implements(reflect.TypeFor[I]()) || reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
-func encodesItself(t reflect.Type) bool {
-	return implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t)
+// isNumber reports whether the type is json.Number, which counts as a plain value despite its methods.
+func isNumber(t reflect.Type) bool { return indirect(t) == reflect.TypeFor[json.Number]() }
+
+func hasEncoder(t reflect.Type) bool {
+	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) ||
+		t.Implements(reflect.TypeFor[jsonv2.MarshalerTo]()) && !isNumber(t)
+}
+
+func encodesItself(t reflect.Type) bool { return hasEncoder(t) || hasEncoder(reflect.PointerTo(t)) }
+
+func decodesJSON(t reflect.Type) bool {
+	return implements[json.Unmarshaler](t) || implements[jsonv2.UnmarshalerFrom](t) && !isNumber(t)
 }
 
 func decodesItself(t reflect.Type) bool {
-	return implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t)
+	return decodesJSON(t) || implements[encoding.TextUnmarshaler](t)
 }
 
 // Check returns an error if JSON cannot hold a value of the type, or would lose a part of it.
@@ -127,7 +138,7 @@ func check(t reflect.Type, seen map[reflect.Type]bool) error {
 func needsAddress(t reflect.Type) bool {
 	switch {
 	case encodesItself(t):
-		return !t.Implements(reflect.TypeFor[json.Marshaler]()) && !t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+		return !hasEncoder(t)
 	case t.Kind() == reflect.Array:
 		return needsAddress(t.Elem())
 	case t.Kind() == reflect.Struct:
@@ -142,8 +153,13 @@ func needsAddress(t reflect.Type) bool {
 
 func checkFields(t reflect.Type, seen map[reflect.Type]bool) error {
 	for f := range t.Fields() {
+		tag := f.Tag.Get("json")
+		options := strings.Split(tag, ",")[1:]
+
 		switch {
-		case f.Tag.Get("json") == "-" || f.Name == "_":
+		case tag == "-" || f.Name == "_":
+		case slices.Contains(options, "embed") || slices.Contains(options, "case:strict"): // fieldsOf and lookup ignore them
+			return fmt.Errorf("the field %s of %s cannot have the JSON option embed or case:strict", f.Name, t)
 		case !f.IsExported() && !(f.Anonymous && f.Type.Kind() == reflect.Struct): // JSON cannot set such a pointer
 			return fmt.Errorf("the field %s of %s would not be stored; export it, or give it the tag `json:\"-\"`", f.Name, t)
 		default:

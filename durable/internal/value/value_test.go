@@ -3,6 +3,8 @@ package value_test
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"math/big"
 	"net/netip"
 	"os"
@@ -32,6 +34,7 @@ type Order struct {
 	Gifts  map[string]Item `json:"gifts,omitempty"`
 	Extra  *Item           `json:"extra"`
 	At     time.Time       `json:"at,omitzero"`
+	Photo  []byte          `json:"photo,omitempty"`
 	Secret string          `json:"-"`
 }
 
@@ -47,9 +50,13 @@ func TestNewInputNeedsItsFields(t *testing.T) {
 		`{` + rest + `,"items":[null]}`:                          "the field items[] must be an object, but is null",
 		`{` + rest + `,"items":[],"gifts":{"secret":{}}}`:        "the field gifts[].sku is missing",
 		`{` + rest + `,"items":[],"extra":{}}`:                   "the field extra.sku is missing",
-		`{` + rest + `,"items":[{"sku":"x","count":1234567.5}]}`: "the field items.count must be of the type int, but has a fraction or is out of range",
-		`null`: "the field Paid is missing",
-		`[]`:   "the value must be an object, but is a JSON array",
+		`{` + rest + `,"items":[{"sku":"x","count":1234567.5}]}`: "the field items[].count must be of the type int, but has a fraction or is out of range",
+		`{` + rest + `,"gifts":{"a.secret":{"SKU":1}}}`:          "the field gifts[].sku must be of the type string, but is a JSON number",
+		`{` + rest + `,"gifts":{"count":{"sku":1}}}`:             "the field gifts[].sku must be of the type string, but is a JSON number",
+		`{` + rest + `,"gifts":{"secret":1}}`:                    "the field gifts[] must be an object, but is a JSON number",
+		`{` + rest + `,"photo":"%%"}`:                            "the field photo is a JSON string that is not valid base64",
+		`null`:                                                   "the field Paid is missing",
+		`[]`:                                                     "the value must be an object, but is a JSON array",
 	} {
 		var o Order
 		if got := errorText(value.DecodeNew([]byte(input), &o)); got != want {
@@ -83,8 +90,36 @@ func TestNullNeedsATypeWithNil(t *testing.T) {
 
 type tree struct{ Children []*tree }
 
+// streamed has only the methods of encoding/json/v2.
+type streamed struct{ cents int }
+
+func (s *streamed) MarshalJSONTo(e *jsontext.Encoder) error { return jsonv2.MarshalEncode(e, s.cents) }
+
+func (s *streamed) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	return jsonv2.UnmarshalDecode(d, &s.cents)
+}
+
+func TestTypeMayEncodeItselfWithTheMethodsOfV2(t *testing.T) {
+	var got struct{ Price, Tip streamed }
+	if err := value.DecodeNew([]byte(`{"price":5,"tip":null}`), &got); err != nil || got.Price.cents != 5 {
+		t.Fatalf("got %v, %v", got, err)
+	}
+	if encoded, err := value.Encode(got); err != nil || string(encoded) != `{"Price":5,"Tip":0}` {
+		t.Errorf("got %s, %v", encoded, err)
+	}
+	if value.Checksum(got.Price) != value.Checksum(5) {
+		t.Error("the checksum is not that of the value's JSON")
+	}
+}
+
 func TestCheckRefusesWhatJSONWouldLose(t *testing.T) {
 	type hidden struct{ cents int }
+	type withEmbed struct {
+		Item Item `json:",embed"`
+	}
+	type withStrictCase struct {
+		Paid bool `json:"paid,case:strict"`
+	}
 	type locked struct {
 		mu sync.Mutex `json:"-"` //nolint:unused // only its type matters
 	}
@@ -92,12 +127,13 @@ func TestCheckRefusesWhatJSONWouldLose(t *testing.T) {
 	for _, v := range []any{
 		hidden{cents: 1}, []map[string]*hidden{}, struct{ Err error }{}, struct{ F func() }{}, 1i,
 		map[string]any{"a": []any{&struct{ V any }{hidden{}}}},
+		map[string]streamed{}, withEmbed{}, withStrictCase{},
 	} {
 		if _, err := value.Encode(v); err == nil {
 			t.Errorf("%T is accepted", v)
 		}
 	}
-	for _, v := range []any{Order{}, tree{}, &locked{}, netip.Addr{}, map[int]any{}} {
+	for _, v := range []any{Order{}, tree{}, &locked{}, netip.Addr{}, map[int]any{}, streamed{}} {
 		if _, err := value.Encode(v); err != nil {
 			t.Errorf("%T: %v", v, err)
 		}

@@ -347,8 +347,7 @@ func checkToolName(name string) error {
 // typeError describes a decoding error without the names of Go types.
 func typeError(subject string, err error) error {
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		field := strings.ToLower(strings.TrimPrefix(e.Field, "Layout."))
-		return fmt.Errorf("%s: %s must not be a JSON %s", subject, cmp.Or(field, "it"), e.Value)
+		return fmt.Errorf("%s: %s must not be a JSON %s", subject, cmp.Or(e.Field, "it"), e.Value)
 	}
 	return fmt.Errorf("%s: %w", subject, err)
 }

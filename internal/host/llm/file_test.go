@@ -96,6 +96,7 @@ func TestMistakesInTheFileAreNamedWithTheirLine(t *testing.T) {
 		"description: Pay: an invoice": `put a value that contains ": " in quotes`,
 		"tools:\n- name: pay\n  description: Pay: an invoice":                    `put a value that contains ": " in quotes`,
 		"tools:\n- {name: pay, parameters: {properties: {a: {required: true}}}}": "required must be a list of names",
+		"tools:\n- {name: pay, parameters: {required: [a, {b: c}]}}":             "required must be a list of names",
 		"tools:\n- {name: pay, parameters: {properties: {a: {minimum: low}}}}":   "minimum cannot be a string",
 		"tools:\n- {name: pay, expires_in: 30}":                                  `line 5: expires_in: "30" is not a duration`,
 		"tools:\n- {name: pay, parallel: maybe}":                                 `line 5: parallel: "maybe" is not true or false`,

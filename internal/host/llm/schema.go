@@ -185,7 +185,9 @@ func keywordError(err error) error {
 	if !ok {
 		return err
 	}
-	switch keyword := e.Field[strings.LastIndexByte(e.Field, '.')+1:]; {
+
+	// Each subschema decodes itself, so the path starts at its keyword.
+	switch keyword, _, _ := strings.Cut(e.Field, "."); {
 	case keyword == "required":
 		return errors.New("required must be a list of names next to properties, such as required: [invoice]")
 	case keyword == "" || e.Type.Kind() == reflect.Struct:

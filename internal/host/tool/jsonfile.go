@@ -49,8 +49,9 @@ func parseJSONFile(data []byte) (value, error) {
 
 	var raw json.RawMessage
 	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, &raw)); ok {
-		at := max(int(syntax.Offset)-1, 0)
-		if r, _ := utf8.DecodeRune(data[at:]); r >= utf8.RuneSelf && r != utf8.RuneError { // the error would quote only its first byte
+		r, size := utf8.DecodeLastRune(data[:syntax.Offset])
+		at := int(syntax.Offset) - size
+		if r >= utf8.RuneSelf && r != utf8.RuneError {
 			return value{line: lineAt(data, at)}, fmt.Errorf("invalid JSON: unexpected character %#U; use plain quotes and spaces", r)
 		}
 		return value{line: lineAt(data, at)}, fmt.Errorf("invalid JSON: %w", syntax)
