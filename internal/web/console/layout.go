@@ -9,13 +9,12 @@ import (
 	"postrider/internal/web/httpapi"
 )
 
-// htmxConfig turns off the features that the Content-Security-Policy forbids, or that would store pages in the browser.
-const htmxConfig = `{"allowEval":false,"allowScriptTags":false,"includeIndicatorStyles":false,"attributesToSettle":[],` +
-	`"historyEnabled":false,"historyCacheSize":0,"timeout":45000}`
+// htmxConfig turns off the features that the Content-Security-Policy forbids, or that the console does not use. It keeps
+// the text of an error out of the page, because live.js shows it.
+const htmxConfig = `{"includeIndicatorCSS":false,"defaultSettleDelay":0,"history":false,"defaultTimeout":45000,` +
+	`"noSwap":[204,304,"4xx","5xx"]}`
 
-var scripts = []string{
-	"vendor/htmx.min.js", "vendor/idiomorph-ext.min.js", "vendor/uPlot.iife.min.js", "live.js", "times.js", "charts.js",
-}
+var scripts = []string{"vendor/htmx.min.js", "vendor/uPlot.iife.min.js", "live.js", "times.js", "charts.js"}
 
 func document(title string, head g.Node, body ...g.Node) g.Node {
 	return h.Doctype(h.HTML(h.Lang("en"),
@@ -55,12 +54,14 @@ func (c *Console) layout(r *http.Request, v view, badges counts) g.Node {
 
 // poller refreshes the page. For a static page it only checks the connection.
 func poller(r *http.Request, v view) g.Node {
-	target := g.Group{g.Attr("hx-get", currentURL(r)), g.Attr("hx-ext", "morph"), g.Attr("hx-swap", "morph"), g.Attr("hx-select", "#app"), g.Attr("hx-target", "#app")}
+	target := g.Group{
+		g.Attr("hx-get", currentURL(r)), g.Attr("hx-swap", "outerMorph"), g.Attr("hx-select", "#app"), g.Attr("hx-target", "#app"),
+	}
 	if v.static {
 		target = g.Group{g.Attr("hx-get", "/ping"), g.Attr("hx-swap", "none")}
 	}
-	return h.Div(h.ID("poller"), target, g.Attr("hx-trigger", "every 2s, refresh"), g.Attr("hx-sync", "this:drop"), g.Attr("hx-request", `{"timeout":20000}`),
-		g.Attr("hx-headers", `{"Accept":"text/html"}`))
+	return h.Div(h.ID("poller"), target, g.Attr("hx-trigger", "every 2s, refresh"), g.Attr("hx-sync", "this:drop"),
+		g.Attr("hx-config", `{"timeout":20000}`))
 }
 
 func (c *Console) name() string {

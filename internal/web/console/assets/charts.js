@@ -6,15 +6,15 @@
    * A plot has either data, whose lines share their times in seconds, or the lines of a field, each with its own times in
    * milliseconds and its values as they were written.
    * @typedef {{times: number[], values: string[]}} Line
-   * @typedef {{labels: string[], data?: import("uplot").AlignedData, lines?: Line[]}} Plot
+   * @typedef {{labels: string[], data?: uPlot.AlignedData, lines?: Line[]}} Plot
    */
 
   /**
    * What a chart shows. texts has the written form of the values of a field, at the indexes of data.
-   * @typedef {{data: import("uplot").AlignedData, texts?: string[][]}} Table
+   * @typedef {{data: uPlot.AlignedData, texts?: string[][]}} Table
    */
 
-  /** @type {Map<Element, {chart: import("uplot"), table: Table, labels: string, source: string}>} */
+  /** @type {Map<Element, {chart: uPlot, table: Table, labels: string, source: string}>} */
   const charts = new Map();
 
   const day = 86400;
@@ -37,7 +37,7 @@
   }
 
   /**
-   * @param {{data: import("uplot").AlignedData}} chart
+   * @param {{data: uPlot.AlignedData}} chart
    * @returns {boolean} whether a time of day would be ambiguous, because not all of the chart is from today
    */
   function needsDates(chart) {
@@ -45,7 +45,7 @@
     return [chart.data[0][0], chart.data[0].at(-1)].some((seconds) => local(seconds ?? 0)[0] !== today);
   }
 
-  /** @type {import("uplot").Axis.DynamicValues} */
+  /** @type {uPlot.Axis.DynamicValues} */
   function timeLabels(chart, ticks, _axis, _space, increment) {
     const dated = needsDates(chart);
     return ticks.map((tick, i) => {
@@ -57,7 +57,7 @@
     });
   }
 
-  /** @type {import("uplot").Axis.DynamicValues} */
+  /** @type {uPlot.Axis.DynamicValues} */
   function valueLabels(_chart, ticks, _axis, _space, increment) {
     const largest = Math.max(...ticks.map(Math.abs));
     const extreme = largest >= 1e15 || largest < 1e-5;
@@ -66,7 +66,7 @@
     return ticks.map((n) => (n === 0 ? "0" : format.format(n)));
   }
 
-  /** @type {import("uplot").Range.Function} */
+  /** @type {uPlot.Range.Function} */
   function fitValues(_chart, min, max) {
     if (min === null) return [0, 1]; // all lines are hidden
     const size = Math.max(Math.abs(min), Math.abs(max));
@@ -94,7 +94,7 @@
   }
 
   /**
-   * @param {import("uplot")} chart
+   * @param {uPlot} chart
    * @param {number} series
    * @returns {number[]} the indexes of the values without a neighbor, which a line would not show
    */
@@ -104,7 +104,7 @@
   }
 
   /**
-   * @param {import("uplot")} chart
+   * @param {uPlot} chart
    * @param {number} series
    * @returns {number[] | null} the indexes of the values, if they are few
    */
@@ -117,7 +117,7 @@
    * @param {string} label
    * @param {number} i
    * @param {Table} table
-   * @returns {import("uplot").Series}
+   * @returns {uPlot.Series}
    */
   function lineOptions(label, i, table) {
     const stroke = () => color(`--series-${i + 1}`);
@@ -151,10 +151,10 @@
    * @param {HTMLElement} target
    * @param {string[]} labels
    * @param {Table} table its content changes with each refresh
-   * @returns {import("uplot")}
+   * @returns {uPlot}
    */
   function create(target, labels, table) {
-    /** @type {import("uplot").Axis} */
+    /** @type {uPlot.Axis} */
     const axis = { stroke: () => color("--muted"), ticks: { show: false }, font: "11px system-ui, sans-serif" };
     return new uPlot(
       {
@@ -226,7 +226,7 @@
   }
 
   draw();
-  document.addEventListener("htmx:afterSwap", draw);
+  document.addEventListener("htmx:after:swap", draw);
   addEventListener("resize", draw);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
     [...charts.keys()].forEach(remove); // the legend keeps the colors that it was created with

@@ -1,5 +1,5 @@
-// Refreshes the page, and shows the state of the connection and the errors of forms. htmx sends the requests, and Idiomorph merges
-// each response into the page.
+// Refreshes the page, and shows the state of the connection and the errors of forms. htmx sends the requests, and
+// merges each response into the page.
 "use strict";
 
 (() => {
@@ -60,13 +60,13 @@
     failure.replaceChildren(message, close);
   }
 
-  /** @param {XMLHttpRequest} xhr */
-  function afterRefresh(xhr) {
+  /** @param {Reply} reply */
+  function afterRefresh({ status, error }) {
     clearTimeout(slowTimer);
-    notBefore = xhr.status === 0 ? 0 : performance.now() + Math.min(delayFactor * (performance.now() - sentAt), maxDelay);
-    if (xhr.status === 0) {
+    notBefore = status === 0 ? 0 : performance.now() + Math.min(delayFactor * (performance.now() - sentAt), maxDelay);
+    if (status === 0) {
       showConnection("Disconnected: the process does not answer. Retrying.");
-    } else if (xhr.status === 401) {
+    } else if (status === 401) {
       showConnection("Your session has ended.");
       if (!banner.querySelector("a")) {
         const login = document.createElement("a");
@@ -75,19 +75,27 @@
         login.textContent = "Log in again";
         banner.append(" ", login);
       }
-    } else if (xhr.status >= 400) {
-      showConnection(`Cannot refresh: ${errorText(xhr)}.`);
+    } else if (status >= 400) {
+      showConnection(`Cannot refresh: ${error}.`);
     } else {
       showConnection("");
     }
   }
 
   /**
-   * @param {XMLHttpRequest} xhr
-   * @returns {string} the server's explanation, or the status if a proxy has answered
+   * @typedef {object} Reply
+   * @property {number} status 0 unless the whole response has arrived
+   * @property {string} error the server's explanation, or the status if a proxy has answered
    */
-  function errorText(xhr) {
-    return xhr.getResponseHeader("Content-Type")?.startsWith("text/plain") ? xhr.responseText : `status ${xhr.status}`;
+
+  /**
+   * @param {HtmxRequestCtx} ctx
+   * @returns {Reply}
+   */
+  function replyOf({ response, text }) {
+    if (!response || text === undefined) return { status: 0, error: "" };
+    const isOurs = response.headers.get("Content-Type")?.startsWith("text/plain");
+    return { status: response.status, error: isOurs ? text : `status ${response.status}` };
   }
 
   /** @returns {Element[]} the steps and events that the user has expanded */
@@ -108,36 +116,37 @@
   let anchor;
 
   // A refresh keeps what the user has typed, opened or closed.
-  Idiomorph.defaults.callbacks.beforeNodeMorphed = (node) =>
-    !(node instanceof Element && node.matches("[data-keep], input:not([type=hidden]), textarea, select"));
-  Idiomorph.defaults.callbacks.beforeAttributeUpdated = (name, node) => !(name === "open" && clicked.has(node));
+  htmx.config.morphSkip = "[data-keep], input:not([type=hidden]), textarea, select";
+  htmx.registerExtension("keep-open", {
+    htmx_before_morph_attr: (/** @type {Element} */ node, /** @type {{attrName: string}} */ { attrName }) =>
+      !(attrName === "open" && clicked.has(node)),
+  });
   document.addEventListener("click", ({ target }) => {
     let details = target instanceof Element ? target.closest("details") : null;
     for (; details; details = details.parentElement?.closest("details") ?? null) clicked.add(details);
   });
 
-  /**
-   * @param {string} name
-   * @param {(event: CustomEvent<HtmxDetail>) => void} listener
-   */
-  const on = (name, listener) => document.addEventListener(name, /** @type {EventListener} */ (listener));
+  // This event precedes the request, so cancelling it prevents all of the events below.
+  document.addEventListener("htmx:config:request", (event) => {
+    if (event.target === poller && (document.hidden || paused || performance.now() < notBefore)) event.preventDefault();
+  });
 
-  on("htmx:beforeRequest", (event) => {
+  document.addEventListener("htmx:before:request", (event) => {
     if (event.target !== poller) {
       failure.replaceChildren();
-    } else if (document.hidden || paused || performance.now() < notBefore) {
-      event.preventDefault();
     } else {
       sentAt = performance.now();
       slowTimer = setTimeout(() => showConnection("Disconnected: the process is slow to answer. Waiting."), slowAfter);
     }
   });
 
-  on("htmx:beforeSwap", (event) => {
-    if (event.detail.requestConfig.elt !== poller || !event.detail.shouldSwap) return;
-    skipped = isInUse(event.detail.xhr.responseText);
+  document.addEventListener("htmx:before:swap", (event) => {
+    const { ctx } = event.detail;
+    if (ctx.sourceElement !== poller || replyOf(ctx).status !== 200) return;
+
+    skipped = isInUse(ctx.text ?? "");
     if (paused || skipped) {
-      event.detail.shouldSwap = false;
+      event.preventDefault();
       return;
     }
     lastUpdate = new Date();
@@ -146,20 +155,21 @@
       .find(({ item, top }) => top < innerHeight && item.getBoundingClientRect().bottom > 0);
   });
 
-  on("htmx:afterSwap", () => {
+  document.addEventListener("htmx:after:swap", () => {
     if (anchor) scrollBy(0, anchor.item.getBoundingClientRect().top - anchor.top);
     anchor = undefined;
   });
 
-  on("htmx:afterRequest", ({ detail: { requestConfig, xhr } }) => {
-    if (requestConfig.elt === poller) {
-      afterRefresh(xhr);
-    } else if (xhr.status === 0) {
+  document.addEventListener("htmx:finally:request", ({ detail: { ctx } }) => {
+    const reply = replyOf(ctx);
+    if (ctx.sourceElement === poller) {
+      afterRefresh(reply);
+    } else if (reply.status === 0) {
       showFailure("The process did not answer, so the request may or may not have been carried out. Check before you try again.");
-    } else if (xhr.status === 401) {
+    } else if (reply.status === 401) {
       showFailure("Your session has ended, so nothing was changed. Log in again.");
-    } else if (xhr.status >= 400) {
-      showFailure(errorText(xhr));
+    } else if (reply.status >= 400) {
+      showFailure(reply.error);
       refresh(); // the page may be stale, or the action may have succeeded in part
     }
   });

@@ -39,7 +39,7 @@
   }
 
   convert();
-  document.addEventListener("htmx:afterSwap", convert);
+  document.addEventListener("htmx:after:swap", convert);
   document.addEventListener("submit", () => {
     for (const field of document.querySelectorAll("input")) {
       if ("time" in field.dataset) addOffset(field);

@@ -71,7 +71,8 @@ func TestExpandedStepStaysInPlaceOnABusyRun(t *testing.T) {
 }
 
 // requestIsSent is true unless the page cancels a periodic refresh. It sends no request itself.
-const requestIsSent = `document.getElementById("poller").dispatchEvent(new CustomEvent("htmx:beforeRequest", {bubbles: true, cancelable: true}))`
+const requestIsSent = `["htmx:config:request", "htmx:before:request"].every((name) =>
+	document.getElementById("poller").dispatchEvent(new CustomEvent(name, {bubbles: true, cancelable: true})))`
 
 func TestCostlyRefreshDelaysTheNext(t *testing.T) {
 	t.Parallel()
@@ -82,7 +83,8 @@ func TestCostlyRefreshDelaysTheNext(t *testing.T) {
 		const sentAt = (now) => (performance.now = () => 1e12 + now, `+requestIsSent+`);
 		const first = sentAt(0), elt = document.getElementById("poller");
 		performance.now = () => 1e12 + 1000;
-		elt.dispatchEvent(new CustomEvent("htmx:afterRequest", {bubbles: true, detail: {requestConfig: {elt}, xhr: {status: 200}}}));
+		const ctx = {sourceElement: elt, response: new Response(), text: ""};
+		elt.dispatchEvent(new CustomEvent("htmx:finally:request", {bubbles: true, detail: {ctx}}));
 		return [first, sentAt(10900), sentAt(11100)].join();
 	})()`)
 	equal(t, "whether refreshes are sent at 0, 10.9 and 11.1 s", sent, "true,false,true")

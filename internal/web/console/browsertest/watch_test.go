@@ -25,8 +25,8 @@ type watcher struct {
 	problems []string
 }
 
-// failedRequest matches what htmx logs for an error status or a lost connection. Tests cause both on purpose.
-var failedRequest = regexp.MustCompile(`^"(Response Status Error Code |htmx:(afterRequest|sendError|sendAbort)\b)`)
+// failedRequest matches what htmx logs for a lost connection, which tests cause on purpose.
+var failedRequest = regexp.MustCompile(`^"htmx: htmx:error: (Failed to fetch|timeout)"`)
 
 // needsTLS starts what Chromium logs for a console that has neither TLS nor a loopback name.
 const needsTLS = "The Cross-Origin-Opener-Policy header has been ignored"

@@ -9,13 +9,12 @@ const probe = (() => {
   let aimedAt = null;
 
   addEventListener("securitypolicyviolation", (event) => console.error(`CSP violation: ${event.violatedDirective} ${event.blockedURI}`));
-  addEventListener("htmx:afterRequest", (event) => {
-    if (/** @type {CustomEvent<HtmxDetail>} */ (event).detail.requestConfig.elt.id === "poller") refreshes++;
+  addEventListener("htmx:finally:request", (event) => {
+    if (event.detail.ctx.sourceElement.id === "poller") refreshes++;
   });
   // A refresh must not move a control between the test's measuring its position and clicking it.
-  addEventListener("htmx:beforeSwap", (event) => {
-    const { detail } = /** @type {CustomEvent<HtmxDetail>} */ (event);
-    if ((held || aimedAt) && detail.requestConfig.elt.id === "poller") detail.shouldSwap = false;
+  addEventListener("htmx:before:swap", (event) => {
+    if ((held || aimedAt) && event.detail.ctx.sourceElement.id === "poller") event.preventDefault();
   });
   addEventListener("click", (event) => {
     if (aimedAt && !event.composedPath().includes(aimedAt)) console.error(`the click missed ${aimedAt.outerHTML}`);
