@@ -4,7 +4,7 @@ GOLANGCI=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 ACTIONLINT=github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 # The files that the console embeds, as paths in their npm packages.
-VENDORED=(htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css)
+VENDORED=(htmx.org/dist/htmx.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css)
 VENDOR_DIR=internal/web/console/assets/vendor
 
 stage_lint() {
@@ -87,13 +87,13 @@ lint_javascript() {
 		return 1
 	}
 
-	local tsc=("$modules/.bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022)
+	local tsc=("$modules/typescript/bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022)
 	local node=(--lib es2023 --module nodenext --typeRoots "$modules/@types" --types node)
 	on_files "${all[@]}" "${browser[@]/#/:!}" :!{sdk,testdata/frameworks,.ci/js} -- \
 		"${tsc[@]}" "${node[@]}" sdk/javascript/test/inference.ts
 	run "${tsc[@]}" "${node[@]/es2023/es2022}" internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
 	on_files "${browser[@]}" ":!$VENDOR_DIR" -- \
-		"${tsc[@]}" --lib es2022,dom,dom.iterable --module preserve --baseUrl $modules .ci/js/globals.d.ts
+		"${tsc[@]}" --lib es2022,dom,dom.iterable --module preserve .ci/js/globals.d.ts
 
 	create_vercel_project types
 	run "${tsc[@]}" "${node[@]}" "$scratch/postrider/lib/adapters/vercel.js" "$scratch"/*_app.mjs

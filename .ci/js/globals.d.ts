@@ -1,11 +1,8 @@
-// The globals that the console's scripts and its browser tests get from other scripts. The types of uplot declare uPlot.
+// The globals that the console's scripts and its browser tests get from other scripts.
 
-declare const Idiomorph: typeof import("idiomorph").Idiomorph;
+/// <reference types="uplot" />
+
+type HtmxRequestCtx = import("htmx.org").HtmxRequestCtx;
+
+declare const htmx: typeof import("htmx.org").default;
 declare const axe: typeof import("axe-core");
-
-/** The detail of htmx's request events, as far as the scripts use it. */
-interface HtmxDetail {
-  requestConfig: import("htmx.org").HtmxRequestConfig;
-  xhr: XMLHttpRequest;
-  shouldSwap: boolean;
-}

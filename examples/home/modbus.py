@@ -26,13 +26,14 @@ if SENSORS and not find_spec("pymodbus"):
 def read_sensor(sensor: Modbus) -> float | None:
     try:
         from pymodbus.client import ModbusTcpClient  # here, so that only the tools' process holds it in memory
+        from pymodbus.pdu import PDUexception
     except ImportError as error:
         raise Failure(f"{sensor.name}: cannot import pymodbus: {error}") from None
 
     count = 2 if sensor.type.endswith("32") else 1
     with ModbusTcpClient(sensor.host, port=sensor.port, timeout=2, retries=0) as client:
         reply = client.read_holding_registers(sensor.address, count=count, device_id=sensor.device_id)
-    if reply.isError():
+    if isinstance(reply, PDUexception):
         raise Failure(f"{sensor.name}: Modbus exception {reply.exception_code}")
 
     value = client.convert_from_registers(reply.registers, client.DATATYPE[sensor.type.upper()])

@@ -114,7 +114,7 @@ func TestPinSDKAPI(t *testing.T) {
 // The type checkers, as the start of a shell command in a source tree.
 const (
 	mypy = ".ci/python/venv/bin/mypy --cache-dir /dev/null --strict "
-	tsc  = ".ci/js/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022 " +
+	tsc  = ".ci/js/node_modules/typescript/bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022 " +
 		"--lib es2023 --module nodenext --typeRoots .ci/js/node_modules/@types --types node "
 )
 
@@ -132,6 +132,9 @@ func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 		must(t, os.Rename(filepath.Join(filepath.Dir(old.sdk), inference), filepath.Join(tree, inference)))
 		must(t, os.Symlink(filepath.Join(repository, ".ci"), filepath.Join(tree, ".ci")))
 		removeProbes(t, filepath.Join(tree, "testdata", "sdk"))
+
+		// The examples of a release pin an older pymodbus, which has other types.
+		must(t, os.WriteFile(filepath.Join(tree, "mypy.ini"), []byte("[mypy]\n[mypy-pymodbus.*]\nfollow_imports = skip\n"), 0o644))
 
 		for _, check := range []string{
 			".ci/python/venv/bin/pytest -q examples/*/test_*.py " + templates + "python/test_*.py",

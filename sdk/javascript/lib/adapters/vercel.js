@@ -106,7 +106,7 @@ function durableAgent(original, declaration) {
 /**
  * Returns a method for the original agent that refuses to run in a workflow.
  * @param {"generate" | "stream"} method
- * @returns {(this: ToolLoopAgent, call: unknown) => unknown}
+ * @returns {(this: ai.ToolLoopAgent, call: unknown) => unknown}
  */
 function guarded(method) {
   return function (call) {

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 import sys
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
@@ -45,7 +46,7 @@ CONNECTED = "mqtt.connected"
 EVERY_RUN = "*"
 
 # Every function with @on, and the namespace that defines it, so that a lost handler is noticed.
-marked: dict[Any, Object] = {}
+marked: dict[Any, Mapping[str, Any]] = {}
 
 
 class Trigger(NamedTuple):

@@ -40,6 +40,8 @@ export class Trace {
   isOperation = false;
   /** @type {import("./extent.js").Extent | undefined} Set for a gather, or for a ctx.run with retries. */
   extent;
+  /** When the first promise that it is made of was created. */
+  since = 0;
 
   /**
    * @param {Flow} flow
@@ -53,7 +55,6 @@ export class Trace {
     this.created = ++flow.clock;
     /** @type {Lineage | undefined} */
     this.lineage = flow.keepsLineage ? { created: this.created, creator: flow.running?.lineage } : undefined;
-    /** @type {number} When the first promise that it is made of was created. */
     this.since = parent?.since ?? this.created;
     if (parent?.readers.length === 0)
       parent.readers = [this]; // push would reserve space for 17

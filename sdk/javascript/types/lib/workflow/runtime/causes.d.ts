@@ -40,6 +40,8 @@ export class Trace {
     isOperation: boolean;
     /** @type {import("./extent.js").Extent | undefined} Set for a gather, or for a ctx.run with retries. */
     extent: import("./extent.js").Extent | undefined;
+    /** When the first promise that it is made of was created. */
+    since: number;
     flow: Flow;
     parent: Trace | undefined;
     origin: Cause;
@@ -47,8 +49,6 @@ export class Trace {
     created: number;
     /** @type {Lineage | undefined} */
     lineage: Lineage | undefined;
-    /** @type {number} When the first promise that it is made of was created. */
-    since: number;
     /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
     get inExecutor(): boolean;
     /**
