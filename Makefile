@@ -72,7 +72,7 @@ UNINSTRUMENTED = modernc.org/sqlite/lib modernc.org/libc modernc.org/memory inte
 # delays the exit of every process by a second.
 race: # needs a C compiler and its headers; skips two slow tests that have no concurrency
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -tags= $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -shuffle=on \
-		-exec '"$(CURDIR)/.ci/race-exec"' -skip '^Test(SchemaComparison|ReplySchemaAgrees)' $(SUITE)
+		-skip '^Test(SchemaComparison|ReplySchemaAgrees)' $(SUITE)
 
 lint: ## all linters and type checkers
 	@.ci/run lint
@@ -129,8 +129,6 @@ FUZZTIME ?= 10s
 FUZZ_PACKAGES ?= ./...
 
 # Go fuzzes one function at a time. By default, it may spend a minute on minimizing each new input.
-# A bare "context deadline exceeded" at the end of FUZZTIME, with no saved input, is a race in Go 1.26
-# (https://go.dev/issue/75804). A count, such as FUZZTIME=100000x, avoids it.
 fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME
 	@set -e; dirs=$$(go list -f '{{.Dir}}' $(FUZZ_PACKAGES)); echo "$$dirs" | while read -r dir; do \
 		for name in $$(grep -hos '^func Fuzz[A-Za-z0-9_]*' "$$dir"/*_test.go | cut -c6-); do \

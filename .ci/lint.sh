@@ -106,7 +106,7 @@ lint_javascript() {
 lint_packaging() {
 	run go run $ACTIONLINT .github/workflows/*.yml
 	run shellcheck --external-sources --check-sourced .ci/run
-	on_files '*.sh' ':!.ci/*.sh' .ci/race-exec .ci/mosquitto/unstable packaging/deb ':!*.yaml' -- shellcheck
+	on_files '*.sh' ':!.ci/*.sh' .ci/mosquitto/unstable packaging/deb ':!*.yaml' -- shellcheck
 	run promtool check rules packaging/prometheus/alerts.yml
 	run promtool test rules packaging/prometheus/alerts_test.yml
 }

@@ -31,6 +31,14 @@ jobs:
           go-version-file: go.mod
           cache: false # the action would save the runner's cache, but the checks use root's
 
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+
       - uses: mamba-org/setup-micromamba@v2 # for the oldest and the newest Python and Node.js
         with:
           init-shell: none
