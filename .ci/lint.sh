@@ -4,7 +4,7 @@ GOLANGCI=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 ACTIONLINT=github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 # The files that the console embeds, as paths in their npm packages.
-VENDORED=(htmx.org/dist/htmx.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css)
+VENDORED=(htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css)
 VENDOR_DIR=internal/web/console/assets/vendor
 
 stage_lint() {

@@ -5,4 +5,5 @@
 type HtmxRequestCtx = import("htmx.org").HtmxRequestCtx;
 
 declare const htmx: typeof import("htmx.org").default;
+declare const Idiomorph: typeof import("idiomorph").Idiomorph;
 declare const axe: typeof import("axe-core");

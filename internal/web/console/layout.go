@@ -14,7 +14,9 @@ import (
 const htmxConfig = `{"includeIndicatorCSS":false,"defaultSettleDelay":0,"history":false,"defaultTimeout":45000,` +
 	`"noSwap":[204,304,"4xx","5xx"]}`
 
-var scripts = []string{"vendor/htmx.min.js", "vendor/uPlot.iife.min.js", "live.js", "times.js", "charts.js"}
+var scripts = []string{
+	"vendor/htmx.min.js", "vendor/idiomorph.min.js", "vendor/uPlot.iife.min.js", "live.js", "times.js", "charts.js",
+}
 
 func document(title string, head g.Node, body ...g.Node) g.Node {
 	return h.Doctype(h.HTML(h.Lang("en"),
@@ -55,7 +57,7 @@ func (c *Console) layout(r *http.Request, v view, badges counts) g.Node {
 // poller refreshes the page. For a static page it only checks the connection.
 func poller(r *http.Request, v view) g.Node {
 	target := g.Group{
-		g.Attr("hx-get", currentURL(r)), g.Attr("hx-swap", "outerMorph"), g.Attr("hx-select", "#app"), g.Attr("hx-target", "#app"),
+		g.Attr("hx-get", currentURL(r)), g.Attr("hx-swap", "morph"), g.Attr("hx-select", "#app"), g.Attr("hx-target", "#app"),
 	}
 	if v.static {
 		target = g.Group{g.Attr("hx-get", "/ping"), g.Attr("hx-swap", "none")}

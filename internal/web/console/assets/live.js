@@ -1,5 +1,5 @@
-// Refreshes the page, and shows the state of the connection and the errors of forms. htmx sends the requests, and
-// merges each response into the page.
+// Refreshes the page, and shows the state of the connection and the errors of forms. htmx sends the requests, and Idiomorph merges
+// each response into the page.
 "use strict";
 
 (() => {
@@ -115,12 +115,16 @@
   /** @type {{item: Element, top: number} | undefined} an expanded item, which stays in place while newer ones appear above it */
   let anchor;
 
-  // A refresh keeps what the user has typed, opened or closed.
-  htmx.config.morphSkip = "[data-keep], input:not([type=hidden]), textarea, select";
-  htmx.registerExtension("keep-open", {
-    htmx_before_morph_attr: (/** @type {Element} */ node, /** @type {{attrName: string}} */ { attrName }) =>
-      !(attrName === "open" && clicked.has(node)),
+  // htmx's own morph would replace a form that has a field named id, and so lose what the user has typed.
+  htmx.registerExtension("morph", {
+    /** @type {(style: string, target: Element, fragment: DocumentFragment) => unknown} */
+    handle_swap: (style, target, fragment) => style === "morph" && Idiomorph.morph(target, fragment.children),
   });
+
+  // A refresh keeps what the user has typed, opened or closed.
+  Idiomorph.defaults.callbacks.beforeNodeMorphed = (node) =>
+    !(node instanceof Element && node.matches("[data-keep], input:not([type=hidden]), textarea, select"));
+  Idiomorph.defaults.callbacks.beforeAttributeUpdated = (name, node) => !(name === "open" && clicked.has(node));
   document.addEventListener("click", ({ target }) => {
     let details = target instanceof Element ? target.closest("details") : null;
     for (; details; details = details.parentElement?.closest("details") ?? null) clicked.add(details);
