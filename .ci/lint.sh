@@ -87,7 +87,7 @@ lint_javascript() {
 		return 1
 	}
 
-	local tsc=("$modules/typescript/bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022)
+	local tsc=("$modules/typescript-7/bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022)
 	local node=(--lib es2023 --module nodenext --typeRoots "$modules/@types" --types node)
 	on_files "${all[@]}" "${browser[@]/#/:!}" :!{sdk,testdata/frameworks,.ci/js} -- \
 		"${tsc[@]}" "${node[@]}" sdk/javascript/test/inference.ts

@@ -3,7 +3,7 @@
 
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
-import ts from "../../../.ci/js/node_modules/@typescript/typescript6/lib/typescript.js";
+import ts from "../../../.ci/js/node_modules/typescript/lib/typescript.js";
 
 const ENTRY = process.argv[2] ?? "index";
 const IMPORT_PATH = ENTRY === "index" ? "postrider" : `postrider/${ENTRY}`;
