@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // SDKDir is the name of the directory in a project that holds its copy of the SDK.
@@ -62,7 +63,11 @@ var nodeSDK = &sdkSupport{
 	test:      file{"app.test.mjs", nodeAppTest},
 	project:   file{"package.json", nodeProject},
 	runTest: func(node, dir, test string) []string {
-		return []string{node, "--test", operand(filepath.Join(dir, test))}
+		path := filepath.Join(dir, test)
+		if strings.HasPrefix(path, "-") { // with --test, Node.js 26 removes the ./ and then takes the path for an option
+			return []string{node, operand(path)}
+		}
+		return []string{node, "--test", path}
 	},
 }
 
