@@ -43,9 +43,8 @@ func holeMessage(run string, h control.Hole) Arrived {
 	return Arrive(record.Topics{}, record.Topics{}.Resend("acme", "f", "n1", run), h.Append(nil))
 }
 
-// applyMessages applies a copy of the list, because Apply writes to it, and parallel tests may share it.
 func applyMessages(t interface{ Fatal(...any) }, f *Fold, list ...Arrived) {
-	if res, err := f.Apply(context.Background(), slices.Clone(list)); err != nil || res.Malformed > 0 {
+	if res, err := f.Apply(context.Background(), list); err != nil || res.Malformed > 0 {
 		t.Fatal(res, err)
 	}
 }

@@ -80,7 +80,7 @@ func TestFeed(t *testing.T) {
 			t.Parallel()
 			f, consumer := openNew(t, Options{}), newReplica()
 			for i, s := range steps {
-				applyMessages(t, f, s.messages...)
+				applyMessages(t, f, slices.Clone(s.messages)...) // Apply writes to the list, which the cases share
 				if got := consumer.follow(t, f, 2); got != s.want {
 					t.Fatalf("step %d: the feed has %q, want %q", i, got, s.want)
 				}
