@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -202,6 +203,29 @@ func TestAnswerForARestoredChildThatIsEndedByForceIsMarked(t *testing.T) {
 	n.restore(t, backup, familyAgents(), noBackoff)
 	n.Must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
 	n.wantCount(1, "inbox WHERE type = 'reply.failure' AND replay_us > 0")
+}
+
+// The lost history may have started the same child, if its cause is in the backup.
+func TestAnswerForAChildThatIsStartedAgainAndEndedByForceIsMarked(t *testing.T) {
+	t.Parallel()
+	for _, causeIsInBackup := range []bool{true, false} {
+		n := newNode(t, familyAgents(), noBackoff)
+		ask := func() { n.Send("a", "p", "", `{"commands":[`+questionFor("b", "start", startedChild)+`]}`) }
+		if causeIsInBackup {
+			ask()
+		}
+
+		backup := n.path + ".backup"
+		n.Must(sqlite.Backup(t.Context(), n.path, backup, nil))
+		n.restore(t, backup, familyAgents(), noBackoff)
+		if !causeIsInBackup {
+			ask()
+		}
+		n.settle()
+
+		n.Must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
+		n.wantCount(1, fmt.Sprint("inbox WHERE type = 'reply.failure' AND (replay_us IS NOT NULL) = ", causeIsInBackup))
+	}
 }
 
 // The end of an attended run leaves its queued questions to the operator. An unattended one would answer them.

@@ -50,15 +50,21 @@ func (r Restore) workflowMark(
 		return f.mark, f, err
 	}
 
+	mark, err = r.startMark(ctx, from, run, branch, start.Step)
+	return mark, f, err
+}
+
+// startMark returns the mark of the input that has started a run at a step, or 0 if retention has removed that input.
+func (r Restore) startMark(ctx context.Context, from getter, run, branch, step int64) (int64, error) {
 	var row, dueUS, stored int64
-	err = from.Get(ctx, stepInputQuery, []any{branch, start.Step}, &row, &dueUS, &stored)
+	err := from.Get(ctx, stepInputQuery, []any{branch, step}, &row, &dueUS, &stored)
 	if errors.Is(err, sql.ErrNoRows) {
-		return 0, f, nil
+		return 0, nil
 	}
 	if err != nil {
-		return 0, f, fmt.Errorf("read the input that has started run %d: %w", run, err)
+		return 0, fmt.Errorf("read the input that has started run %d: %w", run, err)
 	}
-	return r.InputMark(row, dueUS, stored), f, nil
+	return r.InputMark(row, dueUS, stored), nil
 }
 
 // MarkRewind replaces the mark of a run that has just been rewound, and returns it for an injected input. There is none
@@ -81,13 +87,27 @@ func MarkRewind(ctx context.Context, tx *sqlite.Tx, run int64) (mark int64, err 
 	return mark, markRun(ctx, tx, run, mark)
 }
 
-// AbortMark returns the mark for the answers that the node gives when an operator ends or removes a run by force.
+// AbortMark returns the mark for the answers that the node gives when an operator ends or removes a run by force. The lost
+// history may have had that run if it is in the backup, or began with a marked input.
 func AbortMark(ctx context.Context, tx *sqlite.Tx, run int64) (int64, error) {
-	r, err := readFork(ctx, tx, run)
-	if err != nil || tx.NowUS >= r.atUS+redoPeriod.Microseconds() {
+	f, err := readFork(ctx, tx, run)
+	if err != nil {
 		return 0, err
 	}
-	return r.mark, nil
+	if tx.NowUS < f.atUS+redoPeriod.Microseconds() {
+		return f.mark, nil
+	}
+
+	r, err := Last(ctx, tx)
+	if err != nil || r == (Restore{}) || tx.SteadyUS >= r.steadyUS+redoPeriod.Microseconds() {
+		return 0, err
+	}
+
+	var branch int64
+	if err := tx.Get(ctx, "SELECT live FROM run WHERE id = ?", []any{run}, &branch); err != nil {
+		return 0, fmt.Errorf("read the branch of run %d: %w", run, err)
+	}
+	return r.startMark(ctx, tx, run, branch, 1)
 }
 
 // AfterStep keeps a step's mark for the step without input that follows it, and otherwise removes the run's mark. stored
