@@ -205,26 +205,50 @@ func TestAnswerForARestoredChildThatIsEndedByForceIsMarked(t *testing.T) {
 	n.wantCount(1, "inbox WHERE type = 'reply.failure' AND replay_us > 0")
 }
 
-// The lost history may have started the same child, if its cause is in the backup.
-func TestAnswerForAChildThatIsStartedAgainAndEndedByForceIsMarked(t *testing.T) {
+// The lost history may have put the same question to a child that is not in the backup, if the question's cause is.
+func TestAnswerForAChildThatIsAskedAgainAndEndedByForceIsMarked(t *testing.T) {
 	t.Parallel()
-	for _, causeIsInBackup := range []bool{true, false} {
-		n := newNode(t, familyAgents(), noBackoff)
-		ask := func() { n.Send("a", "p", "", `{"commands":[`+questionFor("b", "start", startedChild)+`]}`) }
-		if causeIsInBackup {
-			ask()
-		}
+	const conversation = `{"state":{"llm":1,"current":{"asker":{"node":"n1","agent":"a","run":"p","id":"ask:1"}}}}`
+	workflow, llm := questionFor("b", "start", startedChild), questionFor("b", "message", conversation)
 
-		backup := n.path + ".backup"
-		n.Must(sqlite.Backup(t.Context(), n.path, backup, nil))
-		n.restore(t, backup, familyAgents(), noBackoff)
-		if !causeIsInBackup {
-			ask()
-		}
-		n.settle()
+	for name, c := range map[string]struct {
+		question     string
+		earlierInput bool // the child gets a new input before the question
+		rewound      bool // the child is rewound to the step that took the question
+	}{
+		"workflow":           {question: workflow},
+		"rewound workflow":   {question: workflow, rewound: true},
+		"conversation":       {question: llm},
+		"later conversation": {question: llm, earlierInput: true},
+	} {
+		for _, causeIsInBackup := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s/inBackup=%t", name, causeIsInBackup), func(t *testing.T) {
+				n := newNode(t, familyAgents(), noBackoff)
+				ask := func() { n.Send("a", "p", "", `{"commands":[`+c.question+`]}`) }
+				if causeIsInBackup {
+					ask()
+				}
 
-		n.Must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
-		n.wantCount(1, fmt.Sprint("inbox WHERE type = 'reply.failure' AND (replay_us IS NOT NULL) = ", causeIsInBackup))
+				backup := n.path + ".backup"
+				n.Must(sqlite.Backup(t.Context(), n.path, backup, nil))
+				n.restore(t, backup, familyAgents(), noBackoff)
+				if c.earlierInput {
+					n.Send("b", "c", "", `{}`)
+				}
+				if !causeIsInBackup {
+					ask()
+				}
+				n.settle()
+				if c.rewound {
+					n.Send("b", "c", "", `{}`)
+					n.settle()
+					n.Rewind("c", 1)
+				}
+
+				n.Must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
+				n.wantCount(1, fmt.Sprint("inbox WHERE type = 'reply.failure' AND (replay_us IS NOT NULL) = ", causeIsInBackup))
+			})
+		}
 	}
 }
 

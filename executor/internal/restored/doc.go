@@ -18,7 +18,7 @@
 //	  has a marked cause                                  that mark, less its delay            MarkInput, Delayed
 //	  has a mark in its row and in its attributes         the longer mark                      Merge
 //	  answers for a run that is ended by force, and is    marked within the redo period        AbortMark
-//	  in the backup or began with a marked input
+//	  in the backup or has consumed a marked input
 //
 //	A step without input
 //	  is next in a run of the backup                      marked                               Note

@@ -50,21 +50,15 @@ func (r Restore) workflowMark(
 		return f.mark, f, err
 	}
 
-	mark, err = r.startMark(ctx, from, run, branch, start.Step)
-	return mark, f, err
-}
-
-// startMark returns the mark of the input that has started a run at a step, or 0 if retention has removed that input.
-func (r Restore) startMark(ctx context.Context, from getter, run, branch, step int64) (int64, error) {
 	var row, dueUS, stored int64
-	err := from.Get(ctx, stepInputQuery, []any{branch, step}, &row, &dueUS, &stored)
+	err = from.Get(ctx, stepInputQuery, []any{branch, start.Step}, &row, &dueUS, &stored)
 	if errors.Is(err, sql.ErrNoRows) {
-		return 0, nil
+		return 0, f, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("read the input that has started run %d: %w", run, err)
+		return 0, f, fmt.Errorf("read the input that has started run %d: %w", run, err)
 	}
-	return r.InputMark(row, dueUS, stored), nil
+	return r.InputMark(row, dueUS, stored), f, nil
 }
 
 // MarkRewind replaces the mark of a run that has just been rewound, and returns it for an injected input. There is none
@@ -88,7 +82,7 @@ func MarkRewind(ctx context.Context, tx *sqlite.Tx, run int64) (mark int64, err 
 }
 
 // AbortMark returns the mark for the answers that the node gives when an operator ends or removes a run by force. The lost
-// history may have had that run if it is in the backup, or began with a marked input.
+// history may have had that run if it is in the backup, or has consumed a marked input.
 func AbortMark(ctx context.Context, tx *sqlite.Tx, run int64) (int64, error) {
 	f, err := readFork(ctx, tx, run)
 	if err != nil {
@@ -103,11 +97,35 @@ func AbortMark(ctx context.Context, tx *sqlite.Tx, run int64) (int64, error) {
 		return 0, err
 	}
 
-	var branch int64
-	if err := tx.Get(ctx, "SELECT live FROM run WHERE id = ?", []any{run}, &branch); err != nil {
-		return 0, fmt.Errorf("read the branch of run %d: %w", run, err)
+	return r.consumedMark(ctx, tx, run)
+}
+
+var markedInputsQuery = `SELECT i.id, i.due_us, COALESCE(i.replay_us, 0)
+	FROM ` + chain.Steps.Range("?1", "0", "(SELECT b.head_step FROM branch b WHERE b.id = ?1)") + `
+	CROSS JOIN inbox i ON i.id = c.input
+	WHERE i.id <= ?2 OR i.replay_us IS NOT NULL`
+
+// consumedMark returns the longest mark of the inputs that a run has consumed, on any branch. It reads all steps that
+// retention has left, so it is only for a run that is newer than the restore.
+func (r Restore) consumedMark(ctx context.Context, tx *sqlite.Tx, run int64) (mark int64, err error) {
+	branches, err := sqlite.RowIDs(ctx, tx, "list the branches of a run", "SELECT id FROM branch WHERE run = ?", run)
+	if err != nil {
+		return 0, err
 	}
-	return r.startMark(ctx, tx, run, branch, 1)
+
+	type input struct{ row, dueUS, stored int64 }
+	for _, branch := range branches {
+		inputs, err := sqlite.All(ctx, tx, "list the marked inputs of a run", markedInputsQuery, []any{branch, r.lastInput},
+			func(in *input) []any { return []any{&in.row, &in.dueUS, &in.stored} })
+		if err != nil {
+			return 0, err
+		}
+
+		for _, in := range inputs {
+			mark = max(mark, r.InputMark(in.row, in.dueUS, in.stored))
+		}
+	}
+	return mark, nil
 }
 
 // AfterStep keeps a step's mark for the step without input that follows it, and otherwise removes the run's mark. stored
