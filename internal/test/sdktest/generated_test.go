@@ -213,6 +213,12 @@ func (tr *trial) attemptEdit() (cancel func()) {
 	tr.operateUntil(func() bool { return len(tr.execution(witness.ID).history().of(witness.Body[1].ID)) > 0 })
 
 	tr.proceed()
+	if !tr.isGo() {
+		// A forced cancellation may have killed the last process of the old code. The next step would then start the edited
+		// code without a check. A reload leaves a process, and the operator does nothing between it and the refusal.
+		tr.noteInAll("reload")
+		tr.reload(0)
+	}
 	tr.write("version", "2")
 	tr.noteInAll("edit")
 
