@@ -47,7 +47,7 @@ func TestSchemaIsUpgradedAndANewerOneRefused(t *testing.T) {
 	}
 }
 
-// The grants are those in docs/reference/postgres.md.
+// The grants are those in docs/reference/fold.md#postgresql.
 func TestLeastPrivileges(t *testing.T) {
 	t.Parallel()
 	db, f := server.CreateDatabase(t), newFold(t, "a")
