@@ -738,7 +738,7 @@ paths:
         - *cursor
         - *limit
         - {name: search, in: query, schema: *nonEmpty, description: "Select only names that contain each word of this text, in any case."}
-        - {name: problems, in: query, schema: {type: boolean}, description: "Select only nodes that are not online, report a problem, or lack events."}
+        - {name: problems, in: query, schema: {type: boolean}, description: "Select only nodes that are not online, report a problem, lack events, or have dead letters or waits."}
         - {name: retired, in: query, schema: {type: boolean}, description: List the retired nodes instead of the others.}
       responses:
         <<: *readErrors
