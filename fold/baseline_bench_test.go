@@ -2,6 +2,7 @@ package fold_test
 
 import (
 	"context"
+	"log/slog"
 	"path/filepath"
 	"testing"
 	"time"
@@ -69,7 +70,9 @@ func received(b *testing.B, broker mqtt.Options, ship func(mqtt.Options), record
 	session.Close()
 	ship(broker)
 	all := make(chan struct{})
-	c := paho.NewClient(paho.NewClientOptions().AddBroker(broker.Broker).SetClientID(broker.ClientID).SetCleanSession(false).SetAutoAckDisabled(true).
+	c := paho.NewClient(paho.NewClientOptions().AddBroker(broker.Broker).SetClientID(broker.ClientID).SetCleanSession(false).
+		SetAutoAckDisabled(true).
+		SetLogger(slog.New(slog.DiscardHandler)). // the default formats lines for each packet
 		SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) {
 			m.Ack()
 			if records--; records == 0 {

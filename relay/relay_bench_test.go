@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
@@ -35,15 +36,16 @@ func BenchmarkReportRelay(b *testing.B) {
 	}, func() float64 { return stock(b, broker, items, pending) })
 }
 
-// dialStock connects paho with its defaults, except for the settings that make a completed token imply a PUBACK. publish
-// sends item i, wrapping around at the end of items.
+// dialStock connects paho with its defaults, except for the settings that make a completed token imply a PUBACK. It also
+// replaces the default logger, which formats lines for each packet. publish sends item i, wrapping around at the end of items.
 func dialStock(b *testing.B, broker string, items []outbox.Item) (publish func(i int) paho.Token, hangUp func()) {
 	var topics []string
 	var payloads [][]byte
 	for _, it := range items {
 		topics, payloads = append(topics, record.Topics{}.Of(&it.Record)), append(payloads, it.AppendCloudEvent(nil))
 	}
-	c := paho.NewClient(paho.NewClientOptions().AddBroker(broker).SetClientID("stock").SetCleanSession(true).SetAutoReconnect(false))
+	c := paho.NewClient(paho.NewClientOptions().AddBroker(broker).SetClientID("stock").SetCleanSession(true).
+		SetAutoReconnect(false).SetLogger(slog.New(slog.DiscardHandler)))
 	awaitToken(b, c.Connect())
 	return func(i int) paho.Token { return c.Publish(topics[i%len(items)], 1, false, payloads[i%len(items)]) }, func() { c.Disconnect(100) }
 }

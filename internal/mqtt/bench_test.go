@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
@@ -16,7 +17,8 @@ func BenchmarkPublishWindow1024(b *testing.B) {
 	const window, round = 1024, 20_000
 	broker := mqtttest.StartBroker(b)
 	c := dial(b, mqtt.Options{Broker: broker.URL()})
-	stock := paho.NewClient(paho.NewClientOptions().AddBroker(broker.URL()).SetClientID("stock"))
+	stock := paho.NewClient(paho.NewClientOptions().AddBroker(broker.URL()).SetClientID("stock").
+		SetLogger(slog.New(slog.DiscardHandler))) // the default formats lines for each packet
 	if t := stock.Connect(); t.Wait() && t.Error() != nil {
 		b.Fatal(t.Error())
 	}
