@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -12,7 +12,7 @@ import { request } from "./support.js";
 
 const SOURCE = `
 import { execSync } from "node:child_process";
-import { writeSync } from "node:fs";
+import { writeFileSync, writeSync } from "node:fs";
 import { App, Failure, currentCall } from "./postrider/index.js";
 import "./rules.cjs";
 
@@ -32,6 +32,14 @@ app.tool("fail", { approve: true }, (how) => {
 });
 app.tool("block", () => new Promise((resolve) => (release = resolve)));
 app.tool("release", () => release("late"));
+app.tool("outlive", async () => {
+  await new Promise((resolve) => (release = resolve));
+  for (const text of ["one", "two"]) {
+    process.stdout.write(text);
+    await new Promise((resolve) => setTimeout(resolve));
+  }
+  writeFileSync("outcome", "finished");
+});
 app.tool("noise", () => {
   writeSync(1, "from the descriptor\\n");
   execSync("echo from a child; cat", { stdio: "inherit" });
@@ -175,6 +183,16 @@ test("a cancelled function still responds, and blocks nothing", async (t) => {
   const ended = app.end();
   assert.deepEqual([(await app.read()).id, (await app.read()).id].sort(), [7, 8]);
   await ended;
+});
+
+test("a tool finishes after the node has died", async (t) => {
+  const app = launch(t, 'cat | "$0" link.mjs 2>&1 | { head -n 1; exec <&-; echo closed; }');
+  assert.deepEqual([await app.readText(), await app.readText()], ["loading", "closed"]);
+
+  const call = (name, id) => ({ jsonrpc: "2.0", id, method: "tools/call", params: { name } });
+  app.write(...["outlive", "echo", "release"].map(call));
+  await app.end();
+  assert.equal(readFileSync(join(app.cwd, "outcome"), "utf8"), "finished");
 });
 
 test("output does not reach the protocol, and a replay prints nothing", async (t) => {

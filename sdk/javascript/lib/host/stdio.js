@@ -33,6 +33,10 @@ export function takeOutput() {
 
   const fd = move(1, O_WRONLY, "/dev/fd/2", O_WRONLY | O_APPEND);
   const socket = fd === undefined ? undefined : new Socket({ fd, readable: false, writable: true });
+
+  // A process can outlive a node that was killed. Its writes then fail, but its tools must finish.
+  for (const stream of [socket ?? stdout, stderr]) stream.on("error", () => {});
+
   writer = (text, done) => {
     if (!socket) return void write(typeof text === "string" ? text : Buffer.concat(text), done);
     if (typeof text === "string") return void socket.write(text, done);
