@@ -187,7 +187,7 @@ func copyDatabase(ctx context.Context, from, to string) error {
 
 // verifyCopy runs an integrity check on a copy that no process has open, and returns its identity.
 func verifyCopy(ctx context.Context, path string, schema Schema) (BackupInfo, error) {
-	id, version, tables, err := readHeader(ctx, path, "&immutable=1")
+	id, version, tables, err := readHeader(ctx, path, "ro", "&immutable=1")
 	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 		return BackupInfo{}, err
 	}

@@ -63,7 +63,7 @@ func TestRestoreCanBeKilledAnywhere(t *testing.T) {
 			from, want, kept := saved, "a b renewed", "a b c"
 			switch s, err := openNode(t, path, Options{Create: true}); {
 			case errors.Is(err, ErrUnfinished):
-				if point != "move 1" && point != "move 3" {
+				if point != "move 1" && point != "move 4" {
 					t.Errorf("%v", err)
 				}
 			case err != nil:

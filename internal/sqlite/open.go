@@ -147,6 +147,9 @@ const (
 
 // probe classifies the file through a read-only SQLite connection. It returns an error if the file is neither empty nor a
 // usable database of the given schema.
+//
+// It writes only to roll back a hot journal. SQLite uses a rollback journal to create a database and to change its journal
+// mode, so a crash at those times leaves one.
 func probe(ctx context.Context, path, abs string, schema Schema) (fileState, error) {
 	fi, err := os.Stat(abs)
 	switch {
@@ -168,8 +171,9 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 	// Read the header without locks or the WAL first, because even a read-only connection leaves -wal and -shm files next
 	// to another program's WAL-mode database. This read may be stale, so it is used only to reject a file.
 	if !hasCurrentHeader(ctx, abs, schema) {
-		id, version, tables, err := readHeader(ctx, abs, "&immutable=1")
-		if err == nil || resultCode(err)&0xff == lib.SQLITE_NOTADB {
+		id, version, tables, err := readHeader(ctx, abs, "ro", "&immutable=1")
+		_, noJournal := os.Stat(abs + "-journal") // a journal may repair a header that a power cut has damaged
+		if err == nil || resultCode(err)&0xff == lib.SQLITE_NOTADB && noJournal != nil {
 			if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 				return 0, err
 			}
@@ -179,7 +183,10 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 	if err := prepareWALFiles(path, abs); err != nil {
 		return 0, err
 	}
-	id, version, tables, err := readHeader(ctx, abs, "&_busy_timeout=5000")
+	id, version, tables, err := readHeader(ctx, abs, "ro", "&_busy_timeout=5000")
+	if resultCode(err) == lib.SQLITE_READONLY_ROLLBACK {
+		id, version, tables, err = readHeader(ctx, abs, "rw", "&_busy_timeout=5000")
+	}
 	shareWALFiles(abs)
 	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 		return 0, err
@@ -205,8 +212,8 @@ func hasCurrentHeader(ctx context.Context, abs string, schema Schema) bool {
 		db.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version) == nil && version == schema.Version
 }
 
-func readHeader(ctx context.Context, abs, params string) (id int32, version, tables int, err error) {
-	db := openPool(dsn(abs, "ro", "&_query_only=on"+params), 1)
+func readHeader(ctx context.Context, abs, mode, params string) (id int32, version, tables int, err error) {
+	db := openPool(dsn(abs, mode, "&_query_only=on"+params), 1)
 	defer db.Close()
 	err = db.QueryRowContext(ctx, `SELECT (SELECT application_id FROM pragma_application_id), (SELECT user_version FROM pragma_user_version),
 		(SELECT count(*) FROM sqlite_master)`).Scan(&id, &version, &tables)

@@ -294,7 +294,7 @@ func (r *restore) readTargetEpoch(ctx context.Context) (epoch int64, readable bo
 	case errors.Is(err, ErrAccess), errors.Is(err, ErrBusy):
 		return 0, false, err
 	case errors.Is(err, ErrForeign):
-		id, _, tables, unreadable := readHeader(ctx, r.abs, "&immutable=1")
+		id, _, tables, unreadable := readHeader(ctx, r.abs, "ro", "&immutable=1")
 		if _, statErr := os.Stat(epochPath(r.abs)); statErr != nil || unreadable == nil && id != r.schema.AppID && tables > 0 {
 			return 0, false, err
 		}
@@ -315,9 +315,10 @@ func (r *restore) readTargetEpoch(ctx context.Context) (epoch int64, readable bo
 
 // swap renames the old database to kept and moves next into its place. It returns kept, or "" if there was no old database.
 //
-// No WAL may remain under the original name, because SQLite would apply it to the new database. A readable old database is
-// therefore checkpointed and taken out of WAL mode first, which fails with ErrBusy if another process has it open. An
-// unreadable database is not opened, because SQLite would apply or discard its WAL; the WAL is renamed along with it.
+// No WAL or rollback journal may remain under the original name, because SQLite would apply it to the new database. A
+// readable old database is therefore checkpointed and taken out of WAL mode first, which fails with ErrBusy if another
+// process has it open. An unreadable database is not opened, because SQLite would apply or discard its WAL; the WAL is
+// renamed along with it.
 func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (string, error) {
 	fail := func(err error) (string, error) { return "", fmt.Errorf("replace %s: %w", r.path, err) }
 	_, err := os.Stat(r.abs)
@@ -341,7 +342,12 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 		}
 	}
 
-	moves := [][2]string{{r.abs, kept}, {r.abs + "-wal", kept + "-wal"}, {r.abs + "-shm", kept + "-shm"}, {next, r.abs}}
+	var moves [][2]string
+	for _, suffix := range []string{"", "-wal", "-shm", "-journal"} {
+		moves = append(moves, [2]string{r.abs + suffix, kept + suffix})
+	}
+	moves = append(moves, [2]string{next, r.abs})
+
 	for i, m := range moves {
 		err := r.fault(fmt.Sprint("move ", i))
 		if err == nil {

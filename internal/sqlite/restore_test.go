@@ -150,7 +150,7 @@ func TestRestoreEpochExceedsEveryKnownEpoch(t *testing.T) {
 }
 
 // restoreFaultPoints are the points at which tests make a restore fail or kill it.
-var restoreFaultPoints = []string{"copied", "prepared", "move 0", "move 1", "move 3", "replaced"}
+var restoreFaultPoints = []string{"copied", "prepared", "move 0", "move 1", "move 4", "replaced"}
 
 func TestRestoreThatFailsLeavesTheOldDatabase(t *testing.T) {
 	t.Parallel()

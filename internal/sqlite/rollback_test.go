@@ -105,7 +105,7 @@ func TestRestoreThatTookEffectSucceeds(t *testing.T) {
 func TestRestoreThatCannotUndoItsRenameIsUnfinished(t *testing.T) {
 	t.Parallel()
 	path, saved := newNodeWithBackup(t)
-	if _, err := runRestore(t, saved, path, RestoreOptions{fault: failAt("move 3", "undo")}); !errors.Is(err, ErrUnfinished) {
+	if _, err := runRestore(t, saved, path, RestoreOptions{fault: failAt("move 4", "undo")}); !errors.Is(err, ErrUnfinished) {
 		t.Errorf("Restore: got %v, want ErrUnfinished", err)
 	}
 	if _, err := openNode(t, path, Options{}); !errors.Is(err, ErrUnfinished) {

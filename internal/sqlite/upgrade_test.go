@@ -100,7 +100,7 @@ func dumpDatabase(t *testing.T, path string) (text string, rows map[string]strin
 
 func version(t *testing.T, path string) int {
 	t.Helper()
-	_, n, _, err := readHeader(t.Context(), path, "")
+	_, n, _, err := readHeader(t.Context(), path, "ro", "")
 	if err != nil {
 		t.Fatal(err)
 	}
