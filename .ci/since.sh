@@ -29,7 +29,7 @@ frameworks    ^sdk/.*(adapters/|/(ai|pydantic_ai|openai_agents)\.)|^(testdata|\.
 frameworks    ^(examples|testdata)/chat/|^internal/test/sdktest/framework_|^docs/(frameworks|streaming)\.md$
 dist          ^packaging/|(^|/)(package\.json|pyproject\.toml)$|^\.ci/uv/|^\.dockerignore$
 platforms     _(linux|darwin|unix|other|arm)\.go$|^go\.(mod|sum)$|^packaging/.*\.go$
-measuring     ^(relay|internal/mqtt)/
+measuring     ^(relay|internal/(mqtt|sqlite))/
 race-rest     \.go$|(^|/)(schema|node)\.sql$
 interpreters  ^sdk/.*\.(py|js)$|^\.ci/(oldest|newest|asyncio)/
 sdk-released  ^(sdk|internal/(host/(app|kind)|test/released))/|^internal/test/sdktest/.*(release|update)_

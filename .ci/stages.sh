@@ -25,7 +25,7 @@ schemathesis  full     right  generated requests to the HTTP API
 browser       full     right  the console and the site in Chromium
 platforms     full     left   go vet for 32-bit ARM and macOS
 dist          full     left   the release files, installed and upgraded; needs root
-measuring     full     last   the fault tests that measure a duration, a rate or memory
+measuring     full     last   the fault tests that depend on a duration, a rate or memory
 mosquitto     release  last   the contract suite on the Mosquitto of Debian unstable
 nats          release  last   the contract suite, and the kill and hand-over tests, on nats-server
 rabbitmq      release  last   the contract suite on RabbitMQ
@@ -184,6 +184,7 @@ MCP_TESTS='^Test(PythonMCPSDK|ReferenceMCPServers)$'
 GUIDE_TESTS='^Test(ReadmeCommands|TutorialCommands|Guide.*|.*ExampleCommands|Starter.*|SDKInstallsFromAPath)$'
 API_TESTS='^TestAPIMatchesItsDocument$'
 MEASURING_TESTS='^Test(StepsTakeAsLongWithoutBroker|NodeSlowsDownForABrokerThatDiscards|Large(Messages|Results)NeedLittleMemory)$'
+MEASURING_TESTS+='|^TestSharedCommitsSurviveFailingSyncs$'
 
 test_faults() {
 	build_binary

@@ -81,8 +81,9 @@ func (n *chainNode) resolve(calls []string) {
 
 // The fsyncs fail and recover until that has lost early steps three times. No call becomes uncertain, because its chain
 // would not end.
+//
+// It needs an idle machine, because strace slows the node, and a transaction waits for a step for only 10 ms.
 func TestSharedCommitsSurviveFailingSyncs(t *testing.T) {
-	t.Parallel()
 	n := newChainNode(t, t.TempDir)
 	n.awaitSharing()
 	n.loseStep(2)
