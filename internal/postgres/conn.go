@@ -56,7 +56,7 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 		return nil, errors.New("not a postgres:// URL or a list of key=value settings")
 	}
 
-	config, err := parseSettings(url, false)
+	config, err := parseSettings(url)
 	if err != nil {
 		return nil, err
 	}

@@ -56,15 +56,12 @@ var clientKeywords = map[string]string{
 // clientSettings holds the values of clientKeywords. Its errors quote no value, because some are secret.
 type clientSettings map[string]string
 
-// unenforcedVariables ask for a protection that the fold cannot give. 0.2.0 ignores them, so they cause only a warning.
-var unenforcedVariables = []string{"PGGSSENCMODE", "PGREQUIREPEER", "PGREQUIRESSL", "PGSSLCRL", "PGSSLCRLDIR"}
-
 // takeClientSettings removes the clientKeywords from the parameters for the server.
-func takeClientSettings(config *pgx.ConnConfig, strict bool) clientSettings {
+func takeClientSettings(config *pgx.ConnConfig) clientSettings {
 	s := clientSettings{}
 	for keyword, variable := range clientKeywords {
 		value, ok := config.RuntimeParams[keyword]
-		if !ok && (strict || !slices.Contains(unenforcedVariables, variable)) {
+		if !ok {
 			value = os.Getenv(variable)
 		}
 		s[keyword] = value
@@ -73,15 +70,15 @@ func takeClientSettings(config *pgx.ConnConfig, strict bool) clientSettings {
 	return s
 }
 
-// parseSettings is pgx.ParseConfig for all of libpq's keywords. If strict is set, it also refuses the unenforced settings
-// with which 0.2.0 connects.
-func parseSettings(url string, strict bool) (*pgx.ConnConfig, error) {
+// parseSettings is pgx.ParseConfig for all of libpq's keywords. It refuses those that ask for a protection that pgx
+// cannot give.
+func parseSettings(url string) (*pgx.ConnConfig, error) {
 	config, err := pgx.ParseConfig(url)
 	if err != nil {
 		return nil, withoutURL(err)
 	}
 
-	s := takeClientSettings(config, strict)
+	s := takeClientSettings(config)
 	if s["hostaddr"] != "" && isSocket(config.Host) { // the default host, for which pgx has not configured TLS
 		if _, err := s.hostAddresses(); err != nil {
 			return nil, err
@@ -89,13 +86,13 @@ func parseSettings(url string, strict bool) (*pgx.ConnConfig, error) {
 		if config, err = pgx.ParseConfig(withHost(url, s["hostaddr"])); err != nil {
 			return nil, withoutURL(err)
 		}
-		takeClientSettings(config, strict)
+		takeClientSettings(config)
 	}
 
 	list := attempts(config)
 	err = cmp.Or(s.applyHostAddresses(list), s.applyTLSVersions(list), s.checkSupported(), checkMisspelled(config))
 	for _, a := range list {
-		err = cmp.Or(err, s.checkSecurity(a, strict))
+		err = cmp.Or(err, s.checkSecurity(a, config.SSLNegotiation))
 	}
 	if err != nil {
 		return nil, err
@@ -220,15 +217,22 @@ func (s clientSettings) checkSupported() error {
 // protection.
 func checkMisspelled(config *pgx.ConnConfig) error {
 	for _, keyword := range slices.Sorted(maps.Keys(config.RuntimeParams)) {
-		if strings.HasPrefix(strings.ToLower(keyword), "ssl") {
-			return fmt.Errorf("unknown TLS setting %s; use libpq's keywords, such as sslmode=verify-full", keyword)
+		for _, prefix := range []string{"ssl", "gss", "require", "channel"} {
+			if strings.HasPrefix(strings.ToLower(keyword), prefix) {
+				return fmt.Errorf("unknown security setting %s; use libpq's keywords, such as sslmode=verify-full", keyword)
+			}
 		}
 	}
 	return nil
 }
 
+// verifies reports whether libpq would verify the server's certificate, as it does in every mode once it has a CA.
+func verifies(c *tls.Config) bool {
+	return c.RootCAs != nil || c.VerifyPeerCertificate != nil || !c.InsecureSkipVerify
+}
+
 // checkSecurity refuses an attempt that would be less protected than it is with libpq.
-func (s clientSettings) checkSecurity(a *pgconn.FallbackConfig, strict bool) error {
+func (s clientSettings) checkSecurity(a *pgconn.FallbackConfig, negotiation string) error {
 	const noCRL = "certificate revocation lists are not supported; remove %s to connect without that check"
 	home, _ := os.UserHomeDir()
 	defaultCRL := filepath.Join(home, ".postgresql", "root.crl")
@@ -239,17 +243,17 @@ func (s clientSettings) checkSecurity(a *pgconn.FallbackConfig, strict bool) err
 		return fmt.Errorf("%s is not supported; remove it, and keep the socket in a directory that only the server can write",
 			describe("requirepeer"))
 	case isSocket(a.Host):
-	case c == nil && strings.HasPrefix(s["requiressl"], "1"):
+	case c == nil && s["requiressl"] != "" && s["requiressl"] != "0":
 		return fmt.Errorf("%s is obsolete; set sslmode=require or sslmode=verify-full", describe("requiressl"))
+	case c == nil && negotiation == "direct":
+		return errors.New("sslnegotiation (PGSSLNEGOTIATION) direct needs TLS; set sslmode=require or sslmode=verify-full")
 	case c == nil:
-	case strict && c.RootCAs == nil && c.VerifyPeerCertificate != nil:
-		return errors.New("sslmode=verify-ca accepts any certificate from a public CA; set sslrootcert, or use sslmode=verify-full")
-	case c.RootCAs == nil && c.InsecureSkipVerify: // libpq reads revocation lists only if it verifies the certificate
+	case !verifies(c): // libpq reads revocation lists only if it verifies the certificate
 	case s["sslcrl"] != "":
 		return fmt.Errorf(noCRL, describe("sslcrl"))
 	case s["sslcrldir"] != "":
 		return fmt.Errorf(noCRL, describe("sslcrldir"))
-	case strict && home != "" && noDefaultCRL == nil:
+	case home != "" && noDefaultCRL == nil:
 		return fmt.Errorf(noCRL, defaultCRL)
 	}
 	return nil

@@ -8,11 +8,10 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"log/slog"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -70,6 +69,9 @@ func TestUnsupportedSettingsAreRefused(t *testing.T) {
 	for _, c := range []struct{ base, keyword, value, variable, want string }{
 		{"host=db", "gssencmode", "require", "PGGSSENCMODE", "GSSAPI encryption is not supported"},
 		{"host=db", "requiressl", "1", "PGREQUIRESSL", "set sslmode=require"},
+		{"host=db", "requiressl", "true", "PGREQUIRESSL", "set sslmode=require"},
+		{"host=db sslmode=allow", "sslnegotiation", "direct", "PGSSLNEGOTIATION", "set sslmode=require"},
+		{"host=db sslmode=verify-ca", "sslcrl", "root.crl", "PGSSLCRL", "revocation lists are not supported"},
 		{"host=/run", "requirepeer", "postgres", "PGREQUIREPEER", "requirepeer (PGREQUIREPEER) is not supported"},
 		{verified, "sslcrl", "root.crl", "PGSSLCRL", "revocation lists are not supported"},
 		{verified, "sslcrldir", "crl", "PGSSLCRLDIR", "revocation lists are not supported"},
@@ -81,7 +83,10 @@ func TestUnsupportedSettingsAreRefused(t *testing.T) {
 		{"host=db", "replication", "database", "", "replication is not supported"},
 		{"host=db", "oauth_client_secret", "s3cret", "", "oauth_client_secret is not supported"},
 		{"host=db", "scram_client_key", "s3cret", "", "scram_client_key is not supported"},
-		{"host=db", "sslMode", "verify-full", "", "unknown TLS setting sslMode"},
+		{"host=db", "sslMode", "verify-full", "", "unknown security setting sslMode"},
+		{"host=db", "channelBinding", "require", "", "unknown security setting channelBinding"},
+		{"host=db", "gssEncMode", "require", "", "unknown security setting gssEncMode"},
+		{"host=db", "requireAuth", "scram-sha-256", "", "unknown security setting requireAuth"},
 	} {
 		t.Run(c.keyword, func(t *testing.T) {
 			for _, url := range forms(c.base + " " + c.keyword + "=" + c.value) {
@@ -92,24 +97,28 @@ func TestUnsupportedSettingsAreRefused(t *testing.T) {
 			}
 
 			t.Setenv(c.variable, c.value)
-			if slices.Contains(unenforcedVariables, c.variable) {
-				wantWarning(t, c.base, c.want)
-			} else {
-				wantRefusal(t, c.base, c.want)
-			}
+			wantRefusal(t, c.base, c.want)
 		})
 	}
-
-	wantWarning(t, "host=db sslmode=verify-ca", "set sslrootcert")
 }
 
-// wantWarning checks settings with which 0.2.0 connects, although it does not enforce them.
-func wantWarning(t *testing.T, url, want string) {
-	t.Helper()
-	var log strings.Builder
-	_, err := New(nil, Options{URL: url, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	if err != nil || !strings.Contains(log.String(), want) {
-		t.Errorf("%s: got %v and the log %q, want a warning with %q", url, err, &log, want)
+func TestVariablesThatTheDriverApplies(t *testing.T) {
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("PGREQUIRESSL", "1")
+	t.Setenv("PGSSLMODE", "verify-full")
+	t.Setenv("PGSSLCERTMODE", "require")
+	t.Setenv("PGSSLNEGOTIATION", "direct")
+	t.Setenv("PGSSLMINPROTOCOLVERSION", "TLSv1.3")
+	t.Setenv("PGCHANNELBINDING", "require")
+	t.Setenv("PGREQUIREAUTH", "scram-sha-256")
+	t.Setenv("PGMINPROTOCOLVERSION", "3.2")
+
+	c, err := parseURL("host=db")
+	must(t, err)
+	got := fmt.Sprint(len(c.Fallbacks), c.TLSConfig.InsecureSkipVerify, c.TLSConfig.MinVersion == tls.VersionTLS13,
+		[]string{c.SSLCertMode, c.SSLNegotiation, c.ChannelBinding, c.RequireAuth, c.MinProtocolVersion})
+	if want := "0 false true [require direct require scram-sha-256 3.2]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
@@ -122,7 +131,7 @@ func TestDefaultRevocationListIsNotIgnored(t *testing.T) {
 	must(t, CheckURL("host=db sslmode=verify-ca"))
 
 	must(t, os.WriteFile(filepath.Join(dir, "root.crl"), nil, 0o600))
-	wantWarning(t, "host=db sslmode=verify-ca", "root.crl")
+	wantRefusal(t, "host=db sslmode=verify-ca", "root.crl")
 	must(t, CheckURL("host=db sslmode=disable"))
 }
 

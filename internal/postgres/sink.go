@@ -89,9 +89,6 @@ func New(f *fold.Fold, o Options) (*Sink, error) {
 		s.scope.partitions = slices.Compact(slices.Sorted(slices.Values(o.Partitions)))
 	}
 	s.log = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "postgres", "postgres", s.address)
-	if _, err := parseSettings(o.URL, true); err != nil {
-		s.log.Warn("the connection is less protected than its settings ask for", "err", err)
-	}
 
 	s.metrics, err = newMetrics(o.Metrics, s)
 	return s, err
