@@ -117,7 +117,7 @@ func (a *app) explainBackupError(ctx context.Context, err error) error {
 	case sqlite.IsDamage(err):
 		return cmdkit.WithHint(err, "%s", doctor.SalvageHint)
 	case errors.Is(err, sqlite.ErrForeign) && isFoldDatabase(ctx, a.db):
-		return cmdkit.WithHint(err, `this is a fold database; back it up with sqlite3 FILE "VACUUM INTO 'BACKUP'"`)
+		return cmdkit.WithHint(err, `this is a fold database; back it up with (umask 077; sqlite3 FILE "VACUUM INTO 'BACKUP'")`)
 	}
 	return err
 }

@@ -82,7 +82,7 @@ func openError(path string, err error) error {
 	if IsDiskFull(err) {
 		return fmt.Errorf("%w: open %s: %w", ErrFull, path, err)
 	}
-	if errors.Is(err, os.ErrPermission) { // from opening a lock file
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) { // from creating the database or a lock file
 		return fmt.Errorf("%w: %s: %w", ErrAccess, path, err)
 	}
 	switch resultCode(err) & 0xff {

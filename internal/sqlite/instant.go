@@ -10,7 +10,7 @@ const ReceptionSuffix = ".reception"
 
 // OpenReception opens or creates that file, for the database's owner.
 func (s *Store) OpenReception() (*os.File, error) {
-	return ownerOf(s.Path()).open(s.Path()+ReceptionSuffix, 0o600)
+	return ownerOf(s.Path()).open(s.Path() + ReceptionSuffix)
 }
 
 // Instant is a reading of the clocks that can be kept outside the database. The zero value is an unknown time.

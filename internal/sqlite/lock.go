@@ -20,7 +20,7 @@ type Lock struct{ f *os.File }
 // holds the lock, TakeLock fails with ErrLocked, and the error includes that process's description. path is the name of a
 // database plus an extension, and the file belongs to that database's owner.
 func TakeLock(path, holder string) (*Lock, error) {
-	f, err := ownerOf(strings.TrimSuffix(path, filepath.Ext(path))).open(path, 0o600)
+	f, err := ownerOf(strings.TrimSuffix(path, filepath.Ext(path))).open(path)
 	if err != nil {
 		return nil, err
 	}

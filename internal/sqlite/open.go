@@ -240,7 +240,7 @@ func checkHeader(path string, schema Schema, id int32, version, tables int, err 
 
 // create initializes the database. If another process initializes it first, that process's database is kept.
 func create(ctx context.Context, abs string, schema Schema, o Options) error {
-	if err := createForOwner(abs); err != nil {
+	if err := createPrivate(abs); err != nil {
 		return err
 	}
 	// When two processes switch a file to WAL mode at the same time, both can get SQLITE_BUSY despite busy_timeout.
@@ -257,7 +257,7 @@ func create(ctx context.Context, abs string, schema Schema, o Options) error {
 
 // initialize creates the schema in an empty file in one transaction. It leaves any other file unchanged.
 func initialize(ctx context.Context, abs string, schema Schema, o Options) error {
-	db := openPool(dsn(abs, "rwc", "&_busy_timeout=5000&_synchronous=FULL&_foreign_keys=on&_dqs=0"), 1)
+	db := openPool(dsn(abs, "rw", "&_busy_timeout=5000&_synchronous=FULL&_foreign_keys=on&_dqs=0"), 1)
 	defer db.Close()
 	conn, err := db.Conn(ctx)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -39,23 +40,28 @@ func ownerOf(db string) (o owner) {
 // isOtherUser reports whether the owner may be unable to write the files that this process creates.
 func (o owner) isOtherUser() bool { return o.uid != 0 && o.uid != os.Geteuid() }
 
-// grant makes a file that this process has just created usable by the owner. Only root can transfer a file, so other users give
-// it the database's group and mode. Errors are ignored, because some file systems have no owners.
+// privateMode is the mode of a new database.
+const privateMode fs.FileMode = 0o600
+
+// grant gives a file that this process has just created the database's owner, group and mode, whatever the umask. Only root can
+// transfer a file. Errors are ignored, because some file systems have neither owners nor modes.
 func (o owner) grant(f *os.File) {
-	if o.isOtherUser() && f.Chown(o.uid, o.gid) != nil && o.mode != 0 {
-		_, _ = f.Chown(-1, o.gid), f.Chmod(o.mode|0o600)
+	transferred := o.isOtherUser() && f.Chown(o.uid, o.gid) == nil
+	if !transferred && o.mode != 0 {
+		_ = f.Chown(-1, o.gid)
 	}
+	_ = f.Chmod(o.mode | privateMode)
 }
 
 // open opens the file at path for reading and writing. If the file is missing, it is created for the owner. A symbolic link is
 // refused, because the owner could use it to make root write to any file.
-func (o owner) open(path string, mode fs.FileMode) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, mode)
+func (o owner) open(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, privateMode)
 	if errors.Is(err, fs.ErrExist) {
 		if o.isOtherUser() {
 			return os.OpenFile(path, os.O_RDWR|syscall.O_NOFOLLOW, 0)
 		}
-		return os.OpenFile(path, os.O_RDWR|os.O_CREATE, mode)
+		return os.OpenFile(path, os.O_RDWR|os.O_CREATE, privateMode)
 	}
 	if err == nil {
 		o.grant(f)
@@ -86,16 +92,25 @@ func (o owner) name() string {
 	return id
 }
 
-// createForOwner creates the empty file for a new database if root is about to create it in another user's directory.
-func createForOwner(db string) error {
+// creating keeps other goroutines from connecting to a new database while createPrivate has it open. Closing that descriptor
+// would release their locks; see the package comment.
+var creating sync.Mutex
+
+// createPrivate creates the empty file for a new database, which SQLite would make world-readable. It leaves an existing file
+// alone. If root creates the file in another user's directory, it belongs to that user.
+func createPrivate(db string) error {
+	creating.Lock()
+	defer creating.Unlock()
+
 	o := ownerOf(db)
-	if os.Geteuid() != 0 || !o.isOtherUser() || o.mode != 0 {
+	f, err := os.OpenFile(db, os.O_RDWR|os.O_CREATE|os.O_EXCL, privateMode)
+	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
-	f, err := o.open(db, 0o644) // SQLite's own default
 	if err != nil {
 		return err
 	}
+	o.grant(f)
 	return f.Close()
 }
 

@@ -230,6 +230,9 @@ func (r *restore) prepare(ctx context.Context, from, next string, old int64) (ou
 		return Restored{}, epochFile{}, fmt.Errorf("%s: %w", action, err)
 	}
 
+	if err := createPrivate(next); err != nil {
+		return fail("restore", err)
+	}
 	if err = copyDatabase(ctx, from, next); err == nil {
 		_, err = verifyCopy(ctx, next, r.schema)
 	}

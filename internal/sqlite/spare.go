@@ -59,7 +59,7 @@ func (s *spareFile) resize(choose func(size, free int64) int64) {
 		return
 	}
 
-	f, err := ownerOf(s.db).open(s.db+spareSuffix, 0o600)
+	f, err := ownerOf(s.db).open(s.db + spareSuffix)
 	if err != nil {
 		return
 	}
