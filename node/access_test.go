@@ -78,6 +78,64 @@ func TestAdminAccessOfANode(t *testing.T) {
 	}
 }
 
+func TestTokenOrPublicURLClosesEveryRoute(t *testing.T) {
+	t.Parallel()
+	const url, readOnly = "https://gw.example", "support-0123456789"
+	for name, c := range map[string]struct {
+		dev                          bool
+		input, admin, public, remedy string
+	}{
+		"admin token and URL": {false, "", adminSecret, url, "--token-file"},
+		"admin token":         {false, "", adminSecret, "", "--token-file"},
+		"read-only token":     {false, "", "read-only support " + readOnly, "", "--token-file"},
+		"input token":         {false, inputSecret, "", "", "Authorization: Bearer"},
+		"URL":                 {false, "", "", url, "--token-file"},
+		"dev, admin token":    {true, "", adminSecret, "", "--token-file"},
+		"dev, input token":    {true, inputSecret, "", "", "Authorization: Bearer"},
+		"dev, URL":            {true, "", "", url, "--token-file"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := echoOptions(t)
+			o.Listen, o.PublicURL, o.ShareResults = "127.0.0.1:0", c.public, []string{"a"}
+			o.TokenFile, o.AdminTokenFile = secretFile(t, c.input), secretFile(t, c.admin)
+			if c.dev {
+				o.Dev = &Dev{}
+			}
+			n := open(t, newPath(t), o)
+			start(t, n.Run)
+
+			expect := func(want int, text, path string, bodyAndHeaders ...string) {
+				t.Helper()
+				code, body, err := testkit.Fetch(t.Context(), "http://"+n.HTTPAddr()+path, bodyAndHeaders...)
+				must(t, err)
+				if code != want || !strings.Contains(string(body), text) {
+					t.Errorf("%s %q: %d %s; want %d with %q", path, bodyAndHeaders, code, body, want, text)
+				}
+			}
+			const run = "/v1/tenants/default/agents/a/runs/r"
+			expect(401, c.remedy, run+"/inputs", "1")
+			expect(401, c.remedy, run+"/inputs", "1", "Authorization: Bearer wrong")
+			expect(401, c.remedy, run+"/inputs/id")
+			expect(401, c.remedy, run+"/result")
+			expect(401, "admin", run+"/inputs?wait=1ms", "1")
+			expect(401, "admin", "/v1/status")
+			expect(401, "admin", "/v1/runs/resume", "{}")
+			expect(401, "--admin-token-file", "/runs")
+			expect(200, "ok", "/livez")
+
+			switch {
+			case c.admin == adminSecret:
+				expect(202, "", run+"/inputs", "1", "Authorization: Bearer "+adminSecret)
+			case c.admin != "":
+				expect(403, "read-only", run+"/inputs", "1", "Authorization: Bearer "+readOnly)
+			case c.input != "":
+				expect(202, "", run+"/inputs?token="+inputSecret, "1")
+			}
+		})
+	}
+}
+
 func loggedConsoleURL(log *testkit.Log) string {
 	if m := regexp.MustCompile(`msg="serving the console" url=(\S+)`).FindStringSubmatch(log.String()); m != nil {
 		return m[1]

@@ -77,12 +77,13 @@ type Options struct {
 	// AdminTokenFile is the file with the tokens for the admin API and the console, which must differ from the token in
 	// TokenFile. It holds one token, or lines of "full NAME TOKEN" and "read-only NAME TOKEN". Changes to it apply without
 	// a restart. Without it, the API and the console are disabled, except with Dev on a loopback address without a
-	// TokenFile, where they are open.
+	// TokenFile or a PublicURL, where they are open. With it, HTTP inputs need a token too.
 	AdminTokenFile string
 
 	// PublicURL is the http or https URL at which people reach this node's console. The relay publishes it in the node's
-	// state, and folds link to it. It must not contain credentials. With a token, the listener accepts requests from its
-	// origin, as it must behind a reverse proxy. If it has a path, the listener also serves its routes under that path.
+	// state, and folds link to it. It must not contain credentials. With it, every HTTP input and admin request needs a
+	// token, and the listener accepts requests from its origin, as it must behind a reverse proxy. If it has a path, the
+	// listener also serves its routes under that path.
 	PublicURL string
 
 	// NotifySystemd reports readiness, health and progress to systemd, for a unit with Type=notify and optionally

@@ -83,13 +83,13 @@ const inputsHelp = `Send inputs with postrider send, or over HTTP to the --liste
     http://127.0.0.1:8420/v1/tenants/default/agents/counter/runs/run-1/inputs
 
 Listening on a non-loopback address requires --token-file FILE. The file must contain one line of at least 16
-characters and must not be world-readable. With a token file, inputs require the header 'Authorization: Bearer TOKEN',
-or the token as the Basic password. Metrics and health checks never require the token. The same URL accepts CloudEvents.
-With --tls-cert and --tls-key, it starts with https://.
+characters and must not be world-readable. With --token-file, --admin-token-file or --public-url, inputs require the
+header 'Authorization: Bearer TOKEN', or the token as the Basic password. Metrics and health checks never require it.
+The same URL accepts CloudEvents. With --tls-cert and --tls-key, it starts with https://.
 
 The same address serves the admin API and the web console. They require --admin-token-file FILE, which contains a
 different token, or one line for each holder: 'full NAME TOKEN' or 'read-only NAME TOKEN'. Changes to that file apply
-without a restart. Only dev opens the API and the console without a token, and only if neither flag is used.`
+without a restart. Only dev opens the API and the console without a token, and only with none of those three flags.`
 
 // serve runs a node until ctx is canceled.
 func (a *app) serve(ctx context.Context, s config.Settings) (err error) {

@@ -29,10 +29,10 @@ tags:
 
 components:
   securitySchemes:
-    adminToken: {type: http, scheme: bearer, description: "A token from --admin-token-file. A read-only one may use only GET and HEAD. A dev node on a loopback address without any token needs none."}
+    adminToken: {type: http, scheme: bearer, description: "A token from --admin-token-file. A read-only one may use only GET and HEAD. A dev node on a loopback address without any token or public URL needs none."}
     adminBasic: {type: http, scheme: basic, description: "The admin token as the password, with any user name."}
     session: {type: apiKey, in: cookie, name: postrider_session, description: "The console's login cookie. The name ends with _PORT for the port of the Host header and any other port of --public-url."}
-    inputToken: {type: http, scheme: bearer, description: "The token from --token-file, which allows only inputs and shared results. Without that flag, local programs need none."}
+    inputToken: {type: http, scheme: bearer, description: "The token from --token-file, which allows only inputs and shared results. On a node without any token or public URL, local programs need none."}
     inputBasic: {type: http, scheme: basic, description: "The input token as the password, with any user name."}
   parameters:
     tenant: {name: tenant, in: path, required: true, schema: {type: string, pattern: name}, example: default}
@@ -92,7 +92,7 @@ components:
     until: {name: until, in: query, schema: *pastTime, description: "Select events before this time, or this duration before now."}
   responses:
     Invalid: {description: A part of the request is invalid; field names it., content: &problem {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Unauthorized: {description: "The token is missing, wrong or revoked.", content: *problem}
+    Unauthorized: {description: "The token is missing, wrong or revoked, or the process has none for this route.", content: *problem}
     Forbidden: {description: "Admin access is disabled, the token is read-only or allows only inputs, or the request is cross-site.", content: *problem}
     NotFound: {description: "There is no such object, or another process serves this route.", content: *problem}
     Timeout: {description: The body did not arrive in time., content: *problem}

@@ -16,10 +16,16 @@ import (
 type AccessOptions struct {
 	AdminTokens *AdminTokens
 	InputToken  *Token       // grants no admin access; it is only recognized, to explain the refusal
-	Open        bool         // allow access without a token; ignored if either token is set
+	Open        bool         // allow access without a token; ignored if there is a token or a public URL
 	ListenHost  string       // the result of Server.Host
 	PublicURL   *url.URL     // where people reach the server, without a final slash; may be nil
 	Logger      *slog.Logger // nil disables logging
+}
+
+// tokenRequired reports whether the process accepts no input and no admin request without a token. A loopback address
+// proves nothing then: a proxy for the public URL connects from it, and so can the holder of a read-only token.
+func (o AccessOptions) tokenRequired() bool {
+	return o.AdminTokens != nil || o.InputToken != nil || o.PublicURL != nil
 }
 
 // Access decides who may use the admin API and the console, and limits the resources that they use. The rules are in
@@ -37,7 +43,7 @@ type Access struct {
 
 // NewAccess returns an Access without any sessions.
 func NewAccess(o AccessOptions) *Access {
-	o.Open = o.Open && o.AdminTokens == nil && o.InputToken == nil
+	o.Open = o.Open && !o.tokenRequired()
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "http")
 	return &Access{
 		o:        o,
@@ -72,7 +78,8 @@ func (a *Access) CheckOrigin(r *http.Request) *Problem {
 // is one of:
 //
 //	401  the credentials are missing or wrong
-//	403  access is disabled, the request is cross-site, it has the input token, or it is not a GET and its token is read-only
+//	403  the request is cross-site, it has the input token, it is not a GET and its token is read-only, or access is
+//	     disabled on a process that requires no token
 //	429  the client has sent too many wrong tokens
 //	503  too many requests are in flight
 //
@@ -101,7 +108,7 @@ func (a *Access) authorize(w http.ResponseWriter, r *http.Request, failures *fai
 // authenticate returns the admission of the request's token, and its session if it has one. Both are nil if access is open.
 func (a *Access) authenticate(w http.ResponseWriter, r *http.Request, failures *failureLimiter) (*admission, *session, *Problem) {
 	if !a.Enabled() {
-		return nil, nil, accessDisabled()
+		return nil, nil, a.refuseDisabled(w, tokenOf(r))
 	}
 	if p := a.CheckOrigin(r); p != nil || a.o.Open {
 		return nil, nil, p
@@ -159,9 +166,17 @@ func (a *Access) tryAdminToken(r *http.Request, token string, failures *failureL
 	return nil, p
 }
 
-// howToEnable uses tee, because JSON would escape a ">" and the command could not be copied.
-const howToEnable = "create a token with (umask 077; head -c 24 /dev/urandom | base64 | tee admin-token) and restart with --admin-token-file admin-token"
+// These remedies use tee, because JSON would escape a ">" and the command could not be copied.
+const (
+	howToEnable       = "create a token with (umask 077; head -c 24 /dev/urandom | base64 | tee admin-token) and restart with --admin-token-file admin-token"
+	howToEnableInputs = "create a token with (umask 077; head -c 24 /dev/urandom | base64 | tee token) and restart with --token-file token"
+)
 
-func accessDisabled() *Problem {
-	return NewProblem(http.StatusForbidden, "admin access is disabled; to enable it, %s", howToEnable)
+// refuseDisabled answers an admin request to a process without admin access.
+func (a *Access) refuseDisabled(w http.ResponseWriter, token string) *Problem {
+	const detail = "admin access is disabled; to enable it, " + howToEnable
+	if a.o.tokenRequired() && !a.o.InputToken.matches(token) {
+		return unauthorized(w, detail)
+	}
+	return NewProblem(http.StatusForbidden, detail)
 }

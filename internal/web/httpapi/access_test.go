@@ -99,12 +99,12 @@ func TestInputRoutesAcceptTheAdminToken(t *testing.T) {
 		s.expect(202, request{body: "1", header: bearer(inputSecret)})
 		s.expect(401, request{body: "1", header: login(t, a)})
 
-		// Without an input token, only the admin token lifts the check of Host.
+		// Without an input token, only the admin token is accepted.
 		s = serveAdmin(t, Admin{Access: NewAccess(AccessOptions{AdminTokens: adminTokens(t, adminSecret)})}, acceptAll)
-		s.expect(202, request{body: "1"})
+		s.expect(401, request{body: "1"})
 		s.expect(202, request{body: "1", header: bearer(adminSecret, "Host", "proxy.example")})
 		s.expect(401, request{body: "1", header: bearer("wrong", "Host", "proxy.example")})
-		s.expect(403, request{body: "1", header: headers("Host", "proxy.example")})
+		s.expect(401, request{body: "1", header: headers("Host", "proxy.example")})
 		s.expect(403, request{body: "1", header: bearer(adminSecret, "Sec-Fetch-Site", "cross-site")})
 	})
 }

@@ -77,11 +77,6 @@ func isDescriptor(path string) bool {
 	return path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/")
 }
 
-// HasReadOnly reports whether a token is read-only.
-func (t *AdminTokens) HasReadOnly() bool {
-	return t.find(func(a *admission) bool { return a.ReadOnly }) != nil
-}
-
 // Health is a readiness check. Its detail is public, so the log has the cause.
 func (t *AdminTokens) Health(context.Context) (degraded string, _ error) {
 	t.mu.Lock()

@@ -147,7 +147,7 @@ func TestInputRoutesAreThrottledSeparately(t *testing.T) {
 // Without an admin token there is nothing new to protect, and an open route must stay open.
 func TestInputRoutesThatAreNotThrottled(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		for want, o := range map[int]AccessOptions{401: {InputToken: token(t, inputSecret)}, 202: {AdminTokens: adminTokens(t, adminSecret)}} {
+		for want, o := range map[int]AccessOptions{401: {InputToken: token(t, inputSecret)}, 202: {}} {
 			s := serveAdmin(t, Admin{Access: NewAccess(o)}, acceptAll)
 			for range 2 * failureBurst {
 				s.do(request{path: run1 + "?wait=1s", body: "1", header: bearer("guess")})

@@ -91,19 +91,20 @@ func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *Problem {
 	return nil
 }
 
-// authorize accepts the input token, and an admin token, whose admission it returns. Without an input token, it also
-// accepts any local program.
-func (i *inputAPI) authorize(w http.ResponseWriter, r *http.Request) (*admission, *Problem) {
-	token := tokenOf(r)
-	if i.Token == nil && crossSiteReason(r, i.host, false) == "" {
-		holder, _ := i.access.o.AdminTokens.lookUp(token) // a read-only token is refused even where none is needed
-		return holder, nil
-	}
+// tokenRequired reports whether every request needs a token.
+func (i *inputAPI) tokenRequired() bool { return i.Token != nil || i.access.o.tokenRequired() }
 
-	tokenRequired := i.Token != nil || token != "" && i.access.RequiresLogin()
-	if reason := crossSiteReason(r, i.host, tokenRequired); reason != "" {
+// authorize accepts the input token, and an admin token, whose admission it returns. If no token is required, it accepts
+// any local program.
+func (i *inputAPI) authorize(w http.ResponseWriter, r *http.Request) (*admission, *Problem) {
+	if reason := crossSiteReason(r, i.host, i.tokenRequired()); reason != "" {
 		return nil, NewProblem(http.StatusForbidden, "%s", reason).because("the request is cross-site, or its Host header needs a token")
 	}
+	if !i.tokenRequired() {
+		return nil, nil
+	}
+
+	token := tokenOf(r)
 	if i.Token.matches(token) || i.Token.matches(queryToken(r)) {
 		return nil, nil
 	}
@@ -113,11 +114,24 @@ func (i *inputAPI) authorize(w http.ResponseWriter, r *http.Request) (*admission
 
 	w.Header().Add("WWW-Authenticate", `Bearer realm="postrider"`)
 	w.Header().Add("WWW-Authenticate", `Basic realm="postrider"`) // some clients send a password only after this challenge
-	if r.Method != http.MethodPost && r.URL.Query().Has(tokenParameter) {
+	return nil, i.missingToken(r)
+}
+
+// missingToken returns a 401 whose remedy suits the tokens that the node has.
+func (i *inputAPI) missingToken(r *http.Request) *Problem {
+	const noInputToken = "the node requires a token, and has no --token-file"
+	switch {
+	case i.Token == nil && i.access.RequiresLogin():
+		return NewProblem(http.StatusUnauthorized, "missing or invalid token; send an admin token with full access in the "+
+			"header Authorization: Bearer TOKEN, or give senders their own: %s", howToEnableInputs).because(noInputToken)
+	case i.Token == nil:
+		return NewProblem(http.StatusUnauthorized, "a node with a public URL accepts no input without a token; %s",
+			howToEnableInputs).because(noInputToken)
+	case r.Method != http.MethodPost && r.URL.Query().Has(tokenParameter):
 		const needsPost = "only a POST may have the token in its URL, and only a POST sends an input"
-		return nil, NewProblem(http.StatusUnauthorized, needsPost).because(needsPost)
+		return NewProblem(http.StatusUnauthorized, needsPost).because(needsPost)
 	}
-	return nil, NewProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN, "+
+	return NewProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN, "+
 		"the token as the Basic password, or the input token as the parameter token")
 }
 

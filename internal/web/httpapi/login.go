@@ -13,7 +13,7 @@ import (
 // checks the origin.
 func (a *Access) Login(w http.ResponseWriter, r *http.Request, token string) *Problem {
 	if !a.Enabled() {
-		return accessDisabled()
+		return a.refuseDisabled(w, strings.TrimSpace(token))
 	}
 	if p := a.CheckOrigin(r); p != nil || a.o.Open {
 		return p

@@ -55,14 +55,13 @@ func TestRoutesWorkWithAndWithoutThePublicPath(t *testing.T) {
 	})
 }
 
-func TestPublicOriginIsAcceptedOnlyWithAToken(t *testing.T) {
+func TestPublicOriginIsAccepted(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const public = "https://gw.example:8443"
 		forwarded := []string{"X-Forwarded-Host", "gw.example:8443", "X-Forwarded-Proto", "https",
 			"Forwarded", `host="gw.example:8443";proto=https`}
 		for _, c := range []struct {
 			public, origin string
-			open           bool
 			more           []string
 			refusal        string // "" if the request is accepted
 		}{
@@ -74,16 +73,11 @@ func TestPublicOriginIsAcceptedOnlyWithAToken(t *testing.T) {
 			{public: public, origin: "https://gw.example", refusal: "correct that flag"},
 			{public: public, origin: public + "0", refusal: "correct that flag"},
 			{public: public, origin: public, more: []string{"Sec-Fetch-Site", "same-site"}, refusal: "cross-site"},
-			{public: public, origin: public, open: true, refusal: "--admin-token-file"},
 			{origin: public, more: forwarded, refusal: "reverse proxy has changed that header, restart this process with --public-url"},
 			{origin: public, more: []string{"Sec-Fetch-Site", "cross-site"}, refusal: `are not allowed"`},
 			{origin: "null", refusal: `are not allowed"`},
 		} {
-			o := bothTokens(t)
-			if c.open {
-				o = AccessOptions{Open: true}
-			}
-			s := serveBehindProxy(t, c.public, o)
+			s := serveBehindProxy(t, c.public, bothTokens(t))
 
 			for _, path := range []string{"/login", run1} {
 				header := bearer(inputSecret, append(c.more, "Origin", c.origin)...)
@@ -121,7 +115,7 @@ func TestPublicURLWithoutAnInputTokenIsReported(t *testing.T) {
 			a := NewAccess(AccessOptions{InputToken: inputToken, PublicURL: &url.URL{Scheme: "https", Host: "gw.example"}})
 			s := serveAdmin(t, Admin{Access: a}, acceptAll, func(s *Server) { s.log = log.Logger() })
 			s.expect(200, request{method: "GET", path: "/livez"})
-			if log.Count("inputs need no token") != want {
+			if log.Count("refusing all inputs over HTTP") != want {
 				t.Errorf("want %d warnings: %s", want, log.String())
 			}
 		}

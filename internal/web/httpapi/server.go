@@ -135,7 +135,7 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 		return fmt.Errorf("allow admin access on %s: the address is open to the network, so a token is required", s.Addr())
 	}
 	if in != nil && in.Token == nil && s.admin.Access != nil {
-		s.warnOfOpenInputs(s.admin.Access.o)
+		s.explainMissingInputToken(s.admin.Access.o)
 	}
 
 	var watching sync.WaitGroup
@@ -184,13 +184,14 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 	return nil
 }
 
-func (s *Server) warnOfOpenInputs(o AccessOptions) {
+// explainMissingInputToken logs at the start what senders without a token would otherwise learn only from a 401.
+func (s *Server) explainMissingInputToken(o AccessOptions) {
+	const hint = "give senders a token with --token-file"
 	switch {
+	case o.AdminTokens != nil:
+		s.log.Info("inputs over HTTP need an admin token with full access", "hint", hint)
 	case o.PublicURL != nil:
-		s.log.Warn("inputs need no token, so anyone who reaches a reverse proxy for the public URL may be able to send them",
-			"hint", "use --token-file")
-	case o.AdminTokens.HasReadOnly():
-		s.log.Warn("inputs need no token, so the holder of a read-only token can send them without it", "hint", "use --token-file")
+		s.log.Warn("refusing all inputs over HTTP, because the node has a public URL and no token", "hint", hint)
 	}
 }
 

@@ -66,7 +66,7 @@ func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *Proble
 		DueAt: formatTime(in.DueUS), ExpiresAt: formatTime(in.ExpiresUS), EndedAt: formatTime(in.EndedUS), Branch: in.Branch, Step: in.Step, Hops: in.Hops,
 		Correlation: in.Correlation, Causation: in.Causation, Traceparent: in.Trace,
 	}
-	if i.Token != nil {
+	if i.tokenRequired() {
 		out.Reason, out.LastError = &in.Reason, &in.LastError
 	}
 	writeJSON(w, http.StatusOK, "application/json", out)
