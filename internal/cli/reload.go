@@ -52,7 +52,7 @@ and under dev, the code is loaded anyway, and the log and postrider health name 
 					"to reload another node, select its database with --db FILE")
 			case errors.Is(err, ops.ErrReloadRefused):
 				return cmdkit.WithHint(err, "fix or revert the files, because a restart would load them; "+
-					"or let these runs end first, or add --force")
+					"or let any stranded runs end first, or add --force")
 			case errors.Is(err, ops.ErrReloadFailed):
 				return cmdkit.WithHint(err, "fix or revert the files at once, because a restart or a new process "+
 					"would load them; the node's log has a process's full output")

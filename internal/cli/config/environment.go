@@ -68,10 +68,12 @@ func annotate(f *pflag.Flag, key, value string) {
 	f.Annotations[key] = []string{value}
 }
 
-// ApplyEnvironment sets each flag that is not on the command line from its variable, if it has one.
+// ApplyEnvironment sets each flag that is not on the command line from its variable, if it has one. The patterns of
+// --approve add to those of its variable, so that no flag removes an approval.
 func ApplyEnvironment(c *cobra.Command) (err error) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if err != nil || f.Changed || f.Annotations[hasVariable] == nil {
+		replaced := f.Changed && f.Name != "approve"
+		if err != nil || replaced || f.Annotations[hasVariable] == nil {
 			return
 		}
 
@@ -86,8 +88,8 @@ func ApplyEnvironment(c *cobra.Command) (err error) {
 	return err
 }
 
-// checkEnvironment warns about a service's variables that are probably mistakes, because a misspelled POSTRIDER_APPROVE
-// would turn approvals off. Under systemd, a name that resembles one of c's variables is an error.
+// checkEnvironment warns about a service's variables that are probably mistakes. A misspelled POSTRIDER_APPROVE is an error,
+// because it would turn approvals off. Under systemd, so is any name that resembles one of c's variables.
 func checkEnvironment(c *cobra.Command, log *slog.Logger) error {
 	for _, name := range WithoutVariable(c) {
 		if f := c.Flag(name); len(environmentValue(f).values) > 0 {
@@ -95,7 +97,6 @@ func checkEnvironment(c *cobra.Command, log *slog.Logger) error {
 				"hint", "give --"+name+" on the command line")
 		}
 	}
-	warnOfReplacedApprovals(c, log)
 	warnOfDoubtfulValues(c.Flags(), log)
 
 	known := map[string]bool{subprocess.SDKCacheVariable: true}
@@ -107,15 +108,21 @@ func checkEnvironment(c *cobra.Command, log *slog.Logger) error {
 	}
 	for _, entry := range os.Environ() {
 		name, value, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, envPrefix) || value == "" || known[name] {
+		if value == "" || known[name] {
 			continue
 		}
+		if c.Flag("approve") != nil && resemblesApprove(name) {
+			return misspelled(name, envPrefix+"APPROVE")
+		}
+		if !strings.HasPrefix(name, envPrefix) {
+			continue
+		}
+
 		switch similar := strings.Join(similarVariables(c, name), " or "); {
 		case similar == "":
 			log.Warn("an environment variable matches no flag", "variable", name)
 		case systemd.Supervised():
-			return cmdkit.WithHint(cmdkit.Usagef("environment variable %s matches no flag", name), "did you mean %s?",
-				similar)
+			return misspelled(name, similar)
 		default:
 			log.Warn("an environment variable matches no flag", "variable", name, "hint", "did you mean "+similar+"?")
 		}
@@ -156,21 +163,17 @@ func warnOfDoubtfulValues(flags *pflag.FlagSet, log *slog.Logger) {
 	}
 }
 
-// warnOfReplacedApprovals logs the patterns of POSTRIDER_APPROVE that --approve has replaced, because a user who meant to
-// add a pattern has turned the others off.
-func warnOfReplacedApprovals(c *cobra.Command, log *slog.Logger) {
-	given, err := c.Flags().GetStringArray("approve")
-	if err != nil || !OnCommandLine(c, "approve") {
-		return
-	}
+func misspelled(name, similar string) error {
+	return cmdkit.WithHint(cmdkit.Usagef("environment variable %s matches no flag", name), "did you mean %s?", similar)
+}
 
-	kept := splitList(strings.Join(given, " "))
-	fromEnv := splitList(strings.Join(environmentValue(c.Flags().Lookup("approve")).values, " "))
-	replaced := slices.DeleteFunc(fromEnv, func(pattern string) bool { return slices.Contains(kept, pattern) })
-	if len(replaced) > 0 {
-		log.Warn("--approve replaces POSTRIDER_APPROVE, whose patterns do not apply",
-			"patterns", strings.Join(replaced, ","), "hint", "list all patterns in one of the two")
+// resemblesApprove reports whether name is within two edits of POSTRIDER_APPROVE or POSTRIDER_APPROVAL, in any case.
+func resemblesApprove(name string) bool {
+	candidates := &cobra.Command{SuggestionsMinimumDistance: 2}
+	for _, word := range []string{"APPROVE", "APPROVAL"} {
+		candidates.AddCommand(&cobra.Command{Use: envPrefix + word, Run: func(*cobra.Command, []string) {}})
 	}
+	return len(name) > len(envPrefix+"APP") && len(candidates.SuggestionsFor(name)) > 0 // cobra also suggests for any prefix
 }
 
 // similarVariables returns the variables of c that name may be a misspelling of. It uses cobra's suggestions for commands.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,9 +93,10 @@ func patternParser(patterns *[]string) func(string) error {
 			if err := glob.Check(pattern); err != nil {
 				return fmt.Errorf("%.80q: %w", value, err)
 			}
+			if !slices.Contains(*patterns, pattern) {
+				*patterns = append(*patterns, pattern)
+			}
 		}
-
-		*patterns = append(*patterns, parts...)
 		return notEmpty(strings.Join(parts, ""))
 	}
 }

@@ -1,9 +1,15 @@
 package app
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+
+	"postrider/agent"
 )
 
 // noteListing keeps the names in a result of the tool SERVER-tools. The result is null if the list has not changed.
@@ -26,4 +32,25 @@ func (s *Set) DescribeListing(key string) []string {
 	stored, _ := s.listings.Load(key)
 	names, _ := stored.([]string)
 	return names
+}
+
+func listingTool(key string) string { return strings.TrimSuffix(key, ".*") + "-tools" }
+
+// CanList reports whether the node may ask for the tools of the MCP server SERVER.* by itself.
+func (s *Set) CanList(key string) bool {
+	_, t := s.owner(listingTool(key))
+	return t != nil && t.Idempotent && !t.Approve
+}
+
+// UpdateListing invokes SERVER-tools outside any run, for DescribeListing.
+func (s *Set) UpdateListing(ctx context.Context, key string) error {
+	name := listingTool(key)
+	bound, err := s.Bind(ctx, name, func() bool { return false })
+	if bound == nil {
+		return err
+	}
+	defer bound.(*boundTool).Release()
+
+	_, err = bound.Call(ctx, agent.ToolRequest{Tool: name, Key: ulid.Make().String(), Args: []byte("{}"), Idempotent: true})
+	return err
 }

@@ -25,21 +25,24 @@ func (h *host) awaitUnused(want ...string) {
 func TestApprovalNamesFollowListingsAndReloads(t *testing.T) {
 	t.Parallel()
 	const server = `{"name":"bank.*"},{"name":"bank-tools"}`
-	h := start(t, source("v1", server, pay), settings{calls: node.Calls{Approve: []string{"pay", "bank.refund", "bank.refnud", "ship"}}})
-	h.awaitUnused("ship")
+	h := start(t, source("v1", server, pay), settings{calls: node.Calls{Approve: []string{"pay", "bank.refund", "bank.refnud"}}})
+	h.awaitUnused()
 
 	const listing = `{"tools":{"refund":{}}}`
 	h.call("listed", "bank-tools", `{"result":`+listing+`}`)
 	h.awaitResult("listed", listing)
 	h.call("unchanged", "bank-tools", `{"result":null}`)
 	h.awaitResult("unchanged", "null")
-	h.awaitUnused("bank.refnud", "ship")
+	h.awaitUnused("bank.refnud")
 
 	h.write("app.json", source("v2", server, `{"name":"ship"}`))
-	h.mustReload()
+	if _, err := h.reload(); err == nil || !strings.Contains(err.Error(), "--approve pay would match no tool") {
+		t.Fatalf("reload: %v", err)
+	}
+	h.decide(ops.Reload{Force: true}.Do(h.Context(), h.Store()))
 	h.awaitUnused("pay", "bank.refnud")
 
-	for name, want := range map[string]int{"pay": 1, "ship": 1, "bank.refnud": 1, "bank.refund": 0} {
+	for name, want := range map[string]int{"pay": 1, "bank.refnud": 1, "bank.refund": 0} {
 		if got := h.log.Count("pattern=" + name + "\n"); got != want {
 			t.Errorf("%s was logged %d times, want %d", name, got, want)
 		}

@@ -23,9 +23,14 @@ func (s *Set) Call(context.Context, agent.ToolRequest) (json.RawMessage, error) 
 // ToolNames returns the tools of the last declarations.
 func (s *Set) ToolNames() (names []string) {
 	for _, a := range s.Apps {
-		for _, t := range a.Declaration().Tools {
-			names = append(names, t.Name)
-		}
+		names = append(names, a.Declaration().toolNames()...)
+	}
+	return names
+}
+
+func (d *Declaration) toolNames() (names []string) {
+	for _, t := range d.Tools {
+		names = append(names, t.Name)
 	}
 	return names
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"postrider/agent"
+	"postrider/internal/glob"
 	"postrider/internal/host/kind"
 	"postrider/internal/replay"
 )
@@ -88,6 +89,8 @@ func (t *trial) accept() error {
 func (t *trial) verdict(err error) error {
 	var text string
 	switch {
+	case isRefusal(err):
+		text = err.Error()
 	case t.found != nil && err != nil:
 		text = "the new code cannot continue " + replay.Describe(t.found) + "; the check stopped there"
 	case t.found != nil:
@@ -106,7 +109,33 @@ func (t *trial) verdict(err error) error {
 	return refusal(text)
 }
 
+// checkPatterns refuses code that lacks the only tools to which a pattern of --approve applies.
+func (t *trial) checkPatterns() error {
+	set := t.app.set
+	names := slices.Concat(set.o.OtherTools, set.o.Builtin.toolNames(), t.next.toolNames())
+	for _, server := range set.o.Tools.ServerNames() {
+		names = append(names, server+".*")
+	}
+	for _, other := range set.Apps {
+		if other != t.app {
+			names = append(names, other.Declaration().toolNames()...)
+		}
+	}
+
+	before := t.app.Declaration().toolNames()
+	for _, pattern := range set.o.Approve {
+		if glob.Applies(pattern, before...) && !glob.Applies(pattern, names...) {
+			return refusal("--approve " + pattern + " would match no tool; keep the tool's name, " +
+				"or change the pattern and restart the node")
+		}
+	}
+	return nil
+}
+
 func (t *trial) checkAll(ctx context.Context) error {
+	if err := t.checkPatterns(); err != nil {
+		return err
+	}
 	return t.runs.Each(ctx, func(u *replay.Unfinished) error { return t.check(ctx, u) })
 }
 

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/glob"
 	"postrider/internal/host/endpoint"
 	"postrider/internal/record"
 	"postrider/internal/retry"
@@ -25,6 +27,7 @@ const (
 // Options describes the node that hosts an agent.
 type Options struct {
 	Tools     agent.Tools
+	Approve   []string // the patterns of the tools that need approval
 	Topics    record.Topics
 	MaxRecord int // bytes of an event's data or a call's arguments; 0: 256 KiB
 	Logger    *slog.Logger
@@ -72,7 +75,10 @@ func newWithMetrics(name string, f *File, o Options, m *metrics) (*Agent, error)
 	}
 
 	c := &client{file: f, transport: endpoint.NewTransport(f.endpoint), metrics: m, log: log, expanding: make(chan struct{}, 1)}
-	return &Agent{metrics: m, file: f, client: c, catalog: &catalog{file: f, tools: o.Tools, log: log},
+	if len(f.topics) > 0 && slices.ContainsFunc(o.Approve, func(pattern string) bool { return glob.Applies(pattern, publishTool) }) {
+		log.Warn("the model is not offered publish, because --approve matches it and a message cannot wait for approval")
+	}
+	return &Agent{metrics: m, file: f, client: c, catalog: &catalog{file: f, tools: o.Tools, approve: o.Approve, log: log},
 		topics: o.Topics, maxRecord: cmp.Or(o.MaxRecord, 256<<10), log: log, wait: retry.Sleep}, nil
 }
 

@@ -3,9 +3,11 @@ package llm
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"postrider/agent"
+	"postrider/internal/glob"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 )
@@ -20,6 +22,24 @@ func publishInfo(topics []string) agent.ToolInfo {
 		Schema: json.RawMessage(`{"type":"object","required":["topic","payload"],"additionalProperties":false,"properties":{
 			"topic":{"type":"string"},"payload":{"description":"A string is sent as it is, any other value as JSON."}}}`),
 	}
+}
+
+// BuiltinTools returns the names of the tools that the agent performs by itself.
+func (f *File) BuiltinTools() []string {
+	if len(f.topics) == 0 {
+		return nil
+	}
+	return []string{publishTool}
+}
+
+// mayPublish reports whether to offer the built-in tool. A message cannot wait for approval, so the tool is withheld
+// whenever a call of it would wait: if a pattern applies to it, or applies to no tool and is not for a server.
+func (c *catalog) mayPublish() bool {
+	keys := glob.Keys(c.tools)
+	return len(c.file.topics) > 0 && !slices.ContainsFunc(c.approve, func(pattern string) bool {
+		unmatched := !glob.Applies(pattern, keys...) && glob.ServerOf(pattern, keys) == ""
+		return unmatched || glob.Applies(pattern, publishTool)
+	})
 }
 
 // isPublish reports whether tool, which may be nil, is the built-in tool.

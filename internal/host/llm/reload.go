@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"postrider/agent"
+	"postrider/internal/glob"
 	"postrider/internal/host/endpoint"
 )
 
@@ -47,6 +48,12 @@ func (r *Reloadable) Reload(ctx context.Context) error {
 		}
 	}
 
+	for _, pattern := range r.o.Approve {
+		if glob.Applies(pattern, r.BuiltinTools()...) && !glob.Applies(pattern, append(glob.Keys(r.o.Tools), f.BuiltinTools()...)...) {
+			return fmt.Errorf("%s: publish: removing it needs a restart, because --approve %s matches it", f.path, pattern)
+		}
+	}
+
 	return r.current.Swap(next).Close(ctx)
 }
 
@@ -68,6 +75,9 @@ func (r *Reloadable) DescribeSetup() (kind, source string) {
 	f := r.current.Load().file
 	return r.Kind(), fmt.Sprintf("%s: %s at %s", f.path, f.Model, endpoint.Describe(f.endpoint))
 }
+
+// BuiltinTools is File.BuiltinTools.
+func (r *Reloadable) BuiltinTools() []string { return r.current.Load().file.BuiltinTools() }
 
 // Slots returns the limit of concurrent steps.
 func (r *Reloadable) Slots() int { return r.current.Load().Slots() }

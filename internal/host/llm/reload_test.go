@@ -92,3 +92,16 @@ func TestInvalidFileKeepsTheOldAgent(t *testing.T) {
 		e.answersAs("old")
 	}
 }
+
+func TestReloadKeepsPublishForItsApprovalPattern(t *testing.T) {
+	t.Parallel()
+	e := newEditedAgent(t, func(string) {})
+	e.o.Approve = []string{"publish"}
+	e.save("model: old\npublish: valve")
+	testkit.Must(t, e.Reload(t.Context()))
+
+	e.save("model: old")
+	if err := e.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "--approve publish") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -167,6 +167,21 @@ func TestPublishIsLimitedToListedTopics(t *testing.T) {
 	}
 }
 
+func TestPublishIsWithheldIfItsCallWouldAwaitApproval(t *testing.T) {
+	t.Parallel()
+	tools := agent.Tools{"pay": agent.ToolFunc(nil), "bank.*": agent.ToolFunc(nil)}
+	for pattern, offered := range map[string]bool{
+		"publish": false, "*": false, "Publish": false, "publsh": false, "pay": true, "bank.refunds": true,
+	} {
+		c := newChat(t, "", callThenAnswer(llmtest.Calls("publish", `{"topic":"valve","payload":"ON"}`)))
+		c.agent = newAgent(t, c.server.URL, "publish: valve", Options{Tools: tools, Approve: []string{pattern}})
+		c.say("go")
+		if listed := strings.Contains(c.lastRequest().Body, "Publish an MQTT"); listed != offered || len(c.messages) > 0 != offered {
+			t.Errorf("--approve %s: offered: %t, messages: %d", pattern, listed, len(c.messages))
+		}
+	}
+}
+
 func TestForeignStateStartsANewConversation(t *testing.T) {
 	t.Parallel()
 	c := newChat(t, "", llmtest.Script(llmtest.Text("ok")))

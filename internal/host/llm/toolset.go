@@ -97,9 +97,10 @@ func (s toolset) aliases() (all []string) {
 
 // catalog knows the tools that an agent's file lists.
 type catalog struct {
-	file  *File
-	tools agent.Tools
-	log   *slog.Logger
+	file    *File
+	tools   agent.Tools
+	approve []string // the patterns of --approve
+	log     *slog.Logger
 
 	mu       sync.Mutex
 	listed   []agent.ToolInfo // the listing that offers was built from
@@ -185,6 +186,9 @@ func (c *catalog) current(ctx context.Context) (tools toolset, _ error) {
 		}
 	}
 	for _, o := range c.offers {
+		if slices.Contains(c.file.BuiltinTools(), o.name) && !c.mayPublish() {
+			continue
+		}
 		if r := c.replaced[o]; time.Now().Before(r.until) {
 			o = r.with
 		}
