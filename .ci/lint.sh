@@ -20,7 +20,7 @@ lint_others() {
 }
 
 # Usage: on_files PATHSPEC... -- COMMAND...
-# Runs a command on the matching files that git does not ignore. Pinned files cannot change, so they are left out.
+# Runs a command on the matching files that git does not ignore. Stored data cannot change, so it is left out.
 on_files() {
 	local specs=() files=() file
 	while [[ $1 != -- ]]; do
@@ -31,7 +31,7 @@ on_files() {
 
 	while IFS= read -r -d '' file; do
 		[[ ! -f $file ]] || files+=("$file")
-	done < <(git ls-files -z --cached --others --exclude-standard -- "${specs[@]}" ':!testdata/compat/*/*')
+	done < <(git ls-files -z --cached --others --exclude-standard -- "${specs[@]}" ':!testdata/stored')
 
 	if ((${#files[@]} == 0)); then
 		echo "git lists no file for ${specs[*]}"

@@ -21,7 +21,7 @@ mcp           ^(internal/host/tool|testdata/mcp|\.ci/mcp)/
 browser       ^(internal/(web|ops)|packaging/site)/
 schemathesis  ^(internal/(web|ops)|testdata/openapi|\.ci/api)/|^internal/test/e2e/openapi_
 faults        ^($CORE|internal/(cli|host))/|^schema\.sql$|^go\.(mod|sum)$
-faults        ^internal/test/(e2e|compat|released|bintest|mqtttest|pgtest)/|^testdata/(gateway|compat|consumer)/
+faults        ^internal/test/(e2e|compat|released|bintest|mqtttest|pgtest)/|^testdata/(gateway|compat|stored|consumer)/
 faults        ^examples/|^docs/(.*/)?(postgres|upgrading|brokers)
 sdk-binary    ^(durable|internal/builtin)/
 sdk-binary    ^(sdk|testdata/sdk|internal/(host/(app|kind|tool)|replay|test/sdktest))/|^docs/unattended\.md$

@@ -359,7 +359,7 @@ func TestReplayReadsOlderFormatsWithoutUpgrading(t *testing.T) {
 		db, err := sql.Open("sqlite", path+"?_synchronous=OFF")
 		testkit.Must(t, err)
 		for _, suffix := range []string{"", "-rows"} {
-			text, readErr := os.ReadFile(fmt.Sprintf("../testdata/schema/node-%d%s.sql", version, suffix))
+			text, readErr := os.ReadFile(fmt.Sprintf("../testdata/stored/schema/node-%d%s.sql", version, suffix))
 			if _, err := db.Exec(string(text)); err != nil || readErr != nil {
 				t.Fatal(err, readErr)
 			}

@@ -85,7 +85,7 @@ func TestNodeContinuesFromASchema1Database(t *testing.T) {
 func createSchema1Database(t *testing.T, path string) {
 	t.Helper()
 	read := func(name string) string {
-		b, err := os.ReadFile(filepath.Join("..", "testdata", "schema", name))
+		b, err := os.ReadFile(filepath.Join("..", "testdata", "stored", "schema", name))
 		testkit.Must(t, err)
 		return string(b)
 	}

@@ -69,7 +69,7 @@ func TestUpgradeFindsOriginalNames(t *testing.T) {
 			INSERT INTO record VALUES (%[1]d, %[1]d, 1, 0, 1, 0, 0, 0, 0, 0, '%[3]s', '', '', '', '', CAST('%[4]s' AS BLOB))`,
 			i+1, record.RunName(fmt.Sprint("a ", i)), record.TypeRunStarted, stated)
 	}
-	path := oldDatabase(t, 9, readRepositoryFile(t, "testdata/schema/fold-9.sql"), rows)
+	path := oldDatabase(t, 9, readRepositoryFile(t, "testdata/stored/schema/fold-9.sql"), rows)
 
 	for _, readOnly := range []bool{true, false} {
 		f := openAt(t, path, Options{Store: sqlite.Options{ReadOnly: readOnly}})

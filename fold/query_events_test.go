@@ -158,7 +158,7 @@ func TestCatchUpEndsWhileChangesKeepArriving(t *testing.T) {
 func TestOlderFilesAreListedUnchanged(t *testing.T) {
 	t.Parallel()
 	for _, version := range []int{3, 4} {
-		name := fmt.Sprint("testdata/schema/fold-", version)
+		name := fmt.Sprint("testdata/stored/schema/fold-", version)
 		path := oldDatabase(t, version, readRepositoryFile(t, name+".sql"), readRepositoryFile(t, name+"-rows.sql"))
 		list := func(o sqlite.Options) (text string, feedErr error) {
 			f, err := Open(t.Context(), path, Options{Store: o})

@@ -12,7 +12,7 @@ import (
 // Version 6 drops the foreign key of table record. Copying that table would need as much free space as the events take.
 func TestUpgradeLeavesEventsInPlace(t *testing.T) {
 	t.Parallel()
-	path := oldDatabase(t, 5, readRepositoryFile(t, "testdata/schema/fold-5.sql"), readRepositoryFile(t, "testdata/schema/fold-5-rows.sql"))
+	path := oldDatabase(t, 5, readRepositoryFile(t, "testdata/stored/schema/fold-5.sql"), readRepositoryFile(t, "testdata/stored/schema/fold-5-rows.sql"))
 	var pages, keys [2]int
 	for i, readOnly := range []bool{true, false} {
 		f := openAt(t, path, Options{Store: sqlite.Options{ReadOnly: readOnly}})
@@ -32,7 +32,7 @@ func TestUpgradeLeavesEventsInPlace(t *testing.T) {
 func TestUpgradeShowsExpiredRunsAgain(t *testing.T) {
 	t.Parallel()
 	const expired, discarded = "0100000000000000000000000A", "0100000000000000000000000B"
-	path := oldDatabase(t, 3, readRepositoryFile(t, "testdata/schema/fold-3.sql"), `
+	path := oldDatabase(t, 3, readRepositoryFile(t, "testdata/stored/schema/fold-3.sql"), `
 		INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted) VALUES (1, 'f', 'c', '', 0, 0, 0, 0, 0, 1);
 		INSERT INTO node VALUES (1, 'n1', 2);
 		INSERT INTO run VALUES (1, 'acme', 'expired', 1), (2, 'acme', 'discarded', 1), (3, 'acme', 'kept', 1);

@@ -16,7 +16,7 @@ import (
 // Earlier versions took any higher epoch for a restore. The upgrade keeps only the retractions for which there is evidence.
 func TestUpgradeShowsHiddenHistories(t *testing.T) {
 	t.Parallel()
-	path := oldDatabase(t, 3, readRepositoryFile(t, "testdata/schema/fold-3.sql"), `
+	path := oldDatabase(t, 3, readRepositoryFile(t, "testdata/stored/schema/fold-3.sql"), `
 		INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted) VALUES (1, 'f', 'c', '', 0, 0, 0, 0, 0, 1);
 		INSERT INTO node VALUES (1, 'n1', 9);
 		INSERT INTO run VALUES (1, 'acme', 'restored', 1), (2, 'acme', 'undone', 1), (3, 'acme', 'reused', 1), (4, 'acme', 'stray', 1);
@@ -63,7 +63,7 @@ func oldDatabase(t *testing.T, version int, texts ...string) (path string) {
 // A fold database of schema 1 keeps its records and counts when it is upgraded.
 func TestUpgradeKeepsRecordsAndCounts(t *testing.T) {
 	t.Parallel()
-	path := oldDatabase(t, 1, readRepositoryFile(t, "testdata/schema/fold-1.sql"), readRepositoryFile(t, "testdata/schema/fold-1-rows.sql"))
+	path := oldDatabase(t, 1, readRepositoryFile(t, "testdata/stored/schema/fold-1.sql"), readRepositoryFile(t, "testdata/stored/schema/fold-1-rows.sql"))
 	if _, err := Open(t.Context(), path, Options{Store: sqlite.Options{ReadOnly: true}}); !errors.Is(err, sqlite.ErrOlder) {
 		t.Errorf("open for reading: %v", err)
 	}

@@ -93,7 +93,7 @@ func TestViewTimeMatchesTheWire(t *testing.T) {
 func TestUpgradeAddsTheViewAndTheFeed(t *testing.T) {
 	t.Parallel()
 	for version, name := range map[int]string{3: "fold-3", 4: "fold-4"} {
-		path := oldDatabase(t, version, readRepositoryFile(t, "testdata/schema/"+name+".sql"), readRepositoryFile(t, "testdata/schema/"+name+"-rows.sql"))
+		path := oldDatabase(t, version, readRepositoryFile(t, "testdata/stored/schema/"+name+".sql"), readRepositoryFile(t, "testdata/stored/schema/"+name+"-rows.sql"))
 		older, err := Open(t.Context(), path, Options{Store: sqlite.Options{ReadOnly: true}})
 		if err != nil {
 			t.Fatal(err)
@@ -116,7 +116,7 @@ func TestUpgradeAddsTheViewAndTheFeed(t *testing.T) {
 
 func TestUpgradedFeedContinues(t *testing.T) {
 	t.Parallel()
-	path := oldDatabase(t, 3, readRepositoryFile(t, "testdata/schema/fold-3.sql"), `
+	path := oldDatabase(t, 3, readRepositoryFile(t, "testdata/stored/schema/fold-3.sql"), `
 		INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted) VALUES (1, 'f', 'c', '', 0, 0, 0, 0, 0, 1);
 		INSERT INTO node VALUES (1, 'n1', 1);
 		INSERT INTO run VALUES (1, 'acme', 'r1', 1);

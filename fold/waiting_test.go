@@ -363,7 +363,7 @@ func TestOlderFilesHaveTheirWaits(t *testing.T) {
 			rows += "INSERT INTO visible VALUES (1, 'epoch-1', 0, 5, NULL, 0);" +
 				"INSERT INTO feed (id, name, last_seq, version, start_seq, start_us, swept_seq) VALUES (1, 'f', 0, 0, 0, 0, 0)"
 		}
-		path := oldDatabase(t, version, readRepositoryFile(t, fmt.Sprintf("testdata/schema/fold-%d.sql", version)), rows)
+		path := oldDatabase(t, version, readRepositoryFile(t, fmt.Sprintf("testdata/stored/schema/fold-%d.sql", version)), rows)
 
 		for _, readOnly := range []bool{true, false} {
 			f := openAt(t, path, Options{Store: sqlite.Options{ReadOnly: readOnly}})

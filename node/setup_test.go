@@ -153,7 +153,7 @@ func TestSetupOfAnOlderDatabaseHasItsAgents(t *testing.T) {
 	db, err := sql.Open("sqlite", path+"?_pragma=synchronous(off)")
 	must(t, err)
 	for _, name := range []string{"node-12.sql", "node-12-rows.sql"} {
-		text, err := os.ReadFile("../testdata/schema/" + name)
+		text, err := os.ReadFile("../testdata/stored/schema/" + name)
 		must(t, err)
 		_, err = db.Exec(string(text))
 		must(t, err)

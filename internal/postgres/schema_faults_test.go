@@ -102,7 +102,7 @@ func TestSQLASCIIDatabaseKeepsUTF8(t *testing.T) {
 // toVersion1 replaces the schema with that of 0.2.0, and keeps the rows.
 func toVersion1(t *testing.T, db *pgtest.Database) {
 	t.Helper()
-	fixture, err := os.ReadFile("../../testdata/schema/postgres-1.sql")
+	fixture, err := os.ReadFile("../../testdata/stored/schema/postgres-1.sql")
 	must(t, err)
 	db.Exec(t, "ALTER SCHEMA postrider RENAME TO later;"+string(fixture)+`
 		INSERT INTO postrider.events SELECT * FROM later.events;
@@ -122,7 +122,7 @@ func TestNewSchemaEqualsTheFixtureOfItsVersion(t *testing.T) {
 	s.stop()
 	shape := db.Rows(t, shapeSQL)
 
-	fixture, err := os.ReadFile(fmt.Sprintf("../../testdata/schema/postgres-%d.sql", currentSchema.version()))
+	fixture, err := os.ReadFile(fmt.Sprintf("../../testdata/stored/schema/postgres-%d.sql", currentSchema.version()))
 	must(t, err)
 	db.Exec(t, "DROP SCHEMA postrider CASCADE;"+string(fixture))
 	wantRows(t, db, shapeSQL, shape...)

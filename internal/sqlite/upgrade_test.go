@@ -50,12 +50,12 @@ func oldFile(t *testing.T, path, kind string, version int, rows bool) {
 		writeBytes(t, path, b.([]byte))
 		return
 	}
-	text := schemaFile("testdata", "schema", name+"-rows.sql")
+	text := schemaFile("testdata", "stored", "schema", name+"-rows.sql")
 	if !rows {
 		text = regexp.MustCompile(`(?m)^INSERT INTO meta .*$`).FindString(text)
 	}
 	withSQL("PRAGMA auto_vacuum = INCREMENTAL", "PRAGMA synchronous = OFF", "PRAGMA journal_mode = WAL",
-		schemaFile("testdata", "schema", name+".sql"), text,
+		schemaFile("testdata", "stored", "schema", name+".sql"), text,
 		fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d", schemas(path)[kind].AppID, version))(t, path)
 	oldFiles.Store(key, readBytes(t, path))
 }
@@ -565,7 +565,7 @@ func TestChangedSchemaHasANewVersion(t *testing.T) {
 	for kind, schema := range schemas("") {
 		words := strings.Join(sqlTokens(schema.Text), " ")
 		if name, sum := fmt.Sprint(kind, " ", schema.Version), crc32.ChecksumIEEE([]byte(words)); known[name] != sum {
-			t.Errorf("%s is %#x now: keep the old text in testdata/schema, raise the version, and add it here", name, sum)
+			t.Errorf("%s is %#x now: keep the old text in testdata/stored/schema, raise the version, and add it here", name, sum)
 		}
 	}
 }

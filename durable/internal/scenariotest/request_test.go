@@ -194,7 +194,7 @@ func journals() (all []scenario) {
 	}
 
 	for version := 1; version <= 4; version++ {
-		for name, c := range decode(readFile(fmt.Sprintf("%s/journals/%d.json", testdata, version))).(object) {
+		for name, c := range decode(readFile(fmt.Sprintf("%s/../stored/journals/%d.json", testdata, version))).(object) {
 			all = append(all, vector(fmt.Sprintf("journals/%d: %s", version, name), 1, func() {
 				app := newShop(integer(at(c, "app")), func(line string) int { panic(line + " was executed") })
 				fields := at(c, "request").(object)

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 const (
@@ -97,7 +99,7 @@ func (c *client) stream(path, last string) {
 
 func TestPinRunRoutes(t *testing.T) {
 	t.Parallel()
-	pins, c := since(t, v020), newNodeClient(t, "")
+	c := newNodeClient(t, "")
 	c.get(runsOfA, "effects", "approve", "unknown", "rewound/steps?limit=1", "effects/steps/1", "paid/steps/1")
 	c.get("/v1/", "calls/{call:paid}", "audit", "outbox/folds", "runs?unknown=1", "fold/nodes")
 	c.stream(runsOfA+"done/activity?last=10&data=true&until_done=true", "step")
@@ -132,13 +134,12 @@ func TestPinRunRoutes(t *testing.T) {
 	c.do("POST "+runsOfA+"batch/inputs", "["+cloudEvent+"]", "Content-Type: application/cloudevents-batch+json")
 	c.do("POST "+runsOfA+"batch/inputs", "[{}]", "Content-Type: application/cloudevents-batch+json")
 	c.do("POST "+runsOfA+"binary/inputs", `{"state":1}`, "Ce-Specversion: 1.0", "Ce-Id: 1", "Ce-Source: /s", "Ce-Type: t")
-	pins.checkPins(t, "admin-runs.txt", c.facts)
+	released.CheckPin(t, "admin-runs.txt", c.facts)
 }
 
 // Each queue has one dead letter, so one scope requeues it and the other drops it.
 func TestPinQueueRoutes(t *testing.T) {
 	t.Parallel()
-	pins := since(t, v020)
 	var f facts
 	for scope, actions := range map[string][]string{"/v1/": {"requeue", "drop"}, "/v1/tenants/default/": {"drop", "requeue"}} {
 		c := newNodeClient(t, "")
@@ -153,61 +154,16 @@ func TestPinQueueRoutes(t *testing.T) {
 		c.do("POST "+scope+"runs/resume", `{"agents":["b"]}`)
 		f = append(f, c.facts...)
 	}
-	pins.checkPins(t, "admin-queues.txt", f)
+	released.CheckPin(t, "admin-queues.txt", f)
 }
 
 func TestPinFoldRoutes(t *testing.T) {
 	t.Parallel()
-	pins, c := since(t, v020), newClient(t, "fold --broker "+startBroker(t))
+	c := newClient(t, "fold --broker "+startBroker(t))
 	c.get("/v1/fold/", "nodes", "runs", "events?type=emitted", "changes?run=rewound", "changes?cursor=invalid", "verify")
 	c.get("/v1/fold/tenants/default/runs/", "rewound", "rewound/branches", "unknown")
 	c.get("/v1/", "runs")
 	c.stream("/v1/fold/changes/stream?run=rewound", "retract")
 	c.do("POST /v1/fold/nodes/n1/accept", "")
-
-	for _, page := range []string{"/", "/fleet", "/fleet/n1", "/events?node=n1&run=rewound"} {
-		c.do("GET "+page, "", asBrowser)
-	}
-	pins.checkPins(t, "admin-fold.txt", c.facts)
-}
-
-const asBrowser = "Accept: text/html"
-
-// submit posts a form of the console.
-func (c *client) submit(path, form string) {
-	res := c.do("POST "+path, form, asBrowser, "Content-Type: application/x-www-form-urlencoded")
-	target, _, _ := strings.Cut(res.Header.Get("Location"), "?")
-	c.add("POST %s: redirects to %s", path, target)
-}
-
-// The console's URLs are in bookmarks and alerts, and a page that stays open during an upgrade posts the old form fields.
-func TestPinConsoleRoutes(t *testing.T) {
-	t.Parallel()
-	pins, c := since(t, v020), newNodeClient(t, "")
-	branch := c.b.value(`SELECT ulid FROM run JOIN branch ON branch.id = live WHERE name = 'effects'`)
-	for _, page := range []string{
-		"/", "/login", "/ping", "/assets/vendor/htmx.min.js", "/send", "/inputs/1", "/dead", "/approvals", "/audit",
-		"/runs?status=paused", "/runs/default/effects", "/runs/default/effects/steps/" + branch + "/1",
-		"/runs/default/effects/rewind?to=0", "/runs/default/unknown", "/calls/{call:paid}",
-	} {
-		c.do("GET "+page, "", asBrowser)
-	}
-
-	deadRecord := "rows=" + c.b.value(`SELECT id FROM record_state WHERE state = 'dead'`)
-	c.submit("/login", "next=/runs&token="+adminToken)
-	c.submit("/send", "agent=b&run=new&id=1&type=t&data=1")
-	c.submit("/inbox/requeue", "rows="+c.b.value(`SELECT id FROM inbox WHERE outcome = 'dead'`))
-	c.submit("/inbox/drop", "rows="+c.b.value(`SELECT id FROM inbox WHERE type = 'timer'`))
-	c.submit("/outbox/requeue", deadRecord)
-	c.submit("/outbox/drop", deadRecord)
-	c.submit("/runs/default/effects/rewind", "to=0&step=1&gen=1&reason=r")
-	c.submit("/runs/default/paused/resume", "")
-	c.submit("/runs/default/failed/reopen", "")
-	c.submit("/calls/{call:approve}/approve", "")
-	c.submit("/calls/{call:reject}/reject", "reason=r")
-	c.submit("/calls/{call:retry}/retry", "")
-	c.submit("/calls/{call:resolve}/resolve", "result=1")
-	c.submit("/calls/{call:fail}/fail", "error=no")
-	c.submit("/logout", "")
-	pins.checkPins(t, "console.txt", c.facts)
+	released.CheckPin(t, "admin-fold.txt", c.facts)
 }

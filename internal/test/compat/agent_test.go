@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/llmtest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -20,7 +21,6 @@ const cloudEvent = `{"specversion":"1.0","id":"1","source":"/s","type":"t","subj
 // TestPinAgentProtocol covers what the node sends to agents and tools, and the replies that it accepts.
 func TestPinAgentProtocol(t *testing.T) {
 	t.Parallel()
-	pins := since(t, v020)
 	requests := make(chan *http.Request, 1)
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var frame struct{ ID string }
@@ -84,7 +84,7 @@ func TestPinAgentProtocol(t *testing.T) {
 	for _, name := range regexp.MustCompile(`POSTRIDER_\w+`).FindAllString(frames, -1) {
 		c.add("tool variable %s", name)
 	}
-	pins.checkPins(t, "agent-protocol.txt", c.facts)
+	released.CheckPin(t, "agent-protocol.txt", c.facts)
 }
 
 // llmAgent has every setting except api_key_env, which excludes api_key_file.
@@ -113,7 +113,7 @@ Answer briefly.
 // TestPinLLMAgent also covers the metrics that only a node with a model, tools and a known fold has.
 func TestPinLLMAgent(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v020), v020.loadFixtures(t)
+	b := v020.loadFixtures(t)
 	model := llmtest.Start(t, llmtest.Script(llmtest.Calls("echo", "{}"), llmtest.Text("done")))
 	b.write("key", "0123456789abcdef")
 	b.write("agent.md", fmt.Sprintf(llmAgent, model.URL))
@@ -125,5 +125,5 @@ func TestPinLLMAgent(t *testing.T) {
 	f.addJSON(t, "event answer", b.value(`SELECT data FROM outbox WHERE type = 'answer'`))
 	f.addOutput(t, b, "json", "runs show", "chat")
 	f.addMetrics(p.metrics())
-	pins.checkPins(t, "llm.txt", f)
+	released.CheckPin(t, "llm.txt", f)
 }

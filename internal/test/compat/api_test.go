@@ -6,42 +6,49 @@ import (
 	"go/token"
 	"go/types"
 	"io"
-	"maps"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/released"
 )
+
+// apiPackages have the Go API. The other packages that a module can import may change in any release.
+var apiPackages = []string{
+	"durable", "durable/cli", "durable/durabletest", "node", "agent", "executor/query", "executor/admin", "fold",
+}
+
+// partlyAPI has the packages and types that also export names for our own packages, with the names that are API.
+var partlyAPI = map[string][]string{
+	"node.Store": {"Close"},
+	"fold": strings.Fields(`Open Append Retract AmbiguousError NoHistoryError
+		ErrCursorExpired ErrForeignCursor ErrInvalidCursor ErrNotFound`),
+	"fold.Fold": strings.Fields(`Close Name Follow CatchUp Changes LastCursor Show ShowHistory Branches Events EventsBefore
+		Runs FindRuns Nodes FindNodes Tenants Waiting CountWaiting Verify Gaps`),
+}
+
+func isAPI(owner string, o types.Object) bool {
+	names, partly := partlyAPI[owner]
+	return o.Exported() && (!partly || slices.Contains(names, o.Name()))
+}
 
 func TestPinGoAPI(t *testing.T) {
 	t.Parallel()
-	if *pin != "" {
-		r := pinned(t)
-		r.CheckPins(t, "api.txt", exportedAPI(compile(t, sourceDir(t), r.packages), nil))
-		return
-	}
-
-	all := compile(t, sourceDir(t), releases[len(releases)-1].packages)
-	for _, r := range releases {
-		own := slices.DeleteFunc(slices.Clone(all), func(p *types.Package) bool {
-			return !slices.Contains(r.packages, strings.TrimPrefix(p.Path(), "postrider/"))
-		})
-		r.CheckPins(t, "api.txt", exportedAPI(own, r.renamedTypes))
-	}
+	released.CheckPin(t, "api.txt", exportedAPI(compile(t, sourceDir(t), apiPackages)))
 }
 
 // exportedAPI describes each export of the packages in one line. Internal types that appear in an
 // exported signature are included: another module cannot name them, but it can use their fields and methods.
-func exportedAPI(packages []*types.Package, renamedTypes map[string]string) []string {
+func exportedAPI(packages []*types.Package) []string {
 	a := api{names: map[string]string{}, seen: map[*types.Named]bool{}}
-	maps.Copy(a.names, renamedTypes)
-	a.names["jsontext.Value"] = "json.RawMessage" // its alias, which the pins use
+	a.names["jsontext.Value"] = "json.RawMessage" // its alias, which the pin uses
 
 	var exports []types.Object
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {
-			if o := p.Scope().Lookup(name); o.Exported() {
+			if o := p.Scope().Lookup(name); isAPI(p.Name(), o) {
 				exports = append(exports, o)
 				if _, isType := o.(*types.TypeName); isType {
 					a.names[typeString(types.Unalias(o.Type()))] = p.Name() + "." + name
@@ -174,7 +181,7 @@ func (a *api) addMembers(name string, t *types.Named) {
 	}
 	onValue := types.NewMethodSet(t)
 	for m := range types.NewMethodSet(types.NewPointer(t)).Methods() {
-		if f := m.Obj(); f.Exported() {
+		if f := m.Obj(); isAPI(name, f) {
 			receiver := name
 			if onValue.Lookup(f.Pkg(), f.Name()) == nil {
 				receiver = "*" + name

@@ -8,12 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 // TestPinAppProtocol covers what the node sends to an app, and what it makes of the declarations and the tools' outcomes.
 func TestPinAppProtocol(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v030), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	node := b.start("serve --node n1 --app app.sh --broker " + startBroker(t))
 	var f facts
 
@@ -40,13 +42,13 @@ func TestPinAppProtocol(t *testing.T) {
 	for variable := range strings.Lines(readFile(t, filepath.Join(b.dir, "app.env"))) {
 		f.add("variable %s", variable)
 	}
-	pins.checkPins(t, "app-protocol.txt", f)
+	released.CheckPin(t, "app-protocol.txt", f)
 }
 
 // TestPinAgentFeatures covers the parts of the agent protocol that the SDKs are built on.
 func TestPinAgentFeatures(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v030), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	node := b.start("serve --no-relay --node n1 --agent a=exec:agent.sh --agent-procs 1" + toolFlags)
 	step := func(run, reply string) { b.run("send a " + run + " --wait --data " + reply) }
 
@@ -86,18 +88,16 @@ func TestPinAgentFeatures(t *testing.T) {
 			f.add("feature %s", feature)
 		}
 	}
-	pins.checkPins(t, "agent-features.txt", f)
+	released.CheckPin(t, "agent-features.txt", f)
 }
 
 // The current version must recognize a release's copy of an SDK as unedited, or it would refuse to replace it.
 func TestReleasedCopiesOfTheSDKsAreUpdated(t *testing.T) {
 	t.Parallel()
-	since(t, v030).each(t, func(t *testing.T, r *release) {
-		b := current(t, t.TempDir())
-		for _, lang := range []string{"python", "node"} {
-			r.in(t, b.dir).run("sdk " + lang + " --lang " + lang)
-			b.expect("sdk -o json "+lang, `"previous":"`+r.Version+`"`, `"kept":[]`)
-			b.expect("sdk -o json "+lang, `"added":[],"changed":[],"removed":[]`)
-		}
-	})
+	b := current(t, t.TempDir())
+	for _, lang := range []string{"python", "node"} {
+		lastRelease(t, b.dir).run("sdk " + lang + " --lang " + lang)
+		b.expect("sdk -o json "+lang, `"previous":"`+last.Version+`"`, `"kept":[]`)
+		b.expect("sdk -o json "+lang, `"added":[],"changed":[],"removed":[]`)
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/test/bintest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -29,11 +30,11 @@ const (
 
 func TestMain(m *testing.M) { bintest.Main(m) }
 
-// current returns the binary under test: this tree's, or with -pin that release's.
+// current returns the binary under test: this tree's, or with -pin the last release's.
 func current(t testing.TB, dir string) binary {
 	t.Helper()
-	if *pin != "" {
-		return pinned(t).in(t, dir)
+	if *released.Pin {
+		return lastRelease(t, dir)
 	}
 	bintest.TrackSource(t)
 	return binary{t, bintest.Path(t), dir}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 )
 
 // These tests take too much processor time for the default run.
@@ -21,7 +22,7 @@ func TestPinDemoJSONOutput(t *testing.T) {
 	t.Parallel()
 	var f facts
 	f.addJSON(t, "demo", current(t, t.TempDir()).run("demo --keep -o json"))
-	checkPins(t, "output-demo.txt", f)
+	released.CheckPin(t, "output-demo.txt", f)
 }
 
 // The commands below change nothing. A command reads a variable if an invalid value changes its result.
@@ -91,8 +92,8 @@ func TestEnvironmentVariables(t *testing.T) {
 		}
 	}
 
-	newest := releases[len(releases)-1]
-	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(newest.Read(t, "commands.txt"), -1) {
+	flags := strings.Join(released.ReadPin(t, "commands.txt"), "\n")
+	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(flags, -1) {
 		if !slices.Contains(tested, m[1]) && !slices.Contains(noVariable, m[1]) {
 			t.Errorf("the variable of --%s is not tested", m[1])
 		}

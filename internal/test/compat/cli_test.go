@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 	"postrider/internal/units"
 )
@@ -57,8 +58,8 @@ func TestPinCommandsAndFlags(t *testing.T) {
 		}
 	}
 	visit(nil, "postrider")
-	checkPins(t, "commands.txt", f)
-	since(t, v020).checkPins(t, "described-defaults.txt", described)
+	released.CheckPin(t, "commands.txt", f)
+	released.CheckPin(t, "described-defaults.txt", described)
 }
 
 // parseFlags describes each flag in a help text: its name, whether it takes a value, its default and its shorthand.
@@ -89,7 +90,7 @@ func (f *facts) addDescribedDefaults(command, help string) {
 	}
 }
 
-// plainValue spells a duration or size as the help of 0.1.0 does, so that a default is compared by its value.
+// plainValue spells a duration or size in one way, so that a default is compared by its value.
 func plainValue(placeholder, value string) string {
 	if d, err := units.ParseDuration(value); placeholder == " DURATION" && err == nil {
 		return d.String()
@@ -167,7 +168,7 @@ func testOutput(t *testing.T, format string) {
 	b.run(`send a live --data {"next":"done"}`)
 	testkit.Receive(t, "runs tail to exit", tail.exited)
 	f.addJSON(t, "runs tail", tail.output.String())
-	checkPins(t, "output-"+format+".txt", f)
+	released.CheckPin(t, "output-"+format+".txt", f)
 }
 
 func TestPinExitCodes(t *testing.T) {
@@ -199,7 +200,7 @@ func TestPinExitCodes(t *testing.T) {
 	add("gap", "fold verify")
 	b.execSQL(nodeDB, `PRAGMA user_version = 1000`)
 	add("newer schema", "runs ls", "doctor")
-	checkPins(t, "exit-codes.txt", f)
+	released.CheckPin(t, "exit-codes.txt", f)
 }
 
 func TestPinStepFrame(t *testing.T) {
@@ -213,5 +214,5 @@ func TestPinStepFrame(t *testing.T) {
 	for i, frame := range slices.Collect(strings.Lines(readFile(t, filepath.Join(b.dir, "frames.jsonl")))) {
 		f.addJSON(t, fmt.Sprint("frame ", i+1), frame)
 	}
-	checkPins(t, "step-frame.txt", f)
+	released.CheckPin(t, "step-frame.txt", f)
 }

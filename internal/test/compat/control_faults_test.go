@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 )
 
 // These tests cover the commands and routes of 0.3.0 that stop runs, deploy code and inspect a node or a fleet.
@@ -29,7 +30,7 @@ func TestPinControlJSONLines(t *testing.T) { testControlOutput(t, "jsonl") }
 
 func testControlOutput(t *testing.T, format string) {
 	t.Parallel()
-	pins, c := since(t, v030), newNodeClient(t, "")
+	c := newNodeClient(t, "")
 	c.addStoppableRuns()
 	add := func(label string, operands ...string) { c.addOutput(t, c.b, format, label, operands...) }
 
@@ -53,12 +54,12 @@ func testControlOutput(t *testing.T, format string) {
 	add("fold ls --search", "rew")
 	add("fold retire", "n1")
 	add("fold nodes --retired")
-	pins.checkPins(t, "control-"+format+".txt", c.facts)
+	released.CheckPin(t, "control-"+format+".txt", c.facts)
 }
 
 func TestPinControlExitCodes(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v030), v030.loadUpgraded(t)
+	b := v030.loadUpgraded(t)
 	address := mqtttest.Port(t)
 	var f facts
 	add := func(situation string, commands ...string) {
@@ -92,12 +93,12 @@ func TestPinControlExitCodes(t *testing.T) {
 			return r.code == 0 && strings.Contains(r.stdout, `"status":`)
 		})
 	}
-	pins.checkPins(t, "control-exit-codes.txt", f)
+	released.CheckPin(t, "control-exit-codes.txt", f)
 }
 
 func TestPinControlRoutes(t *testing.T) {
 	t.Parallel()
-	pins, c := since(t, v030), newNodeClient(t, "")
+	c := newNodeClient(t, "")
 	c.addStoppableRuns()
 	c.get("/v1/", "status", "runs?search=kuch")
 	c.get(runsOfA, "broken")
@@ -131,31 +132,13 @@ func TestPinControlRoutes(t *testing.T) {
 	fold.get("/v1/fold/", "waiting", "waiting?kind=unknown")
 	fold.do("POST /v1/fold/nodes/unknown/retire", "")
 	fold.do("POST /v1/fold/nodes/n1/retire", "")
-	pins.checkPins(t, "control-routes.txt", append(c.facts, fold.facts...))
-}
-
-func TestPinControlPages(t *testing.T) {
-	t.Parallel()
-	pins, c := since(t, v030), newNodeClient(t, "")
-	c.addStoppableRuns()
-	c.do("GET /setup", "", asBrowser)
-	c.submit("/reload", "")
-	c.submit("/runs/default/approve/pause", "reason=r")
-	c.submit("/runs/default/approve/resume", "drop_older=1h")
-	c.submit("/runs/default/broken/drop-pending", "")
-	c.submit("/runs/default/"+cancellableRun+"/cancel", "reason=r")
-	c.submit("/runs/default/reject/force-cancel", "reason=r")
-
-	fold := newClient(t, "fold --broker "+startBroker(t))
-	fold.do("GET /waiting?kind=paused&node=n1", "", asBrowser)
-	fold.submit("/fleet/n1/retire", "")
-	pins.checkPins(t, "control-console.txt", append(c.facts, fold.facts...))
+	released.CheckPin(t, "control-routes.txt", append(c.facts, fold.facts...))
 }
 
 // A gateway has metrics and settings that other nodes lack.
 func TestPinGateway(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v030), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	devices := startBroker(t)
 	publish(t, devices, "hall/east", true, "1")
 	p := b.start("serve --node n1 --agent a=go:counter --pure a --subscribe hall/+=a/{1} --ignore hall/lamp " +
@@ -168,5 +151,5 @@ func TestPinGateway(t *testing.T) {
 	f.addMetrics(p.metrics())
 	p.stop()
 	f.addOutput(t, b, "json", "status")
-	pins.checkPins(t, "gateway.txt", f)
+	released.CheckPin(t, "gateway.txt", f)
 }

@@ -1,22 +1,31 @@
-// Package compat contains only tests and benchmarks. The tests check that programs, scripts, peers and databases that worked
-// with a released version still work. The releases are listed in package released and in release_test.go. The benchmarks
-// share the tests' helpers, but run only the current binary.
+// Package compat contains only tests and benchmarks. The tests check the two promises in docs/guarantees.md: the programs of
+// the last release keep working, and the stored data of every release opens. Package sdktest does the same for the SDKs and
+// for unfinished workflows. The benchmarks share the tests' helpers, but run only the current binary.
 //
-// The text files in testdata/compat/VERSION record what that version offers, one fact per line. A later version may offer
-// more, but may not remove or change anything. Each test named TestPin collects facts from the current tree, and compares
-// them with the files of all releases that have the feature.
+// # The pin
 //
-// Never edit those files. After extending a test or listing a new release, generate them from the git history:
+// The text files in testdata/compat record what the last release offers, one fact per line. The current tree may offer more.
+// Each test named TestPin collects facts from the current tree, and fails for each pinned fact that is missing.
 //
-//	go test -tags faults ./internal/test/compat -run TestPin -pin 0.5.0
+// An intended break removes those facts, in the commit that adds its upgrade step to the changelog. The flag -update does
+// that for the selected tests. It adds no fact, so the difference shows exactly what breaks:
 //
-// For a new release, add -fixtures to also have it write its node and fold databases.
+//	go test -tags faults ./internal/test/compat -run TestPinExitCodes -update
+//	go test -tags sdk ./internal/test/sdktest -run 'TestPinSDKAPI|TestFrameworkPinAPI' -update
 //
-// TestNewExportsHaveAUsersNeed keeps the Go API from growing by accident: a name that the last release lacks must be listed
-// in newExports, with the user's need for it. Empty that list when you pin a release.
+// With -pin, the tests run the last release instead, from the git history, and write all of its facts. That is for a new
+// release or a new test. It also brings back the facts that intended breaks have removed, so follow it with -update.
 //
-// Package sdktest pins the SDKs and their journals in the same way; testdata/sdk/README.md has its commands.
+// TestNewExportsHaveAUsersNeed keeps the Go API from growing by accident: a name that the pin lacks must be listed in
+// newExports, with the user's need for it.
 //
-// With the faults tag, the tests run the released binaries together with the current one. Those binaries are kept in
+// # Stored data
+//
+// testdata/stored has the databases and journals that each release has written. Never edit them. -pin writes only those
+// files of the last release that are missing, and -update writes none.
+//
+// # Mixed versions
+//
+// With the faults tag, the tests run the binary of the last release together with the current one. That binary is kept in
 // postrider-releases in the user's cache directory, which is safe to delete.
 package compat

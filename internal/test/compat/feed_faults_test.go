@@ -16,11 +16,7 @@ import (
 // The feed retracts what a restore has undone, and nothing else: not the runs in the backup, and not a run that was removed.
 func TestFeedFollowsARestoredNode(t *testing.T) {
 	t.Parallel()
-	versions := map[string]func(testing.TB, string) binary{"current": current}
-	for _, r := range releases {
-		versions[r.Version] = r.in
-	}
-	for name, version := range versions {
+	for name, version := range map[string]func(testing.TB, string) binary{"current": current, "released": lastRelease} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			node, broker := version(t, t.TempDir()), startBroker(t)

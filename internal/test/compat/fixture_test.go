@@ -15,14 +15,14 @@ import (
 	"postrider/internal/test/released"
 )
 
-const fixtureDir = repoRoot + "/testdata/schema/"
+const fixtureDir = repoRoot + "/testdata/stored/schema/"
 
 var fixtures = []struct {
-	name, file, schema, dump string
-	appID                    int
+	name, file, dump string
+	appID            int
 }{
-	{"node-3", nodeDB, "schema.sql", "node.sql", 0x50535452},
-	{"fold-3", foldDB, "fold/schema.sql", "fold.sql", 0x50534644},
+	{"node-3", nodeDB, "node.sql", 0x50535452},
+	{"fold-3", foldDB, "fold.sql", 0x50534644},
 }
 
 // allEffects makes agent.sh return every kind of effect.
@@ -36,7 +36,11 @@ func (r *release) loadFixtures(t *testing.T) binary {
 	t.Helper()
 	return r.original.copy(t, func() binary {
 		b := current(t, t.TempDir())
-		r.createDatabases(b)
+		if r == v010 {
+			b.createVersion3()
+		} else {
+			b.loadDumps(r.Release)
+		}
 		for _, f := range fixtures {
 			b.execSQL(f.file, released.StoppedAt(time.Now().Add(-2*time.Hour)))
 		}
@@ -75,6 +79,7 @@ func (tp *template) copy(t *testing.T, create func() binary) binary {
 	return b
 }
 
+// createVersion3 creates the databases of 0.1.0, which are the fixtures of the formats 3.
 func (b binary) createVersion3() {
 	for i := range fixtures {
 		b.loadVersion(i, 3)
@@ -92,7 +97,7 @@ func (b binary) loadDumps(r *released.Release) {
 // upgrade opens both databases for writing, which brings them to the current format without running a step.
 func (b binary) upgrade() binary {
 	b.t.Helper()
-	if *pin != "" { // these commands open the files for writing, and then find nothing to change
+	if *released.Pin { // these commands open the files for writing, and then find nothing to change
 		b.try(strings.Fields("runs resume unknown"))
 		b.try(strings.Fields("fold accept unknown"))
 		return b
@@ -126,7 +131,7 @@ func (b binary) expectDoctorPasses(checks ...string) {
 
 func TestReleasedRowsSurviveOpening(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
+	since(v010).each(t, func(t *testing.T, r *release) {
 		original, opened := r.loadFixtures(t), r.loadUpgraded(t)
 		for _, f := range fixtures {
 			before, after := original.open(f.file), opened.open(f.file)
@@ -158,7 +163,7 @@ var scheduledTime = regexp.MustCompile(`"(wake|due|oldest_due)_at":"[^"]*"`)
 // Commands that only read must work on a release's files without changing them, and give the same result as after an upgrade.
 func TestReleasedDatabasesAreReadWithoutAnUpgrade(t *testing.T) {
 	t.Parallel()
-	since(t, v010).sized().each(t, func(t *testing.T, r *release) {
+	since(v010).sized().each(t, func(t *testing.T, r *release) {
 		original, upgraded := r.loadFixtures(t), r.loadUpgraded(t)
 		before := readFile(t, filepath.Join(original.dir, nodeDB)) + readFile(t, filepath.Join(original.dir, foldDB))
 		for _, command := range []string{
@@ -181,7 +186,7 @@ func TestReleasedDatabasesAreReadWithoutAnUpgrade(t *testing.T) {
 	})
 }
 
-// loadVersion creates a database from a format's fixture in testdata/schema.
+// loadVersion creates a database from a format's fixture in testdata/stored/schema.
 func (b binary) loadVersion(fixture, version int) {
 	f := fixtures[fixture]
 	name := fixtureDir + strings.Replace(f.name, "3", fmt.Sprint(version), 1)
@@ -191,7 +196,7 @@ func (b binary) loadVersion(fixture, version int) {
 
 func TestReleasedNodeAndFoldContinue(t *testing.T) {
 	t.Parallel()
-	since(t, v010).sized().each(t, func(t *testing.T, r *release) {
+	since(v010).sized().each(t, func(t *testing.T, r *release) {
 		b, broker := r.loadFixtures(t), startBroker(t)
 		b.start("fold --broker " + broker)
 		b.start("serve --agent a=exec:agent.sh --agent b=go:counter --broker " + broker + toolFlags) // b no longer fails
@@ -223,7 +228,7 @@ func TestReleasedNodeAndFoldContinue(t *testing.T) {
 
 func TestReleasedCallsContinue(t *testing.T) {
 	t.Parallel()
-	for _, r := range since(t, v020).sized() {
+	for _, r := range since(v020).sized() {
 		b := r.loadFixtures(t)
 		b.start("serve --no-relay --agent a=exec:agent.sh --tool pay=exec:cat --approve pay --tool lost=exec:cat")
 		for _, decision := range []string{"approve", "retry"} {

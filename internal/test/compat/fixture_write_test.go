@@ -19,15 +19,15 @@ const unattendedFlags = " --agent u=exec:agent.sh --unattended u --max-disk 1GB 
 
 // This test is not parallel, so it finishes before any other test reads the databases.
 func TestPinDatabases(t *testing.T) {
-	if *released.Fixtures {
+	if last.ShouldRecord("node.sql") {
 		writeFixtures(t)
 	}
-	eachRelease(t, func(t *testing.T, r *release) {
+	since(v010).each(t, func(t *testing.T, r *release) {
 		r.loadFixtures(t).run("backup backup.db") // verifies the checksums
 	})
 }
 
-// writeFixtures has the release that -pin names create a node and a fold database, and saves them as SQL.
+// writeFixtures has the last release create a node and a fold database, and saves them as SQL.
 func writeFixtures(t *testing.T) {
 	b, broker := current(t, t.TempDir()), startBroker(t)
 	proxy := mqtttest.NewProxy(t, broker)
@@ -38,15 +38,7 @@ func writeFixtures(t *testing.T) {
 		return mqtttest.Pass
 	})
 
-	serve := "serve --node n1 --max-attempts 1 --agent a=exec:agent.sh --agent b=exec:agent.sh "
-	hasCalls := pinned(t) != v010
-	if hasCalls {
-		serve += toolFlags
-	}
-	hasUnattended := pinned(t).atLeast(v040)
-	if hasUnattended {
-		serve += unattendedFlags
-	}
+	const serve = "serve --node n1 --max-attempts 1 --agent a=exec:agent.sh --agent b=exec:agent.sh" + toolFlags + unattendedFlags
 
 	folder, node := b.start("fold --name f1 --broker "+broker), b.start(serve+"--broker "+proxy.Addr())
 	b.emit("rewound", "kept", "undone")
@@ -63,15 +55,11 @@ func writeFixtures(t *testing.T) {
 	b.awaitFolded()
 	b.emit("poison", "before", "undeliverable", "after")
 	b.awaitFolded()
-	if hasUnattended {
-		b.failUnattended()
-		b.reportProblem(broker)
-	}
-	if hasCalls {
-		b.makeCalls()
-		b.awaitFolded()
-		b.awaitOutput("outbox folds -o json", `"lag":0`)
-	}
+	b.failUnattended()
+	b.reportProblem(broker)
+	b.makeCalls()
+	b.awaitFolded()
+	b.awaitOutput("outbox folds -o json", `"lag":0`)
 	node.stop()
 	folder.stop()
 
@@ -80,17 +68,11 @@ func writeFixtures(t *testing.T) {
 	b.run("rewind backlog --to 2")
 	b.emit("backlog", "three")
 	b.run("send a effects --wait --data " + allEffects)
-	if hasUnattended {
-		b.leaveUnsentRecords()
-	}
+	b.leaveUnsentRecords()
 	node.stop()
 	b.run("send b pending")
 
-	if pinned(t) == v010 {
-		b.saveVersion3(t)
-	} else {
-		b.saveDumps(t)
-	}
+	b.saveDumps(t)
 }
 
 // makeCalls leaves a finished call in the run paid, and a call in a run for each decision that an operator can make.
@@ -138,32 +120,13 @@ func (b binary) leaveUnsentRecords() {
 const remoteQuestion = `{"commands":[{"id":"ask:1","agent":"a@n2","run":"asked","type":"question","types":{"py":"t"},` +
 	`"data":{"error":{"code":"terminal","message":"m"}}}]}`
 
-// saveVersion3 writes the databases of 0.1.0 to testdata/schema, where the tests of the upgrades also read them.
-func (b binary) saveVersion3(t *testing.T) {
-	for _, f := range fixtures {
-		db := b.open(f.file)
-		defer db.Close()
-		writeFile(t, fixtureDir+f.name+"-rows.sql", dumpText(db.Inserts()))
-		writeFile(t, fixtureDir+f.name+".sql", readFile(t, filepath.Join(sourceDir(t), f.schema)))
-	}
-	b.saveEpoch(t, fixtureDir+"node-3.epoch")
-}
-
 // saveDumps writes the files that loadDumps reads.
 func (b binary) saveDumps(t *testing.T) {
+	header := "-- Written by Postrider " + last.Version + ". See writeFixtures in internal/test/compat.\n"
 	for _, f := range fixtures {
 		db := b.open(f.file)
 		defer db.Close()
-		pinned(t).Write(t, f.dump, dumpText(db.Dump()))
+		last.Write(t, f.dump, header+strings.Join(db.Dump(), "\n")+"\n")
 	}
-	b.saveEpoch(t, pinned(t).Path("node.epoch"))
-}
-
-func dumpText(statements []string) string {
-	return "-- Written by Postrider " + *pin + ". See writeFixtures in internal/test/compat.\n" + strings.Join(statements, "\n") + "\n"
-}
-
-func (b binary) saveEpoch(t *testing.T, path string) {
-	epoch := readFile(t, filepath.Join(b.dir, nodeDB+".epoch"))
-	writeFile(t, path, released.PortableEpoch(epoch))
+	last.Write(t, "node.epoch", released.PortableEpoch(readFile(t, filepath.Join(b.dir, nodeDB+".epoch"))))
 }

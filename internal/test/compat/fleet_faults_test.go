@@ -16,13 +16,10 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// allVersions returns a binary of each version, by a name that is valid for a node or fold. Each has its own directory.
-func allVersions(t *testing.T) map[string]binary {
-	all := map[string]binary{"current": current(t, t.TempDir())}
-	for _, r := range releases {
-		all["v"+strings.ReplaceAll(r.Version, ".", "")] = r.in(t, t.TempDir())
-	}
-	return all
+// bothVersions returns the current and the released binary, by names that are valid for a node or fold. Each has its own
+// directory.
+func bothVersions(t *testing.T) map[string]binary {
+	return map[string]binary{"current": current(t, t.TempDir()), "released": lastRelease(t, t.TempDir())}
 }
 
 // lossyLink returns the address of a proxy that acknowledges and drops a node's live events while lose is set.
@@ -45,10 +42,10 @@ func (b binary) awaitHistory(run string, want ...string) {
 	})
 }
 
-// recoverLostEvents runs nodes of all versions with the named folds. Each node loses an event before the folds start,
+// recoverLostEvents runs nodes of both versions with the named folds. Each node loses an event before the folds start,
 // one that a later event reveals, and its last one, which only its heads reveal.
 func recoverLostEvents(t *testing.T, foldVersions ...string) {
-	broker, nodes, folds := startBroker(t), allVersions(t), allVersions(t)
+	broker, nodes, folds := startBroker(t), bothVersions(t), bothVersions(t)
 	var lose atomic.Bool
 	link := lossyLink(t, broker, &lose)
 	emit := func(name string, lost bool) {
@@ -84,12 +81,9 @@ func recoverLostEvents(t *testing.T, foldVersions ...string) {
 }
 
 // With one fold, no other fold's request can cause the heads that reveal a loss.
-func TestFoldsOfEachVersionRecoverEventsFromNodesOfAllVersions(t *testing.T) {
+func TestFoldsOfEachVersionRecoverEventsFromNodesOfBothVersions(t *testing.T) {
 	t.Parallel()
-	for _, folds := range [][]string{
-		{"v010"}, {"v020"}, {"v030"}, {"v040"}, {"v050"}, {"current"},
-		{"v010", "v020", "v030", "v040", "v050", "current"},
-	} {
+	for _, folds := range [][]string{{"released"}, {"current"}, {"released", "current"}} {
 		t.Run(strings.Join(folds, "+"), func(t *testing.T) {
 			t.Parallel()
 			recoverLostEvents(t, folds...)
@@ -97,33 +91,10 @@ func TestFoldsOfEachVersionRecoverEventsFromNodesOfAllVersions(t *testing.T) {
 	}
 }
 
-// Before 0.3.0, a fold counts a batch as malformed, and requests its events. A later single event reveals the gap, which
-// spares the test the wait for the next heads.
-func TestReleasedFoldsGetTheEventsOfBatches(t *testing.T) {
+func TestBatchesBetweenVersions(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
-		broker, node, fold := startBroker(t), current(t, t.TempDir()), r.in(t, t.TempDir())
-		fold.start("fold --broker " + broker).awaitHealthy()
-
-		backlog := node.start("serve --node n1 --agent a=exec:agent.sh --no-relay")
-		node.emit("r", "a", "b", "c", "d")
-		backlog.stop()
-		node.start("serve --agent a=exec:agent.sh --batch 100ms --broker " + broker)
-		node.awaitShipped()
-		node.emit("r", "e")
-
-		fold.awaitHistory("r", "a", "b", "c", "d", "e")
-		if got := fold.run("fold verify -o json"); strings.Contains(got, `"malformed":0`) != r.atLeast(v030) {
-			t.Errorf("exactly the folds before 0.3.0 must count the batch as malformed: %s", got)
-		}
-	})
-}
-
-func TestFoldReadsTheBatchesOfReleases(t *testing.T) {
-	t.Parallel()
-	since(t, v030).each(t, func(t *testing.T, r *release) {
-		dir, broker := t.TempDir(), startBroker(t)
-		node, fold := r.in(t, dir), current(t, dir)
+	bothWays(t, func(t *testing.T, node, fold binary) {
+		broker := startBroker(t)
 		fold.start("fold --broker " + broker).awaitHealthy()
 
 		var batches atomic.Int64
@@ -140,7 +111,7 @@ func TestFoldReadsTheBatchesOfReleases(t *testing.T) {
 		backlog.stop()
 		node.start("serve --agent a=exec:agent.sh --batch 100ms --broker " + link.Addr())
 
-		fold.verifyFold()
+		current(t, fold.dir).verifyFold() // a release cannot read a newer format
 		fold.expectHistory("r", "a", "b", "c", "d")
 		if batches.Load() == 0 {
 			t.Error("the node has sent no compressed batch")
@@ -151,10 +122,10 @@ func TestFoldReadsTheBatchesOfReleases(t *testing.T) {
 // One sender of each version is running during the restore, and one is stopped.
 func TestSendersOfEachVersionRepeatCommandsAfterARestore(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"v010", "v020", "v030", "v040", "v050", "current"} {
+	for _, version := range []string{"released", "current"} {
 		t.Run("receiver "+version, func(t *testing.T) {
 			t.Parallel()
-			broker, receiver := startBroker(t), allVersions(t)[version]
+			broker, receiver := startBroker(t), bothVersions(t)[version]
 			receiver.start(serveReceiver + broker).stop() // the broker keeps its session
 			receiver.run("backup empty.db")
 
@@ -163,12 +134,12 @@ func TestSendersOfEachVersionRepeatCommandsAfterARestore(t *testing.T) {
 				return senders[name].start("serve --agent a=exec:agent.sh --node " + name + " --broker " + broker)
 			}
 			for _, kind := range []string{"running-", "stopped-"} {
-				for version, sender := range allVersions(t) {
+				for version, sender := range bothVersions(t) {
 					name := kind + version
 					senders[name] = sender
 					processes[name] = serve(name)
 					sender.run(fmt.Sprintf(`send a r --wait --data {"commands":[{"agent":"counter@n2","run":%q,"type":"t"}]}`, name))
-					sender.awaitShipped() // a 0.1.0 sender ignores an earlier receipt
+					sender.awaitShipped() // a sender ignores an earlier receipt
 				}
 			}
 
@@ -195,43 +166,33 @@ func TestSendersOfEachVersionRepeatCommandsAfterARestore(t *testing.T) {
 	}
 }
 
-// A downgraded node resumes the session with the exact filters, and an upgraded one that with the wildcards.
 func TestSessionSurvivesADowngradeAndAnUpgrade(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
-		broker, fold := startBroker(t), current(t, t.TempDir())
-		var lose atomic.Bool
-		var seen traffic
-		lose.Store(true)
-		serve := "serve --node n1 --agent a=exec:agent.sh --broker " + seen.watch(t, "n1", lossyLink(t, broker, &lose))
-		fold.start("fold --broker " + broker)
+	broker, fold := startBroker(t), current(t, t.TempDir())
+	var lose atomic.Bool
+	lose.Store(true)
+	serve := "serve --node n1 --agent a=exec:agent.sh --broker " + lossyLink(t, broker, &lose)
+	fold.start("fold --broker " + broker)
 
-		dir := t.TempDir()
-		old, upgraded := r.in(t, dir), current(t, dir)
-		old.start(serve).stop()
-		old.run("backup old.db")
+	dir := t.TempDir()
+	old, upgraded := lastRelease(t, dir), current(t, dir)
+	old.start(serve).stop()
+	old.run("backup old.db")
 
-		removals := func() int { return seen.Count("unsubscribes " + record.Topics{}.SyncFilter("")) }
-		for turn, b := range []binary{upgraded, old, upgraded} {
-			before := removals()
-			if b == old {
-				old.run("restore old.db")
-			}
-
-			p, run := b.start(serve), fmt.Sprint("r", turn)
-			b.emit(run, "lost")
-			b.awaitShipped()
-			lose.Store(false)
-			b.emit(run, "live")
-			fold.awaitHistory(run, "lost", "live")
-			lose.Store(true)
-
-			if b == upgraded && !r.atLeast(v030) {
-				p.await("the removal of the wildcard", func() bool { return removals() > before })
-			}
-			p.stop()
+	for turn, b := range []binary{upgraded, old, upgraded} {
+		if b == old {
+			old.run("restore old.db")
 		}
-	})
+
+		p, run := b.start(serve), fmt.Sprint("r", turn)
+		b.emit(run, "lost")
+		b.awaitShipped()
+		lose.Store(false)
+		b.emit(run, "live")
+		fold.awaitHistory(run, "lost", "live")
+		lose.Store(true)
+		p.stop()
+	}
 }
 
 // Without its last heads, a fold could not tell a node that lost its last events from one that has shipped nothing more.
@@ -247,14 +208,11 @@ func TestFoldNoticesWhatAStoppedNodeLost(t *testing.T) {
 		{name: "nothing lost", fold: "current"},
 		{name: "separate relay", fold: "current", lost: true, relay: true},
 		{name: "only legacy topics", fold: "current", lost: true, legacyACL: true},
-		{name: "fold of 0.2.0", fold: "v020", lost: true},
-		{name: "fold of 0.3.0", fold: "v030", lost: true},
-		{name: "fold of 0.4.0", fold: "v040", lost: true},
-		{name: "fold of 0.5.0", fold: "v050", lost: true},
+		{name: "released fold", fold: "released", lost: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			broker, node, fold := startBroker(t), current(t, t.TempDir()), allVersions(t)[c.fold]
+			broker, node, fold := startBroker(t), current(t, t.TempDir()), bothVersions(t)[c.fold]
 			var lose atomic.Bool
 			link := mqtttest.NewProxy(t, broker)
 			link.OnPublish(func(p mqtttest.Packet) mqtttest.Action {

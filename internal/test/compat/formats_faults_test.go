@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// These tests run the binary on the fixture of each format in testdata/schema. They take too much processor time for the
+// These tests run the binary on the fixture of each format in testdata/stored/schema. They take too much processor time for the
 // default run, in which package sqlite checks the upgrades of the same fixtures.
 
 // The version 4 fixtures are the version 3 ones after an upgrade, a restore and some steps.

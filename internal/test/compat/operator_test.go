@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -15,7 +16,7 @@ func TestPinOperatorJSON(t *testing.T) { testOperatorOutput(t, "json") }
 // testOperatorOutput covers the commands that are new in 0.2.0, and the keys that older commands print for its features.
 func testOperatorOutput(t *testing.T, format string) {
 	t.Parallel()
-	pins, b := since(t, v020), v020.loadUpgraded(t)
+	b := v020.loadUpgraded(t)
 	var f facts
 	add := func(label string, operands ...string) { f.addOutput(t, b, format, label, operands...) }
 
@@ -46,13 +47,12 @@ func testOperatorOutput(t *testing.T, format string) {
 
 	// Whether doctor can estimate the growth depends on the date and the disk. testOutput covers those keys.
 	f = slices.DeleteFunc(f, func(fact string) bool { return strings.Contains(fact, "(growth)") })
-	pins.checkPins(t, "operator-"+format+".txt", f)
+	released.CheckPin(t, "operator-"+format+".txt", f)
 }
 
 // Some keys appear only if a salvage loses rows, or if a restore may follow a rollback.
 func TestPinRecoveryJSON(t *testing.T) {
 	t.Parallel()
-	pins := since(t, v020)
 	var f facts
 
 	f.addOutput(t, v020.loadUpgraded(t), "json", "restore", nodeDB)
@@ -63,29 +63,25 @@ func TestPinRecoveryJSON(t *testing.T) {
 		f.addOutput(t, b, "json", "backup --salvage", "backup.db")
 	}
 
-	pins.checkPins(t, "recovery-json.txt", f)
+	released.CheckPin(t, "recovery-json.txt", f)
 }
 
 func TestPinCSVColumns(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v020), v020.loadFixtures(t)
+	b := v020.loadFixtures(t)
 	var f facts
-	commands := []string{"fold ls", "fold nodes", "fold events", "fold events --after="}
-	if *pin != v020.Version {
-		commands = append(commands, "fold waiting")
-	}
-	for _, command := range commands {
+	for _, command := range []string{"fold ls", "fold nodes", "fold events", "fold events --after=", "fold waiting"} {
 		header, _, _ := strings.Cut(b.run(command+" -o csv"), "\n")
 		for i, column := range strings.Split(strings.TrimSpace(header), ",") {
 			f.add("%s: column %02d %s", command, i+1, column)
 		}
 	}
-	pins.checkPins(t, "csv.txt", f)
+	released.CheckPin(t, "csv.txt", f)
 }
 
 func TestPinOperatorExitCodes(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v020), v020.loadUpgraded(t)
+	b := v020.loadUpgraded(t)
 	operands := strings.NewReplacer("WAITING", b.callID("approve"), "UNCERTAIN", b.callID("retry"), "ADDR", mqtttest.Port(t))
 	var f facts
 	add := func(situation string, commands ...string) {
@@ -110,5 +106,5 @@ func TestPinOperatorExitCodes(t *testing.T) {
 
 	b.start("serve --no-relay --agent a=exec:agent.sh" + toolFlags)
 	add("node running", "chat a", "chat unknown", "chat a done", "chat a approve")
-	pins.checkPins(t, "operator-exit-codes.txt", f)
+	released.CheckPin(t, "operator-exit-codes.txt", f)
 }

@@ -24,29 +24,9 @@ func overtakeCommand(t *testing.T, sender, receiver binary) {
 	receiver.start(serveReceiver)
 }
 
-// With a release before 0.3.0 on either side, commands are consumed in the order of arrival. A resend that names other
-// predecessors is a duplicate, and not a conflict.
-func TestReleasedPeersIgnoreCommandOrder(t *testing.T) {
-	t.Parallel()
-	releaseSet{v010, v020}.bothWays(t, func(t *testing.T, sender, receiver binary) {
-		receiver.dir = t.TempDir()
-		overtakeCommand(t, sender, receiver)
-		receiver.awaitStep("r", 1)
-		sender.awaitSQL(`SELECT count(*) = 1 FROM receipt`)
-
-		sender.execSQL(nodeDB, resendCommands)
-		sender.awaitSQL(`SELECT count(*) = 2 FROM receipt`)
-		sender.execSQL(nodeDB, `INSERT INTO unreceipted SELECT branch, max(lsn), receiver, 0, 1, 0 FROM receipt;
-			UPDATE meta SET commit_seq = commit_seq + 1`)
-		sender.awaitSQL(`SELECT count(*) = 0 FROM unreceipted`)
-
-		receiver.awaitSQL(`SELECT group_concat(type || consumed_step) = 'second1,lost2' AND count(*) = 2 FROM inbox`)
-	})
-}
-
 func TestCommandsKeepTheirOrderBetweenVersions(t *testing.T) {
 	t.Parallel()
-	since(t, v030).bothWays(t, func(t *testing.T, sender, receiver binary) {
+	bothWays(t, func(t *testing.T, sender, receiver binary) {
 		receiver.dir = t.TempDir()
 		overtakeCommand(t, sender, receiver)
 		receiver.awaitSQL(`SELECT count(*) = 1 FROM inbox WHERE type = 'second'`)

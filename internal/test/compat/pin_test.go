@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,55 +13,17 @@ import (
 
 const repoRoot = "../../.."
 
-var pin = released.Pin
-
-// sourceDir returns the module under test: this one, or with -pin that release's.
+// sourceDir returns the module under test: this one, or with -pin the last release's.
 func sourceDir(t testing.TB) string {
 	t.Helper()
-	if *pin != "" {
-		return pinned(t).Extract(t)
+	if *released.Pin {
+		return last.Extract(t)
 	}
 	bintest.TrackSource(t)
 	return repoRoot
 }
 
-// pinned returns the release that -pin names.
-func pinned(t testing.TB) *release {
-	t.Helper()
-	i := slices.IndexFunc(releases, func(r *release) bool { return r.Version == *pin })
-	if i < 0 {
-		t.Fatalf("-pin %s: no such release", *pin)
-	}
-	return releases[i]
-}
-
-// releaseSet is the releases that have a feature.
-type releaseSet []*release
-
-// since returns first and all later releases. It skips the test if -pin names an earlier one.
-func since(t *testing.T, first *release) releaseSet {
-	t.Helper()
-	set := releases[slices.Index(releases, first):]
-	if *pin != "" && !slices.Contains(set, pinned(t)) {
-		t.Skipf("new in %s", first.Version)
-	}
-	return set
-}
-
-func (set releaseSet) checkPins(t *testing.T, name string, facts []string) {
-	t.Helper()
-	for _, r := range set {
-		r.CheckPins(t, name, facts)
-	}
-}
-
-// checkPins compares facts with every release's file of this name.
-func checkPins(t *testing.T, name string, facts []string) {
-	t.Helper()
-	releaseSet(releases).checkPins(t, name, facts)
-}
-
-// facts collects the lines for checkPins.
+// facts collects the lines for released.CheckPin.
 type facts []string
 
 func (f *facts) add(format string, args ...any) {

@@ -12,12 +12,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"postrider/internal/test/pgtest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
 func TestPinPostgres(t *testing.T) {
 	t.Parallel()
-	pins, b, db := since(t, v020), v020.loadFixtures(t), pgtest.Start(t).CreateDatabase(t)
+	b, db := v020.loadFixtures(t), pgtest.Start(t).CreateDatabase(t)
 	p := b.start("fold --broker " + startBroker(t) + " --postgres " + db.URL)
 	b.awaitExported(db)
 
@@ -36,79 +37,49 @@ func TestPinPostgres(t *testing.T) {
 
 	db.Exec(t, `DELETE FROM postrider.events WHERE run = 'rewound'`) // gives verify differences to list
 	f.addOutput(t, b, "json", "fold verify --postgres", db.URL)
-	pins.checkPins(t, "postgres.txt", f)
+	released.CheckPin(t, "postgres.txt", f)
 }
 
 // The upgraded fold continues at the stored cursors, and can retract the rows that the released fold wrote.
 func TestUpgradeContinuesInPostgres(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t)
-	for _, r := range since(t, v020) {
-		dir, broker, db := t.TempDir(), startBroker(t), server.CreateDatabase(t)
-		old, upgraded := r.in(t, dir), current(t, dir)
-		command := "fold --broker " + broker + " --postgres " + db.URL
-		fold := old.start(command)
-		old.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
-		old.emit("r", "kept", "undone")
-		old.awaitFolded()
-		old.awaitExported(db)
-		fold.stop()
-
-		const firstWriters = `SELECT xmin FROM postrider.events WHERE lsn <= 2 ORDER BY lsn`
-		before := db.Rows(t, firstWriters)
-		upgraded.start(command)
-		old.run("rewind r --to 1")
-		old.emit("r", "new")
-		upgraded.awaitFolded()
-		upgraded.awaitExported(db)
-
-		got := db.Rows(t, `SELECT data FROM postrider.events WHERE type = 'emitted' ORDER BY lsn`)
-		if want := []string{`"kept"`, `"new"`}; !slices.Equal(got, want) {
-			t.Errorf("after %s, PostgreSQL has %s, want %s", r.Version, got, want)
-		}
-		if !slices.Equal(db.Rows(t, firstWriters), before) {
-			t.Errorf("the rows of %s were written again", r.Version)
-		}
-		upgraded.expect("fold verify -o json --postgres "+db.URL, `"faults":0`)
-	}
-}
-
-// A fold of 0.2.0 would ignore the horizon and the witnesses, so it must stop writing, and lose nothing by that.
-func TestReleasedFoldWaitsForItsUpgradeInASharedDatabase(t *testing.T) {
-	t.Parallel()
-	dir, broker, db := t.TempDir(), startBroker(t), pgtest.Start(t).CreateDatabase(t)
-	old := v020.in(t, dir)
+	dir, broker, db := t.TempDir(), startBroker(t), server.CreateDatabase(t)
+	old, upgraded := lastRelease(t, dir), current(t, dir)
 	command := "fold --broker " + broker + " --postgres " + db.URL
-	fold := old.start(command + " --tenant default")
+	fold := old.start(command)
 	old.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
-	old.emit("r", "before")
+	old.emit("r", "kept", "undone")
 	old.awaitFolded()
 	old.awaitExported(db)
-
-	current(t, t.TempDir()).start(command + " --tenant other")
-	fold.awaitOutput("has version 2, and this program knows only version 1")
-	old.emit("r", "meanwhile")
-	old.awaitFolded()
 	fold.stop()
 
-	upgraded := current(t, dir)
-	upgraded.start(command + " --tenant default")
+	const firstWriters = `SELECT xmin FROM postrider.events WHERE lsn <= 2 ORDER BY lsn`
+	before := db.Rows(t, firstWriters)
+	upgraded.start(command)
+	old.run("rewind r --to 1")
+	old.emit("r", "new")
+	upgraded.awaitFolded()
 	upgraded.awaitExported(db)
+
+	got := db.Rows(t, `SELECT data FROM postrider.events WHERE type = 'emitted' ORDER BY lsn`)
+	if want := []string{`"kept"`, `"new"`}; !slices.Equal(got, want) {
+		t.Errorf("after %s, PostgreSQL has %s, want %s", last.Version, got, want)
+	}
+	if !slices.Equal(db.Rows(t, firstWriters), before) {
+		t.Errorf("the rows of %s were written again", last.Version)
+	}
 	upgraded.expect("fold verify -o json --postgres "+db.URL, `"faults":0`)
 }
 
 // Folds of different versions exclude each other only if they use the same advisory locks.
-func TestAllVersionsTakeTheSamePostgresLocks(t *testing.T) {
+func TestBothVersionsTakeTheSamePostgresLocks(t *testing.T) {
 	t.Parallel()
 	const schemaLock, partitionLock = 0x50535343, 0x50535054
 	const databaseID = "SELECT oid FROM pg_database WHERE datname = current_database()"
 	server := pgtest.Start(t, "log_lock_waits=on", "deadlock_timeout=1")
-	versions := map[string]binary{"this version": current(t, t.TempDir())}
-	for _, r := range since(t, v020) {
-		versions[r.Version] = r.in(t, t.TempDir())
-	}
 
-	for version, b := range versions {
+	for version, b := range bothVersions(t) {
 		db := server.CreateDatabase(t)
 		holder, err := pgx.Connect(t.Context(), db.URL)
 		must(t, err)

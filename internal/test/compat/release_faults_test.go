@@ -4,30 +4,23 @@ package compat
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"postrider/internal/test/testkit"
 )
 
-// bothWays runs a test twice for each release, with it and the current version in each order. They share a directory.
+// bothWays runs a test with the last release and the current version in each order. They share a directory.
 func bothWays(t *testing.T, test func(t *testing.T, first, second binary)) {
-	releaseSet(releases).bothWays(t, test)
-}
-
-func (set releaseSet) bothWays(t *testing.T, test func(t *testing.T, first, second binary)) {
-	set.each(t, func(t *testing.T, r *release) {
-		t.Run("released first", func(t *testing.T) {
-			t.Parallel()
-			dir := t.TempDir()
-			test(t, r.in(t, dir), current(t, dir))
-		})
-		t.Run("current first", func(t *testing.T) {
-			t.Parallel()
-			dir := t.TempDir()
-			test(t, current(t, dir), r.in(t, dir))
-		})
+	t.Run("released first", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		test(t, lastRelease(t, dir), current(t, dir))
+	})
+	t.Run("current first", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		test(t, current(t, dir), lastRelease(t, dir))
 	})
 }
 
@@ -78,114 +71,63 @@ func TestCommandsBetweenVersions(t *testing.T) {
 	})
 }
 
-// Every release accepts a handed-over event with attributes, although 0.1.0 ignores them.
 func TestReleaseAcceptsACommandWithAttributes(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
-		sender, receiver, broker := current(t, t.TempDir()), r.in(t, t.TempDir()), startBroker(t)
-		serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
-		receiver.start(serveReceiver).stop() // the broker keeps its session
-		node := sender.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
-		code, body, err := testkit.Fetch(t.Context(), node.url+"/v1/tenants/default/agents/counter@n2/runs/r/inputs",
-			`{"specversion":"1.0","id":"7","source":"/s","type":"hot","subject":"s","time":"now","n":1}`, "Content-Type: application/cloudevents+json")
-		if code != 202 {
-			t.Fatalf("%d %s %v", code, body, err)
-		}
-		sender.awaitSQL(`SELECT count(*) = 1 FROM outbox WHERE attributes IS NOT NULL`)
-		receiver.start(serveReceiver)
-		receiver.awaitStep("r", 1)
-		receiver.expect("runs steps r -o jsonl", `"input_type":"hot"`)
+	sender, receiver, broker := current(t, t.TempDir()), lastRelease(t, t.TempDir()), startBroker(t)
+	serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
+	receiver.start(serveReceiver).stop() // the broker keeps its session
+	node := sender.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+	code, body, err := testkit.Fetch(t.Context(), node.url+"/v1/tenants/default/agents/counter@n2/runs/r/inputs",
+		`{"specversion":"1.0","id":"7","source":"/s","type":"hot","subject":"s","time":"now","n":1}`, "Content-Type: application/cloudevents+json")
+	if code != 202 {
+		t.Fatalf("%d %s %v", code, body, err)
+	}
+	sender.awaitSQL(`SELECT count(*) = 1 FROM outbox WHERE attributes IS NOT NULL`)
+	receiver.start(serveReceiver)
+	receiver.awaitStep("r", 1)
+	receiver.expect("runs steps r -o jsonl", `"input_type":"hot"`)
 
-		for _, size := range []int{1, 70_000} { // a release rejects attributes over 64 KiB
-			sender.run(`send a s --wait --data {"commands":[{"agent":"counter@n2","run":"r","type":"t","types":{"py":"` +
-				strings.Repeat("x", size) + `"}}]}`)
-		}
-		receiver.awaitStep("r", 3)
-	})
+	for _, size := range []int{1, 70_000} { // a release rejects attributes over 64 KiB
+		sender.run(`send a s --wait --data {"commands":[{"agent":"counter@n2","run":"r","type":"t","types":{"py":"` +
+			strings.Repeat("x", size) + `"}}]}`)
+	}
+	receiver.awaitStep("r", 3)
 }
 
-// The current version continues on each release's databases. A release refuses a file of a newer format.
+// The current version continues on the last release's databases. That release refuses a file of a newer format.
 func TestUpgradeContinuesOnTheReleasesDatabases(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
-		const serve = "serve --node n1 --agent a=exec:agent.sh "
-		dir, broker := t.TempDir(), startBroker(t)
-		old, upgraded := r.in(t, dir), current(t, dir)
-		var history, formats []string
-		for turn, b := range []binary{old, upgraded} {
-			fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
-			online, offline := fmt.Sprint("online-", turn), fmt.Sprint("offline-", turn)
-			b.emit("r", online)
-			upgraded.verifyFold()
-			b.expectHistory("r", append(history, online)...)
-			node.stop()
-			fold.stop()
-
-			// Leave a backlog and a rewind for the next version.
-			node = b.start(serve + "--no-relay")
-			b.emit("r", offline, "withheld")
-			node.stop()
-			history = append(history, online, offline)
-			b.run(fmt.Sprint("rewind r --to ", len(history)))
-			b.expectHealthyFile()
-			upgraded.expectHealthyFile()
-			formats = append(formats, b.value("PRAGMA user_version"))
-		}
-		if out := upgraded.run("fold verify -o json"); strings.Contains(out, `"databases"`) || !strings.Contains(out, `"runs":1,`) {
-			t.Errorf("the events from before the upgrade did not join the database: %s", out)
-		}
-
-		got := old.try([]string{"runs", "ls"})
-		if formats[0] == formats[1] {
-			old.expectHealthyFile()
-		} else if got.code != 3 || !strings.Contains(got.stderr, "schema "+formats[1]) {
-			t.Errorf("%s on an upgraded database: %+v", r.Version, got)
-		}
-	})
-}
-
-// A 0.1.0 fold takes a second database under a node name for a restore, and a reused run name for a rewind.
-func TestUpgradedFoldShowsWhatTheReleaseHid(t *testing.T) {
-	t.Parallel()
-	const serve = "serve --node n1 --agent a=exec:agent.sh --broker "
+	const serve = "serve --node n1 --agent a=exec:agent.sh "
 	dir, broker := t.TempDir(), startBroker(t)
-	old, upgraded, stray := v010.in(t, dir), current(t, dir), v010.in(t, t.TempDir())
-	fold, node := old.start("fold --broker "+broker), old.start(serve+broker)
-	old.emit("r", "first")
-	old.run(`send a r --wait --data {"next":"done"}`)
-	old.awaitFolded()
-	old.run("runs rm r")
-	old.emit("r", "second")
-	old.awaitFolded()
-	node.stop()
+	old, upgraded := lastRelease(t, dir), current(t, dir)
+	var history, formats []string
+	for turn, b := range []binary{old, upgraded} {
+		fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
+		online, offline := fmt.Sprint("online-", turn), fmt.Sprint("offline-", turn)
+		b.emit("r", online)
+		upgraded.verifyFold()
+		b.expectHistory("r", append(history, online)...)
+		node.stop()
+		fold.stop()
 
-	// A new database takes an epoch above the one in the epoch file, so the test need not wait for the next second.
-	writeFile(t, filepath.Join(stray.dir, nodeDB+".epoch"), readFile(t, filepath.Join(dir, nodeDB+".epoch")))
-	stray.start(serve + broker)
-	stray.emit("other", "stray")
-	testkit.Eventually(t, "the stray event", func() bool { return strings.Contains(old.try([]string{"fold", "show", "other"}).stdout, "stray") })
-	old.expect("fold show r -o json", `"records":[]`)
-	fold.stop()
-
-	for range 2 { // before and after the upgrade of the file
-		upgraded.expectHistory("r", "second")
-		upgraded.expect("fold show r --history 1", `"first"`, "1 of 2")
-		upgraded.expect("fold verify -o json", `"runs":3,`, `"abandoned":0,`, `"databases":[{`)
-		upgraded.start("fold --broker " + broker).stop()
+		// Leave a backlog and a rewind for the next version.
+		node = b.start(serve + "--no-relay")
+		b.emit("r", offline, "withheld")
+		node.stop()
+		history = append(history, online, offline)
+		b.run(fmt.Sprint("rewind r --to ", len(history)))
+		b.expectHealthyFile()
+		upgraded.expectHealthyFile()
+		formats = append(formats, b.value("PRAGMA user_version"))
 	}
-}
+	if out := upgraded.run("fold verify -o json"); strings.Contains(out, `"databases"`) || !strings.Contains(out, `"runs":1,`) {
+		t.Errorf("the events from before the upgrade did not join the database: %s", out)
+	}
 
-// Version 0.1.0 stores a message as a dead letter if its topic does not give a valid run name.
-func TestReleasesMisnamedDeadLettersCanBeRequeued(t *testing.T) {
-	t.Parallel()
-	dir, broker := t.TempDir(), startBroker(t)
-	old, upgraded := v010.in(t, dir), current(t, dir)
-	publish(t, broker, "zigbee2mqtt/Küche", true, `{"temperature":21.50}`)
-	node := old.start("serve --node n1 --agent e=go:counter --subscribe zigbee2mqtt/+=e/{1} --broker " + broker)
-	old.awaitSQL(`SELECT count(*) > 0 FROM inbox WHERE outcome = 'dead'`)
-	node.stop()
-	upgraded.expect("inbox requeue 1 -o json", `"run":"Kuche-vhwioltgde"`)
-	upgraded.start("serve --agent e=go:counter --no-relay")
-	upgraded.awaitStep("Kuche-vhwioltgde", 1)
-	upgraded.expect("inbox ls --run Küche --state consumed --data -o json", `{"topic":"zigbee2mqtt/Küche","json":{"temperature":21.50},"retained":false}`)
+	got := old.try([]string{"runs", "ls"})
+	if formats[0] == formats[1] {
+		old.expectHealthyFile()
+	} else if got.code != 3 || !strings.Contains(got.stderr, "schema "+formats[1]) {
+		t.Errorf("%s on an upgraded database: %+v", last.Version, got)
+	}
 }

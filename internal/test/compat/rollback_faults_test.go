@@ -13,8 +13,8 @@ import (
 	"postrider/internal/test/pgtest"
 )
 
-// rollBackFold runs the guide's commands for a return to a release, with the test's paths and user.
-func rollBackFold(t *testing.T, to *release, dir string, db *pgtest.Database) {
+// rollBackFold runs the guide's commands for a return to the last release, with the test's paths and user.
+func rollBackFold(t *testing.T, dir string, db *pgtest.Database) {
 	t.Helper()
 	guide, err := os.ReadFile(repoRoot + "/docs/operating/upgrading.md")
 	must(t, err)
@@ -23,9 +23,7 @@ func rollBackFold(t *testing.T, to *release, dir string, db *pgtest.Database) {
 	if len(blocks) != 3 {
 		t.Fatalf("the guide has %d blocks of commands, want 3", len(blocks))
 	}
-	if to != v020 {
-		blocks = blocks[:2]
-	}
+	blocks = blocks[:2] // the third is for 0.2.0
 
 	local := strings.NewReplacer("sudo systemctl stop postrider-fold", "", "sudo ", "", "-o postrider-fold -g postrider-fold", "",
 		"/var/lib/postrider-fold/postrider.fold.db", foldDB, "/mnt/usb/", "", "postgres://postrider@db/events", "'"+db.URL+"'")
@@ -42,45 +40,43 @@ func rollBackFold(t *testing.T, to *release, dir string, db *pgtest.Database) {
 func TestFoldRollsBackWithPostgres(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t)
-	since(t, v020).each(t, func(t *testing.T, r *release) {
-		dir, broker, db := t.TempDir(), startBroker(t), server.CreateDatabase(t)
-		old, upgraded, gone := r.in(t, dir), current(t, dir), r.in(t, t.TempDir())
-		command := "fold --broker " + broker + " --postgres " + db.URL
+	dir, broker, db := t.TempDir(), startBroker(t), server.CreateDatabase(t)
+	old, upgraded, gone := lastRelease(t, dir), current(t, dir), lastRelease(t, t.TempDir())
+	command := "fold --broker " + broker + " --postgres " + db.URL
 
-		fold := old.start(command)
-		awaitRows := func(want ...string) {
-			t.Helper()
-			fold.await("PostgreSQL to have exactly "+strings.Join(want, ", "), func() bool {
-				rows, _ := db.TryRows(`SELECT data #>> '{}' FROM postrider.events WHERE type = 'emitted' ORDER BY node, lsn`)
-				return slices.Equal(rows, want)
-			})
-		}
-		old.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
-		old.emit("r", "before", "undone")
-		awaitRows("before", "undone")
-		old.execSQL(foldDB, "VACUUM INTO '"+dir+"/fold.backup'")
-		fold.stop()
+	fold := old.start(command)
+	awaitRows := func(want ...string) {
+		t.Helper()
+		fold.await("PostgreSQL to have exactly "+strings.Join(want, ", "), func() bool {
+			rows, _ := db.TryRows(`SELECT data #>> '{}' FROM postrider.events WHERE type = 'emitted' ORDER BY node, lsn`)
+			return slices.Equal(rows, want)
+		})
+	}
+	old.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+	old.emit("r", "before", "undone")
+	awaitRows("before", "undone")
+	old.execSQL(foldDB, "VACUUM INTO '"+dir+"/fold.backup'")
+	fold.stop()
 
-		fold = upgraded.start(command)
-		old.run("rewind r --to 1")
-		old.emit("r", "upgraded")
-		goneNode := gone.start("serve --node n2 --agent a=exec:agent.sh --broker " + broker)
-		gone.emit("other", "irreplaceable")
-		awaitRows("before", "upgraded", "irreplaceable")
-		goneNode.stop()
-		fold.stop()
+	fold = upgraded.start(command)
+	old.run("rewind r --to 1")
+	old.emit("r", "upgraded")
+	goneNode := gone.start("serve --node n2 --agent a=exec:agent.sh --broker " + broker)
+	gone.emit("other", "irreplaceable")
+	awaitRows("before", "upgraded", "irreplaceable")
+	goneNode.stop()
+	fold.stop()
 
-		old.emit("r", "stopped")
-		rollBackFold(t, r, dir, db)
-		fold = old.start(command)
-		old.emit("r", "back")
-		old.awaitHistory("r", "before", "upgraded", "stopped", "back")
-		awaitRows("before", "upgraded", "stopped", "back", "irreplaceable")
-		old.awaitOutput("fold verify -o json --postgres "+db.URL, `"faults":0`)
-		fold.stop()
+	old.emit("r", "stopped")
+	rollBackFold(t, dir, db)
+	fold = old.start(command)
+	old.emit("r", "back")
+	old.awaitHistory("r", "before", "upgraded", "stopped", "back")
+	awaitRows("before", "upgraded", "stopped", "back", "irreplaceable")
+	old.awaitOutput("fold verify -o json --postgres "+db.URL, `"faults":0`)
+	fold.stop()
 
-		fold = upgraded.start(command)
-		old.emit("r", "again")
-		awaitRows("before", "upgraded", "stopped", "back", "again", "irreplaceable")
-	})
+	fold = upgraded.start(command)
+	old.emit("r", "again")
+	awaitRows("before", "upgraded", "stopped", "back", "again", "irreplaceable")
 }

@@ -9,13 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 // The OpenAPI document has the parameters, and the optional keys that no response in the other tests has. The tests of
 // package adminapi check it against the server.
 func TestPinOpenAPI(t *testing.T) {
 	t.Parallel()
-	pins := since(t, v020)
 	p := current(t, t.TempDir()).start("serve --no-relay --node n1 --agent a=go:counter")
 	_, text := p.request("GET /openapi.json", "")
 	var doc struct{ Paths, Components map[string]map[string]any }
@@ -34,7 +35,7 @@ func TestPinOpenAPI(t *testing.T) {
 			}
 		}
 	}
-	pins.checkPins(t, "openapi.txt", f)
+	released.CheckPin(t, "openapi.txt", f)
 }
 
 // addOperation describes a parameter in the same way whether it is inline, shared by the path, or a named component.
@@ -55,7 +56,6 @@ func (f *facts) addOperation(operation map[string]any, shared []any, named map[s
 
 func TestPinAgentSchemas(t *testing.T) {
 	t.Parallel()
-	pins := since(t, v020)
 	var f facts
 	must(t, filepath.WalkDir(filepath.Join(sourceDir(t), "docs"), func(file string, _ fs.DirEntry, err error) error {
 		if name, ok := strings.CutSuffix(filepath.Base(file), ".schema.json"); ok {
@@ -65,7 +65,7 @@ func TestPinAgentSchemas(t *testing.T) {
 		}
 		return err
 	}))
-	pins.checkPins(t, "agent-schemas.txt", f)
+	released.CheckPin(t, "agent-schemas.txt", f)
 }
 
 var proseKeywords = []string{"description", "title", "example", "examples"}

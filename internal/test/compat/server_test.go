@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 var (
@@ -52,7 +54,7 @@ func TestPinServers(t *testing.T) {
 					f.add("log %s %q %s", line[1], line[2], key[1])
 				}
 			}
-			checkPins(t, "server-"+name+".txt", f)
+			released.CheckPin(t, "server-"+name+".txt", f)
 		})
 	}
 }
@@ -88,7 +90,7 @@ func TestPinInputRoutes(t *testing.T) {
 	add("backlog limit", "POST", inputs, data, "")
 	_, body := p.request("GET /readyz", "")
 	f.addJSON(t, "GET /readyz (backlog limit)", body)
-	checkPins(t, "input-routes.txt", f)
+	released.CheckPin(t, "input-routes.txt", f)
 }
 
 func (f *facts) addResponse(t *testing.T, label string, res *http.Response, body string) {

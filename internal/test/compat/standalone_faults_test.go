@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 // These tests cover what 0.5.0 offers to a node without a fleet: --broker off, daily backups and their health checks.
@@ -28,7 +30,7 @@ func (p *process) awaitDegraded(check string) {
 
 func TestPinBrokerOff(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v050), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	earlier := b.start("serve --no-relay --node n1 --agent a=exec:agent.sh")
 	b.run("send a backlog --wait --data " + allEffects)
 	earlier.stop()
@@ -48,12 +50,12 @@ func TestPinBrokerOff(t *testing.T) {
 	b.awaitShipped()
 
 	f.add("dead letters: %s", b.value(`SELECT group_concat(kind ORDER BY kind) FROM record_state WHERE state = 'dead'`))
-	pins.checkPins(t, "broker-off.txt", f)
+	released.CheckPin(t, "broker-off.txt", f)
 }
 
 func TestPinDailyBackups(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v050), v050.loadUpgraded(t)
+	b := v050.loadUpgraded(t)
 	var f facts
 	for _, format := range []string{"json", "jsonl"} {
 		f.addOutput(t, b, format, "backup . --keep 1")
@@ -62,44 +64,42 @@ func TestPinDailyBackups(t *testing.T) {
 	for _, c := range []string{"backup . --keep -1", "backup missing --keep 1", "backup . --keep 1 --same-disk=false"} {
 		f.add("exit code %d: %s", b.try(strings.Fields(c)).code, c)
 	}
-	pins.checkPins(t, "daily-backups.txt", f)
+	released.CheckPin(t, "daily-backups.txt", f)
 }
 
 // The current version must count a release's backups as its own, and report the failures that the release has noted.
 func TestReleasedBackupsAndReportsContinue(t *testing.T) {
 	t.Parallel()
-	since(t, v050).each(t, func(t *testing.T, r *release) {
-		const serve = "serve --broker off --node n1 --agent a=go:counter"
-		b := current(t, t.TempDir())
-		old := r.in(t, b.dir)
-		old.start(serve).stop()
-		b.write(nodeDB, "") // loses the database
-		old.start(serve).stop()
+	const serve = "serve --broker off --node n1 --agent a=go:counter"
+	b := current(t, t.TempDir())
+	old := lastRelease(t, b.dir)
+	old.start(serve).stop()
+	b.write(nodeDB, "") // loses the database
+	old.start(serve).stop()
 
-		old.run("backup . --keep 2")
-		old.run("backup . --keep 2")
-		old.try(strings.Fields("backup missing --keep 2"))
-		before, err := filepath.Glob(filepath.Join(b.dir, "*.backup"))
-		must(t, err)
+	old.run("backup . --keep 2")
+	old.run("backup . --keep 2")
+	old.try(strings.Fields("backup missing --keep 2"))
+	before, err := filepath.Glob(filepath.Join(b.dir, "*.backup"))
+	must(t, err)
 
-		node := b.start(serve)
-		node.awaitDegraded("data_loss")
-		node.awaitDegraded("backup")
+	node := b.start(serve)
+	node.awaitDegraded("data_loss")
+	node.awaitDegraded("backup")
 
-		b.run("backup . --keep 2")
-		after, err := filepath.Glob(filepath.Join(b.dir, "*.backup"))
-		must(t, err)
-		if len(before) != 2 || len(after) != 2 || after[0] != before[1] {
-			t.Fatalf("the backups were %q and are %q, want only the oldest replaced", before, after)
-		}
-		b.run("restore --db restored.db " + filepath.Base(after[0]))
-	})
+	b.run("backup . --keep 2")
+	after, err := filepath.Glob(filepath.Join(b.dir, "*.backup"))
+	must(t, err)
+	if len(before) != 2 || len(after) != 2 || after[0] != before[1] {
+		t.Fatalf("the backups were %q and are %q, want only the oldest replaced", before, after)
+	}
+	b.run("restore --db restored.db " + filepath.Base(after[0]))
 }
 
 // A deferred run takes inputs, and its step without input comes when the process has ended.
 func TestPinDeferredSteps(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v050), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	b.write("declaration.json", `{"version":1,"strict":true,"agents":[{"name":"a","kind":"workflow","concurrent":true,`+
 		`"inputs":[{"type":"start","needs_data":true,"example":1}]}]}`)
 	node := b.start("serve --broker off --node n1 --app app.sh")
@@ -116,13 +116,12 @@ func TestPinDeferredSteps(t *testing.T) {
 	node.stop()
 
 	f.addRequests(t, b)
-	pins.checkPins(t, "deferred.txt", f)
+	released.CheckPin(t, "deferred.txt", f)
 }
 
 // The SDKs branch on these codes.
 func TestPinErrorCodes(t *testing.T) {
 	t.Parallel()
-	pins := since(t, v050)
 	c := newNodeClient(t, "--max-attempts 2 --tool-max-result 1KB --tool large=exec:cat")
 	var f facts
 
@@ -150,5 +149,5 @@ func TestPinErrorCodes(t *testing.T) {
 			f.add("request %s: %s", frame.Run, code)
 		}
 	}
-	pins.checkPins(t, "error-codes.txt", f)
+	released.CheckPin(t, "error-codes.txt", f)
 }

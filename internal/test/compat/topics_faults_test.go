@@ -38,27 +38,6 @@ func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
 	})
 }
 
-// The session of 0.1.0 has a command queued on the legacy topic when the node is upgraded and turns those topics off.
-func TestQueuedLegacyCommandBecomesADeadLetter(t *testing.T) {
-	t.Parallel()
-	dir, broker := t.TempDir(), startBroker(t)
-	sender, receiver := current(t, t.TempDir()), current(t, dir)
-	v010.in(t, dir).start(serveReceiver + broker).stop()
-	sender.start(serveSender + broker)
-	sender.run("send counter r --wait")
-	sender.awaitShipped()
-
-	p := receiver.start(serveReceiver + broker + " --legacy-topics=false")
-	p.awaitOutput("removed subscriptions")
-	receiver.awaitSQL(`SELECT outcome = 'dead' FROM inbox ORDER BY id LIMIT 1`)
-	receiver.expect("inbox dead -o jsonl", "legacy topics are turned off")
-	// The command has no receipt, so it is retried, now on the named topic.
-	p.await("the retry", func() bool {
-		sender.execSQL(nodeDB, `UPDATE unreceipted SET next_us = 0`)
-		return strings.Contains(receiver.run("runs ls -o jsonl"), `"step":1`)
-	})
-}
-
 // A node answers each fold on the topics that this fold reads.
 func TestLateFoldsOfBothVersions(t *testing.T) {
 	t.Parallel()
@@ -68,11 +47,7 @@ func TestLateFoldsOfBothVersions(t *testing.T) {
 	node.emit("r", "one")
 	node.awaitShipped()
 
-	folds := map[binary]string{current(t, t.TempDir()): " --legacy-topics=false"}
-	for _, r := range releases {
-		folds[r.in(t, t.TempDir())] = ""
-	}
-	for fold, flags := range folds {
+	for fold, flags := range map[binary]string{current(t, t.TempDir()): " --legacy-topics=false", lastRelease(t, t.TempDir()): ""} {
 		p := fold.start("fold --broker " + broker + flags)
 		p.await("the event", func() bool {
 			return strings.Contains(fold.try(strings.Fields("fold show r -o jsonl")).stdout, `"data":"one"`)
@@ -82,56 +57,48 @@ func TestLateFoldsOfBothVersions(t *testing.T) {
 
 func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
-		dir, broker := t.TempDir(), startBroker(t)
-		legacyOnly := mqtttest.NewProxy(t, broker)
-		legacyOnly.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-			if topic, err := (record.Topics{}).Parse(p.Topic()); err == nil && topic.Writer != "" {
-				return mqtttest.CutBefore
-			}
-			return mqtttest.Pass
-		})
-		old := r.in(t, dir)
-		fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
-		doctor := "doctor --broker-timeout " + testkit.Timeout.String()
-		current(t, t.TempDir()).expect(doctor+" -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
-		out := current(t, dir).try(strings.Fields(doctor + " --broker " + legacyOnly.Addr())).stdout
-		want := "it allows only the legacy topics"
-		if r == v010 { // it does not know ACL probes, so doctor sends none to its inbox
-			want = "could not verify reading postrider/v1/default/nodes/n1/inbox"
+	dir, broker := t.TempDir(), startBroker(t)
+	legacyOnly := mqtttest.NewProxy(t, broker)
+	legacyOnly.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+		if topic, err := (record.Topics{}).Parse(p.Topic()); err == nil && topic.Writer != "" {
+			return mqtttest.CutBefore
 		}
-		if !strings.Contains(out, want) {
-			t.Errorf("doctor on a database of %s:\n%s", r.Version, out)
-		}
-		old.emit("r", "one")
-		old.verifyFold()
-		old.expect("fold verify -o json", `"malformed":0`)
-		old.awaitSQL(`SELECT count(*) = 1 FROM inbox`)
-		for _, p := range []*process{fold, node} {
-			if out := p.output.String(); strings.Contains(out, "dropped a message") || strings.Contains(out, "invalid sync") || strings.Contains(out, "malformed") {
-				t.Errorf("%s reacted to a probe:\n%s", r.Version, out)
-			}
-		}
+		return mqtttest.Pass
 	})
+	old := lastRelease(t, dir)
+	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
+	doctor := "doctor --broker-timeout " + testkit.Timeout.String()
+	current(t, t.TempDir()).expect(doctor+" -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
+	out := current(t, dir).try(strings.Fields(doctor + " --broker " + legacyOnly.Addr())).stdout
+	if !strings.Contains(out, "it allows only the legacy topics") {
+		t.Errorf("doctor on a database of %s:\n%s", last.Version, out)
+	}
+	old.emit("r", "one")
+	old.verifyFold()
+	old.expect("fold verify -o json", `"malformed":0`)
+	old.awaitSQL(`SELECT count(*) = 1 FROM inbox`)
+	for _, p := range []*process{fold, node} {
+		if out := p.output.String(); strings.Contains(out, "dropped a message") || strings.Contains(out, "invalid sync") || strings.Contains(out, "malformed") {
+			t.Errorf("%s reacted to a probe:\n%s", last.Version, out)
+		}
+	}
 }
 
-// Subscribing to the named inbox must not make the broker repeat the retained messages of the other filters.
+// An upgraded node must not subscribe again, which makes the broker repeat the retained messages.
 func TestUpgradeRepeatsNoRetainedInput(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
-		dir, broker := t.TempDir(), startBroker(t)
-		publish(t, broker, "sensor", true, "1")
-		old, serve := r.in(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
-		p := old.start(serve)
-		old.awaitStep("sensor", 1)
-		p.stop()
+	dir, broker := t.TempDir(), startBroker(t)
+	publish(t, broker, "sensor", true, "1")
+	old, serve := lastRelease(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
+	p := old.start(serve)
+	old.awaitStep("sensor", 1)
+	p.stop()
 
-		node := current(t, dir)
-		node.start(serve + " --broker-timeout " + testkit.Timeout.String()) // a reconnect before the SUBACK would subscribe again
-		publish(t, broker, record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
-			`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`)
-		node.awaitStep("named", 1)
-		node.expect("runs show sensor -o json", `"state":{"n":1}`)
-		node.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
-	})
+	node := current(t, dir)
+	node.start(serve + " --broker-timeout " + testkit.Timeout.String()) // a reconnect before the SUBACK would subscribe again
+	publish(t, broker, record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
+		`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`)
+	node.awaitStep("named", 1)
+	node.expect("runs show sensor -o json", `"state":{"n":1}`)
+	node.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
 }

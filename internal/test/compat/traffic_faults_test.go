@@ -12,22 +12,18 @@ import (
 	byteorder "encoding/binary"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
-// Brokers' access rules depend on the topics that each process publishes and subscribes to. The current version uses the
-// topics of 0.1.0 only with such a peer, which the mixed-version tests cover. The proxies refuse every filter that a
-// release did not use, like an ACL that compares the text of filters. The nodes must then use the pinned ones.
+// Brokers' access rules depend on the topics that each process publishes and subscribes to. The proxies refuse every filter
+// that the release did not use, like an ACL that compares the text of filters. The nodes must then use the pinned ones.
 func TestPinTopics(t *testing.T) {
 	t.Parallel()
-	since(t, v020).each(t, testTopics)
-}
-
-func testTopics(t *testing.T, r *release) {
 	broker, sender, receiver := startBroker(t), current(t, t.TempDir()), current(t, t.TempDir())
 	var seen traffic
-	if *pin == "" {
-		seen.allowed = r.Read(t, "topics.txt")
+	if !*released.Pin {
+		seen.allowed = strings.Join(released.ReadPin(t, "topics.txt"), "\n")
 	}
 
 	receiver.start("serve --node n2 --agent a=go:counter --public a --broker " + seen.watch(t, "n2", broker))
@@ -44,16 +40,12 @@ func testTopics(t *testing.T, r *release) {
 		node.await(topic, func() bool { return seen.Count("publishes postrider/v1/nodes/"+topic) > 0 })
 	}
 
-	filters := []string{"+/sync/to-n2", "+/sync/15", "nodes/n2/state"}
-	if r == v020 {
-		filters = []string{"+/sync/+", "nodes/+/state"}
-	}
-	for _, filter := range filters {
+	for _, filter := range []string{"+/sync/to-n2", "+/sync/15", "nodes/n2/state"} {
 		node.await(filter, func() bool { return seen.Count("n2 subscribes postrider/v1/"+filter) > 0 })
 	}
 
 	lines := strings.Split(strings.TrimSpace(seen.String()), "\n")
-	r.CheckPins(t, "topics.txt", slices.DeleteFunc(lines, dependsOnTiming.MatchString))
+	released.CheckPin(t, "topics.txt", slices.DeleteFunc(lines, dependsOnTiming.MatchString))
 }
 
 var (
@@ -65,7 +57,7 @@ var (
 	controlPartition = regexp.MustCompile(`/(sync|heads)/(\d+|to-\w+)`)
 )
 
-// traffic has a line for each PUBLISH, and each subscribed or unsubscribed filter.
+// traffic has a line for each PUBLISH, and each subscribed filter.
 type traffic struct {
 	testkit.Log
 	allowed string // the lines of the only subscriptions that are not refused; empty allows all
@@ -79,10 +71,6 @@ func (tr *traffic) watch(t *testing.T, process, broker string) string {
 		case up && p.Type == mqtttest.Publish:
 			topic := controlPartition.ReplaceAllString(p.Topic(), "/$1/PARTITION")
 			fmt.Fprintf(tr, "%s publishes %s qos=%d retain=%t\n", process, topic, p.QoS(), p.Retain())
-		case up && p.Type == mqtttest.Unsubscribe && *pin == "":
-			for _, filter := range p.Filters() {
-				fmt.Fprintf(tr, "%s unsubscribes %s\n", process, filter)
-			}
 		case up && p.Type == mqtttest.Subscribe:
 			if tr.allowed != "" && slices.ContainsFunc(p.Filters(), func(filter string) bool {
 				return !strings.Contains(tr.allowed, process+" subscribes "+filter+" ")

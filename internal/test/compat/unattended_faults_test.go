@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -42,7 +43,7 @@ func (f *facts) addRequests(t *testing.T, b binary) {
 
 func TestPinUnattendedAgents(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v040), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	node := b.start("serve --no-relay --node n1 --agent a=exec:agent.sh" + toolFlags + unattendedFlags)
 	b.leaveUnsentRecords()
 	b.failUnattended()
@@ -57,13 +58,13 @@ func TestPinUnattendedAgents(t *testing.T) {
 		f.addJSON(t, event, b.value(`SELECT data FROM outbox WHERE type = ?`, event))
 		f.add("%s in %s", event, b.value(`SELECT min(run) FROM record_state WHERE type = ?`, event))
 	}
-	pins.checkPins(t, "unattended.txt", f)
+	released.CheckPin(t, "unattended.txt", f)
 }
 
 // An upgrade must not send a dropped or expired message, or repeat a call that has ended as uncertain.
 func TestReleasedUnattendedRunsContinue(t *testing.T) {
 	t.Parallel()
-	since(t, v040).each(t, func(t *testing.T, r *release) {
+	since(v040).each(t, func(t *testing.T, r *release) {
 		b, receiver, broker := r.loadFixtures(t), current(t, t.TempDir()), startBroker(t)
 		receiver.start("serve --node n2 --agent a=exec:agent.sh --broker " + broker)
 		var seen traffic
@@ -82,7 +83,7 @@ func TestReleasedUnattendedRunsContinue(t *testing.T) {
 
 func TestPinUnattendedExitCodes(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v040), v040.loadUpgraded(t)
+	b := v040.loadUpgraded(t)
 	var f facts
 	add := func(situation string, commands ...string) {
 		for _, c := range commands {
@@ -96,13 +97,13 @@ func TestPinUnattendedExitCodes(t *testing.T) {
 		serve+"--max-disk 1", serve+"--max-disk 200%", serve+"--retained a/#/b", serve+"--device-status a/+")
 	add("not found", "outbox drop --pending --run unknown")
 	add("refused settings", "doctor --agent a=go:counter --unattended unknown")
-	pins.checkPins(t, "unattended-exit-codes.txt", f)
+	released.CheckPin(t, "unattended-exit-codes.txt", f)
 }
 
 func TestPinUnsentMessages(t *testing.T) {
 	t.Parallel()
-	pins, c := since(t, v040), newNodeClient(t, "")
-	for _, run := range []string{"json", "jsonl", "api", "console"} {
+	c := newNodeClient(t, "")
+	for _, run := range []string{"json", "jsonl", "api"} {
 		c.b.run("send a " + run + ` --wait --data {"messages":[{"topic":"valve/set","text":"on"}]}`)
 	}
 
@@ -113,15 +114,14 @@ func TestPinUnsentMessages(t *testing.T) {
 	c.do("POST "+runsOfA+"api/cancel", `{"force":true}`)
 	c.do("POST "+runsOfA+"api/drop-messages", `{"reason":"r"}`)
 	c.do("POST "+runsOfA+"unknown/drop-messages", "")
-	c.submit("/runs/default/console/drop-messages", "reason=r")
 
 	c.add("dropped %s", c.b.value(`SELECT group_concat(run ORDER BY run) FROM record_state WHERE state = 'dropped'`))
-	pins.checkPins(t, "unsent.txt", c.facts)
+	released.CheckPin(t, "unsent.txt", c.facts)
 }
 
 func TestPinFleetHealth(t *testing.T) {
 	t.Parallel()
-	pins, broker := since(t, v040), startBroker(t)
+	broker := startBroker(t)
 	c := newClient(t, "fold --broker "+broker)
 	c.b.reportProblem(broker)
 
@@ -137,12 +137,12 @@ func TestPinFleetHealth(t *testing.T) {
 	// Other tests pin the remaining keys and metrics. Here, last_seen_at depends on timing.
 	aboutHealth := regexp.MustCompile(`health|\.problems|node_problem`)
 	f := slices.DeleteFunc(c.facts, func(fact string) bool { return !aboutHealth.MatchString(fact) })
-	pins.checkPins(t, "fleet-health.txt", f)
+	released.CheckPin(t, "fleet-health.txt", f)
 }
 
 func TestHealthIsReportedBetweenVersions(t *testing.T) {
 	t.Parallel()
-	since(t, v040).bothWays(t, func(t *testing.T, node, fold binary) {
+	bothWays(t, func(t *testing.T, node, fold binary) {
 		broker := startBroker(t)
 		fold.start("fold --broker " + broker)
 		node.start("serve --node n1 --broker " + broker + toolFlags + unattendedFlags)
@@ -163,7 +163,7 @@ const deviceApp = `{"version":1,"warnings":["a declared warning"],
 
 func TestPinDeviceDeclarations(t *testing.T) {
 	t.Parallel()
-	pins, b, broker := since(t, v040), current(t, t.TempDir()), startBroker(t)
+	b, broker := current(t, t.TempDir()), startBroker(t)
 	b.write("declaration.json", deviceApp)
 	b.write("tools.json", `[{"name":"succeed","inputSchema":{"type":"object"},"_meta":{"postrider/concurrency":1}}]`)
 	publish(t, broker, "hall/Küche", true, `{"n": 1}`)
@@ -201,7 +201,7 @@ func TestPinDeviceDeclarations(t *testing.T) {
 	for line := range strings.Lines(statuses.String()) {
 		f.add("%s", line)
 	}
-	pins.checkPins(t, "device-app.txt", f)
+	released.CheckPin(t, "device-app.txt", f)
 }
 
 // The timer of the databases has been due for an hour.

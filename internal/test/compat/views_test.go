@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 // The views must have their columns both in a new database and in an upgraded one.
@@ -12,11 +14,11 @@ func TestPinViews(t *testing.T) {
 	t.Parallel()
 	b := current(t, t.TempDir())
 	b.start("dev --node n1 --mqtt 127.0.0.1:0").stop()
-	checkPins(t, "views.txt", b.viewColumns())
+	released.CheckPin(t, "views.txt", b.viewColumns())
 
-	if *pin == "" {
-		for _, r := range releases {
-			checkPins(t, "views.txt", r.loadUpgraded(t).viewColumns())
+	if !*released.Pin {
+		for _, r := range since(v010) {
+			released.CheckPin(t, "views.txt", r.loadUpgraded(t).viewColumns())
 		}
 	}
 }
@@ -35,7 +37,7 @@ func (b binary) viewColumns() (f facts) {
 // stored the feed's cursors.
 func TestPinStoredEvents(t *testing.T) {
 	t.Parallel()
-	since(t, v020).each(t, testStoredEvents)
+	since(v020).each(t, testStoredEvents)
 }
 
 func testStoredEvents(t *testing.T, r *release) {
@@ -53,5 +55,5 @@ func testStoredEvents(t *testing.T, r *release) {
 		must(t, json.Unmarshal([]byte(line), &change))
 		f.add("feed %s %s %s", change.Cursor, change.Op, change.Run)
 	}
-	r.CheckPins(t, "stored-events.txt", f)
+	r.CheckStored(t, "stored-events.txt", f)
 }

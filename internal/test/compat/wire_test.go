@@ -4,6 +4,8 @@ import (
 	"encoding/hex"
 	"path/filepath"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 // The codecs' own tests check that they write and read the files in testdata/wire, but can also rewrite them. A released
@@ -20,5 +22,5 @@ func TestPinWireSamples(t *testing.T) {
 		}
 		f.add("%s %s", filepath.Base(file), sample)
 	}
-	checkPins(t, "wire.txt", f)
+	released.CheckPin(t, "wire.txt", f)
 }

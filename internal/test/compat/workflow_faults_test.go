@@ -13,6 +13,7 @@ import (
 
 	"postrider/internal/test/llmtest"
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -20,7 +21,7 @@ import (
 
 func TestPinResults(t *testing.T) {
 	t.Parallel()
-	pins, inputToken := since(t, v040), filepath.Join(t.TempDir(), "token")
+	inputToken := filepath.Join(t.TempDir(), "token")
 	writeFile(t, inputToken, "fedcba9876543210")
 	c := newNodeClient(t, "--share-results a --token-file "+inputToken+unattendedFlags)
 
@@ -49,12 +50,12 @@ func TestPinResults(t *testing.T) {
 		res, body := c.server.request("GET /v1/tenants/default/agents/"+path, "", asSender)
 		c.addResponse(t, path+" (input token)", res, body)
 	}
-	pins.checkPins(t, "results.txt", c.facts)
+	released.CheckPin(t, "results.txt", c.facts)
 }
 
 func TestPinQuestions(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v040), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	node := b.start("serve --no-relay --node n1 --agent a=exec:agent.sh" + toolFlags)
 	step := func(run, reply string) { b.run("send a " + run + " --wait --data " + reply) }
 
@@ -75,7 +76,7 @@ func TestPinQuestions(t *testing.T) {
 
 	var f facts
 	f.addRequests(t, b)
-	pins.checkPins(t, "questions.txt", f)
+	released.CheckPin(t, "questions.txt", f)
 }
 
 // exchangeCommands has an unattended run ask a question that the receiver refuses, and hands over a form. It describes
@@ -113,22 +114,20 @@ func exchangeCommands(t *testing.T, sender, receiver binary) (f facts) {
 
 func TestPinRemoteQuestions(t *testing.T) {
 	t.Parallel()
-	pins := since(t, v040)
-	pins.checkPins(t, "remote-questions.txt", exchangeCommands(t, current(t, t.TempDir()), current(t, t.TempDir())))
+	released.CheckPin(t, "remote-questions.txt", exchangeCommands(t, current(t, t.TempDir()), current(t, t.TempDir())))
 }
 
 func TestQuestionsBetweenVersions(t *testing.T) {
 	t.Parallel()
-	since(t, v040).bothWays(t, func(t *testing.T, sender, receiver binary) {
+	bothWays(t, func(t *testing.T, sender, receiver binary) {
 		receiver.dir = t.TempDir()
-		v040.CheckPins(t, "remote-questions.txt", exchangeCommands(t, sender, receiver))
+		released.CheckPin(t, "remote-questions.txt", exchangeCommands(t, sender, receiver))
 	})
 }
 
 // Only a final error ends the retry of an uncertain call.
 func TestPinFinalErrors(t *testing.T) {
 	t.Parallel()
-	pins := since(t, v040)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Postrider-Final", "true")
 		w.WriteHeader(http.StatusPaymentRequired)
@@ -153,13 +152,13 @@ func TestPinFinalErrors(t *testing.T) {
 		must(t, json.Unmarshal([]byte(b.run("calls show -o json "+id)), &call))
 		f.add("%s: %s %s", tool, call.Status, call.Outcome)
 	}
-	pins.checkPins(t, "final-errors.txt", f)
+	released.CheckPin(t, "final-errors.txt", f)
 }
 
 // The edited app lacks the tool of an unfinished call.
 func TestPinStrandedRuns(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v040), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	b.write("declaration.json", `{"version":1,"agents":[{"name":"a","kind":"handler","results":["*"]}]}`)
 	b.write("token", adminToken)
 	c := &client{t: t, b: b, server: b.start("serve --no-relay --node n1 --app app.sh --admin-token-file token")}
@@ -181,12 +180,12 @@ func TestPinStrandedRuns(t *testing.T) {
 			c.addJSON(t, "check", line)
 		}
 	}
-	pins.checkPins(t, "stranded.txt", c.facts)
+	released.CheckPin(t, "stranded.txt", c.facts)
 }
 
 func TestPinStructuredAnswers(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v040), current(t, t.TempDir())
+	b := current(t, t.TempDir())
 	model := llmtest.Start(t, llmtest.Script(llmtest.Text(`{"state":1}`)))
 	b.write("agent.md", "---\nmodel: m\nbase_url: "+model.URL+"\noutput: {type: object, required: [state]}\n---\nAnswer.\n")
 	b.start("serve --no-relay --node n1 --agent a=exec:agent.sh --agent m=llm:agent.md")
@@ -196,5 +195,5 @@ func TestPinStructuredAnswers(t *testing.T) {
 	var f facts
 	f.addJSON(t, "event answer", b.value(`SELECT data FROM outbox WHERE type = 'answer'`))
 	f.addRequests(t, b)
-	pins.checkPins(t, "llm-answers.txt", f)
+	released.CheckPin(t, "llm-answers.txt", f)
 }

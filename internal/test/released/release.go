@@ -1,5 +1,5 @@
-// Package released gives tests the published versions of Postrider: their source and their binary, from the git history,
-// and the files in testdata/compat that pin their behavior. Package compat describes those files.
+// Package released gives tests the published versions of Postrider: the source and the binary of the last one, from the git
+// history, its pin in testdata/compat, and the data of every version in testdata/stored. Package compat describes those files.
 package released
 
 import (
@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,7 +18,7 @@ import (
 // repoRoot is relative to a package in internal/test.
 const repoRoot = "../../.."
 
-// A Release is a published version, with which the current one must stay compatible.
+// A Release is a published version.
 type Release struct {
 	Version string
 
@@ -32,7 +33,29 @@ var (
 	V030 = &Release{Version: "0.3.0", commit: "3ce5a73d393df5fa1c2ae11168e650055a38cc34"}
 	V040 = &Release{Version: "0.4.0", commit: "bf652badfe1cc69dcccdb052a8fdc276baaf957c"}
 	V050 = &Release{Version: "0.5.0", commit: "32fd5ea9af99241070f136e7e11e9f378794692f"}
+	V060 = &Release{Version: "0.6.0", commit: "195fe4191c4122b47ba96b6815d978b44c6f3ff0"}
 )
+
+var (
+	// All lists the oldest first. The stored data of each must open.
+	All = []*Release{V010, V020, V030, V040, V050, V060}
+
+	// Last is the release whose programs must keep working. It is the only one that tests build and run.
+	Last = All[len(All)-1]
+)
+
+// AtLeast reports whether the release is first or a later one.
+func (r *Release) AtLeast(first *Release) bool {
+	return slices.Index(All, r) >= slices.Index(All, first)
+}
+
+// Since returns first and all later releases, or with -pin only the last.
+func Since(first *Release) []*Release {
+	if *Pin {
+		first = Last
+	}
+	return All[slices.Index(All, first):]
+}
 
 // Binary returns the path of the released binary. It is built once for each Go version and platform, and kept in the
 // user's cache directory.
@@ -57,10 +80,16 @@ func (r *Release) build(t testing.TB, path string) {
 	must(t, err)
 	defer func() { _ = os.RemoveAll(staging) }()
 
-	// GOFLAGS is replaced because it is not part of the cache key.
-	must(t, runTool(r.Extract(t), "env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "GOWORK=off",
-		"go", "build", "-trimpath", "-ldflags=-s -w", "-o", staging, "."))
+	Build(t, r.Extract(t), ".", filepath.Join(staging, "postrider"))
 	must(t, os.Rename(filepath.Join(staging, "postrider"), path))
+}
+
+// Build compiles a main package of an extracted release. It has the settings of make build, so that the dependencies are
+// compiled only once. GOFLAGS is replaced because it is not part of Binary's cache key.
+func Build(t testing.TB, source, pkg, path string) {
+	t.Helper()
+	must(t, runTool(source, "env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "GOWORK=off", "go", "build", "-trimpath",
+		"-tags=nethttpomithttp2", "-gcflags=all=-dwarf=false", "-ldflags=-s -w", "-o", path, pkg))
 }
 
 // cacheDir falls back to a temporary directory if the user has no cache directory.

@@ -17,20 +17,19 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// eachFrameworkRelease is eachRelease for the releases that have adapters. The apps of old are those of the frameworks.
-func eachFrameworkRelease(t *testing.T, test func(t *testing.T, r *released.Release, old stack)) {
-	eachReleaseSince(t, released.V040, func(t *testing.T, r *released.Release, old stack) {
-		old.apps = filepath.Join(r.Extract(t, "testdata/frameworks"), "testdata", "frameworks")
-		test(t, r, old)
-	})
+// releasedFrameworkStack is releasedStack, with the apps of the frameworks.
+func releasedFrameworkStack(t *testing.T) stack {
+	old := releasedStack(t)
+	old.apps = filepath.Join(released.Last.Extract(t, "testdata/frameworks"), "testdata", "frameworks")
+	return old
 }
 
-// inEachFramework runs a test for each of a release's apps on each stack, with a node that has not started.
-func inEachFramework(t *testing.T, old stack, stacks map[string]stack, test func(framework, *agentNode)) {
+// inEachFramework runs a test for each framework's app on each stack, with a node that has not started.
+func inEachFramework(t *testing.T, stacks map[string]stack, test func(framework, *agentNode)) {
 	for name, s := range stacks {
 		sdkOf := s.binary
-		if s.sdk == old.sdk {
-			sdkOf = old.binary
+		if s.sdk != currentStack().sdk {
+			sdkOf = released.Last.Binary
 		}
 
 		for _, f := range frameworks {
@@ -52,77 +51,69 @@ func frameworkTree(t *testing.T, sdk string) string {
 }
 
 func TestFrameworkPinAPI(t *testing.T) {
-	eachFrameworkRelease(t, func(t *testing.T, r *released.Release, s stack) {
-		if *released.Pin == "" {
-			s = currentStack()
-		}
+	t.Parallel()
+	tree := frameworkTree(t, stackUnderTest(t).sdk)
+	check := func(l language, program string, modules ...string) {
+		lister := filepath.Join(currentStack().apps, l.name, "list_api"+l.extension)
+		out := runTool(t, tree, installed("venv/bin/"+program), append([]string{lister}, modules...)...)
+		released.CheckPin(t, "api-adapters-"+l.name+".txt", strings.Split(strings.TrimSpace(out), "\n"))
+	}
 
-		tree := frameworkTree(t, s.sdk)
-		check := func(l language, program string, modules ...string) {
-			lister := filepath.Join(currentStack().apps, l.name, "list_api"+l.extension)
-			out := runTool(t, tree, installed("venv/bin/"+program), append([]string{lister}, modules...)...)
-			r.CheckPins(t, "sdk/frameworks/api-"+l.name+".txt", strings.Split(strings.TrimSpace(out), "\n"))
-		}
-
-		check(python, "python", "postrider.pydantic_ai", "postrider.openai_agents")
-		check(javascript, "node", "ai")
-	})
+	check(python, "python", "postrider.pydantic_ai", "postrider.openai_agents")
+	check(javascript, "node", "ai")
 }
 
 func TestFrameworkReleasedAppsPassTheirTypeChecksWithTheCurrentSDK(t *testing.T) {
+	t.Parallel()
 	const options = "--cache-dir .mypy --python-executable .ci/frameworks/venv/bin/python " // the libraries are large
 
-	eachFrameworkRelease(t, func(t *testing.T, r *released.Release, old stack) {
-		tree := frameworkTree(t, currentStack().sdk)
-		for dir, apps := range map[string]string{"released": old.apps, "recorded": r.Path("sdk/frameworks")} {
-			must(t, os.CopyFS(filepath.Join(tree, dir), os.DirFS(apps)))
-			must(t, os.CopyFS(filepath.Join(tree, dir, "javascript/postrider"), os.DirFS(tree+"/sdk/javascript")))
-			runTool(t, tree, "sh", "-c", mypy+options+dir+"/python/*_app.py")
-		}
+	tree := frameworkTree(t, currentStack().sdk)
+	for dir, apps := range map[string]string{
+		"released": releasedFrameworkStack(t).apps, "recorded": released.Last.Path("sdk/frameworks"),
+	} {
+		must(t, os.CopyFS(filepath.Join(tree, dir), os.DirFS(apps)))
+		must(t, os.CopyFS(filepath.Join(tree, dir, "javascript/postrider"), os.DirFS(tree+"/sdk/javascript")))
+		runTool(t, tree, "sh", "-c", mypy+options+dir+"/python/*_app.py")
+	}
 
-		runTool(t, tree, "sh", "-c", tsc+"*/javascript/*_app.mjs")
-	})
+	runTool(t, tree, "sh", "-c", tsc+"*/javascript/*_app.mjs")
 }
 
 // Each restart takes seconds, so this leaves the kills to the next test.
 func TestFrameworkReleasedAppsRunOnTheCurrentNode(t *testing.T) {
-	eachFrameworkRelease(t, func(t *testing.T, _ *released.Release, old stack) {
-		inEachFramework(t, old, old.upgrades(), func(_ framework, n *agentNode) {
-			n.start()
-			n.checkParallelToolsAndApprovals()
-			n.checkUncertainCalls()
-			n.checkCancellations()
-			n.checkServerErrors()
-		})
+	t.Parallel()
+	inEachFramework(t, releasedFrameworkStack(t).upgrades(), func(_ framework, n *agentNode) {
+		n.start()
+		n.checkParallelToolsAndApprovals()
+		n.checkUncertainCalls()
+		n.checkCancellations()
+		n.checkServerErrors()
 	})
 }
 
 // An agent that a release has left unfinished must repeat no answered request and no call.
 func TestFrameworkPinUnfinishedJournals(t *testing.T) {
-	eachFrameworkRelease(t, func(t *testing.T, r *released.Release, old stack) {
-		old.apps = r.Path("sdk/frameworks")
-		stacks := old.upgrades()
-		if *released.Pin != "" {
-			stacks = map[string]stack{"release": old}
-		}
+	t.Parallel()
+	for _, r := range released.Since(released.V040) {
+		t.Run(r.Version, func(t *testing.T) {
+			inEachFramework(t, continuers(t, r, "sdk/frameworks"), func(f framework, n *agentNode) {
+				dir := "sdk/frameworks/" + f.app
+				if r.ShouldRecord(dir + "/node.sql") {
+					recorder := f.newNode(n.t, n.stack, r.Binary)
+					recorder.recordAgents()
+					recorder.saveRecording(r, dir)
+				}
 
-		inEachFramework(t, old, stacks, func(f framework, n *agentNode) {
-			dir := "sdk/frameworks/" + f.app
-			if *released.Pin != "" && *released.Fixtures {
-				recorder := f.newNode(n.t, old, old.binary)
-				recorder.recordAgents(r)
-				recorder.saveRecording(r, dir)
-			}
-
-			n.loadRecording(r, dir)
-			n.passTwoHours()
-			n.continueAgents(r)
+				n.loadRecording(r, dir)
+				n.passTwoHours()
+				n.continueAgents(r)
+			})
 		})
-	})
+	}
 }
 
 // recordAgents leaves a run at each point where an agent can wait, and kills the node.
-func (n *agentNode) recordAgents(r *released.Release) {
+func (n *agentNode) recordAgents() {
 	n.start()
 
 	// The last result of the second turn is queued, so the third request has not been sent.
@@ -139,14 +130,23 @@ func (n *agentNode) recordAgents(r *released.Release) {
 	n.wantSeen("approved", []int{1, 2, 2}, "look a", "pay b")
 	n.wantSeen("rejected", []int{1, 2}, "look a")
 
-	if atLeast(r, released.V050) {
-		n.recordStreams()
-	}
+	n.recordChats()
+	n.recordStreams()
 
 	arrived := n.hold("unanswered", 2, nil)
 	n.prompt("support", "unanswered", "pay a", "pay b")
 	testkit.Receive(n.t, "the second request", arrived)
 	n.stop(syscall.SIGKILL)
+}
+
+// recordChats leaves two chats at a request for their user's approval. The second has had one approved before.
+func (n *agentNode) recordChats() {
+	n.prompt("chat", "chat-approved", "transfer a")
+	n.prompt("chat", "chat-denied", "transfer a", "transfer b")
+	n.send("chat", "chat-denied", "decision", true)
+	n.settle()
+	n.wantSeen("chat-approved", []int{1})
+	n.wantSeen("chat-denied", []int{1, 2}, "transfer a")
 }
 
 // recordStreams leaves the runs of a concurrent workflow that streams at an approval, and in a request. In Python, the
@@ -190,9 +190,23 @@ func (n *agentNode) continueAgents(r *released.Release) {
 	n.wantResult("unanswered", `["pay b ok", []]`)
 	n.wantSeen("unanswered", []int{2, 3}, "pay a", "pay b")
 
-	if atLeast(r, released.V050) {
+	if r.AtLeast(released.V050) {
 		n.continueStreams()
 	}
+	if r.AtLeast(released.V060) {
+		n.continueChats()
+	}
+}
+
+// continueChats ends the runs of recordChats. Their requests must still be open, and need no operator.
+func (n *agentNode) continueChats() {
+	n.send("chat", "chat-approved", "decision", true)
+	n.wantResult("chat-approved", `"transfer a ok"`)
+	n.wantSeen("chat-approved", []int{2}, "transfer a")
+
+	n.send("chat", "chat-denied", "decision", false)
+	n.wantStatus("chat-denied", "done")
+	n.wantSeen("chat-denied", []int{3}, "transfer a")
 }
 
 // continueStreams ends the runs of recordStreams. The handler logs "stream" for each answer, but not in a replay.

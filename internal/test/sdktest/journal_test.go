@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
@@ -32,43 +33,80 @@ type wait struct {
 
 // Each unfinished run of a release must end as it does on the release itself, with the same actions.
 func TestPinUnfinishedJournals(t *testing.T) {
-	eachRelease(t, func(t *testing.T, r *released.Release, old stack) {
-		old.apps = r.Path("sdk")
-		stacks := old.upgrades()
-		if *released.Pin != "" {
-			stacks = map[string]stack{"release": old}
-		}
-		if *released.Pin != "" && *released.Fixtures {
-			for _, l := range languages {
-				t.Run("record "+l.name, func(t *testing.T) { recordJournals(old.newProject(t, l), r) })
-			}
-		}
-
-		for name, s := range stacks {
-			t.Run(name, func(t *testing.T) {
-				s.inBothLanguages(t, func(_ *testing.T, p *project) { continueJournals(p, r) })
+	t.Parallel()
+	for _, r := range released.Since(released.V030) {
+		for name, s := range continuers(t, r, "sdk") {
+			t.Run(r.Version+"/"+name, func(t *testing.T) {
+				s.inBothLanguages(t, func(t *testing.T, p *project) {
+					if r.ShouldRecord("sdk/" + p.name + "/node.sql") {
+						recordJournals(s.newProject(t, p.language), r)
+					}
+					continueJournals(p, r)
+				})
 			})
 		}
-	})
+	}
+}
+
+// A Go app is one binary with its node, so it has no stage with the released SDK.
+func TestPinUnfinishedGoJournals(t *testing.T) {
+	t.Parallel()
+	for _, r := range released.Since(released.V060) {
+		t.Run(r.Version, func(t *testing.T) {
+			t.Parallel()
+			s, program := currentStack(), storedGoProgram(t, r)
+			s.apps = r.Path("sdk")
+			newProject := func() *project {
+				p := s.newProject(t, golang)
+				p.binary = func(testing.TB) string { return program }
+				return p
+			}
+
+			if r.ShouldRecord("sdk/go/node.sql") {
+				recordJournals(newProject(), r)
+			}
+			continueJournals(newProject(), r)
+		})
+	}
+}
+
+// storedGoProgram compiles the app of a release's runs in Go with this tree, or with -pin with that release.
+func storedGoProgram(t *testing.T, r *released.Release) string {
+	if !*released.Pin {
+		return bintest.Program(t, "./testdata/stored/"+r.Version+"/sdk/go")
+	}
+
+	source, program := r.Extract(t), filepath.Join(t.TempDir(), "waits")
+	must(t, os.CopyFS(filepath.Join(source, "waits"), os.DirFS(r.Path("sdk/go"))))
+	released.Build(t, source, "./waits", program)
+	return program
 }
 
 func readWaits(p *project, r *released.Release) (waits []wait) {
-	must(p.t, json.Unmarshal([]byte(r.Read(p.t, "sdk/waits.json")), &waits))
+	file := "sdk/waits.json"
+	if p.isGo() {
+		file = "sdk/go/waits.json"
+	}
+	must(p.t, json.Unmarshal([]byte(r.Read(p.t, file)), &waits))
 	return slices.DeleteFunc(waits, func(w wait) bool { return w.Only != "" && w.Only != p.name })
 }
 
-// waitsApps returns the names of a release's apps. A strict app is a program of its own.
-func waitsApps(r *released.Release) []string {
-	if !atLeast(r, released.V050) {
+// waitsApps returns the names of the apps that a project's node starts. A strict app is a program of its own.
+func waitsApps(p *project, r *released.Release) []string {
+	switch {
+	case p.isGo():
+		return nil
+	case r.AtLeast(released.V050):
+		return []string{"waits", "strict_waits"}
+	default:
 		return []string{"waits"}
 	}
-	return []string{"waits", "strict_waits"}
 }
 
 // waitsNode finds the interpreter in PATH, because the node stores each app's command.
 func waitsNode(p *project, r *released.Release) *scenario {
 	n := p.newNode("serve", "--agent-procs", "2")
-	for _, app := range waitsApps(r) {
+	for _, app := range waitsApps(p, r) {
 		n.args = append(n.args, "--app", p.either("python3 ", "node ")+app+p.extension)
 	}
 	n.horizon = time.Minute // an unattended workflow waits five minutes for a cancelled child
@@ -87,8 +125,8 @@ func recordJournals(p *project, r *released.Release) {
 	s, waits := waitsNode(p, r), readWaits(p, r)
 	p.write("log", "")
 	p.write("recording", "")
-	if i := slices.Index(releases, r); i > 0 {
-		inheritJournals(p, releases[i-1], waits)
+	if !p.isGo() {
+		inheritJournals(p, released.All[slices.Index(released.All, r)-1], waits)
 	}
 	s.start()
 
@@ -102,7 +140,7 @@ func recordJournals(p *project, r *released.Release) {
 			}
 			testkit.Eventually(p.t, w.Run+" hangs", func() bool { return slices.Contains(p.log(), w.Run+" hang") })
 		}
-		s.checkRecorded(w)
+		s.awaitJournal(w)
 	}
 
 	s.stop(syscall.SIGKILL)
@@ -126,20 +164,18 @@ func inheritJournals(p *project, previous *released.Release, waits []wait) {
 	}
 }
 
-func (s *scenario) checkRecorded(w wait) {
-	r := s.run(s.nameOf(w))
-	state := s.state(r.Run)
-	if got, _ := state["waiting"].([]any); fmt.Sprintf("%q", got) != fmt.Sprintf("%q", w.Waiting) {
-		s.t.Errorf("run %s waits for %q, want %q; its error is %q", r.Run, got, w.Waiting, r.LastError)
-	}
+// awaitJournal waits until a run's journal is as its wait describes it. A function can start before its step commits.
+func (s *scenario) awaitJournal(w wait) {
+	name := s.nameOf(w)
+	testkit.Eventually(s.t, fmt.Sprintf("run %s waits for %q, and has %q", name, w.Waiting, w.Has), func() bool {
+		state := s.state(name)
+		text, err := json.Marshal(state)
+		must(s.t, err)
 
-	text, err := json.Marshal(state)
-	must(s.t, err)
-	for _, word := range w.Has {
-		if !regexp.MustCompile(`"` + word + `[" ]`).Match(text) {
-			s.t.Errorf("the journal of run %s does not have %q: %s", r.Run, word, text)
-		}
-	}
+		waiting, _ := state["waiting"].([]any)
+		lacks := func(word string) bool { return !regexp.MustCompile(`"` + word + `[" ]`).Match(text) }
+		return fmt.Sprintf("%q", waiting) == fmt.Sprintf("%q", w.Waiting) && !slices.ContainsFunc(w.Has, lacks)
+	})
 }
 
 // saveRecording writes the database and the log of a stopped node to one of a release's directories.
@@ -151,12 +187,9 @@ func (n *node) saveRecording(r *released.Release, dir string) {
 	// These rows have the host's name, paths and ports. A node writes them again when it starts.
 	db := released.Open(n.t, n.db())
 	defer db.Close()
-	for _, table := range []string{"setup", "subscription", "relay_lease"} {
-		if slices.Contains(db.Tables(), table) {
-			_, err := db.Exec("DELETE FROM " + table)
-			must(n.t, err)
-		}
-	}
+	_, err := db.Exec(`DELETE FROM subscription; DELETE FROM relay_lease;
+		DELETE FROM setup WHERE process IN ('node', 'relay') OR process LIKE 'session %'`)
+	must(n.t, err)
 
 	dump := strings.Join(db.Dump(), "\n") + "\n"
 	for _, path := range []string{n.dir, filepath.Dir(n.sdk), repository} { // they appear in tracebacks and commands
@@ -199,7 +232,7 @@ func continueJournals(p *project, r *released.Release) {
 	s.loadRecording(r, "sdk/"+p.name)
 
 	replay := []string{"replay", "--all", "--db", s.db()}
-	for _, app := range waitsApps(r) {
+	for _, app := range waitsApps(p, r) {
 		replay = append(replay, "--app", p.program(app))
 	}
 	p.cli(0, replay...) // before the timers are moved, because it compares their times
@@ -207,7 +240,7 @@ func continueJournals(p *project, r *released.Release) {
 	s.passTwoHours()
 	s.start()
 	s.settle()
-	if *released.Pin == "" {
+	if !*released.Pin {
 		s.checkWorkflowPages()
 	}
 
@@ -225,7 +258,7 @@ func continueJournals(p *project, r *released.Release) {
 	s.settle()
 
 	ends = slices.Concat(ends, s.describeDevices(waits, "at the end"), s.describeRuns(waits))
-	r.CheckPins(p.t, "sdk/ends-"+p.name+".txt", ends)
+	r.CheckStored(p.t, "sdk/ends-"+p.name+".txt", ends)
 	pinned := r.Read(p.t, "sdk/ends-"+p.name+".txt")
 	for _, line := range ends {
 		if !strings.Contains(pinned, line+"\n") {

@@ -10,13 +10,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"postrider/internal/test/benchtest"
+	"postrider/internal/test/released"
 )
 
 // BenchmarkReportBusyLamp compares a handler's latency with that in the last release, while its app completes 32
 // concurrent workflows at once. A round is the median of 101 inputs, from the HTTP request to the response that follows
 // the step's commit. In "shared", the handler borrows the resident process.
 func BenchmarkReportBusyLamp(b *testing.B) {
-	r := releases[len(releases)-1]
+	r := released.Last
 	old := stack{r.Binary, r.Extract(b, "sdk") + "/sdk", currentStack().apps}
 
 	for _, c := range []struct {

@@ -16,7 +16,7 @@ import (
 // BenchmarkLastRelease compares the rates of steps and workflows with those of the last release. Each ratio should be at
 // least 0.95. The databases are in memory, because a disk varies by far more than those 5%.
 func BenchmarkLastRelease(b *testing.B) {
-	r := releases[len(releases)-1]
+	r := released.Last
 	old := stack{r.Binary, r.Extract(b, "sdk") + "/sdk", currentStack().apps}
 
 	b.Run("steps", func(b *testing.B) { compareStepRates(b, currentStack().binary(b), old.binary(b)) })

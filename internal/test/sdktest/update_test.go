@@ -23,18 +23,17 @@ func copyOfSDK(t *testing.T, dir string) (names []string) {
 }
 
 func TestAppSurvivesTheUpdateOfItsSDK(t *testing.T) {
-	eachRelease(t, func(t *testing.T, r *released.Release, old stack) {
-		for _, first := range []string{"reload", "step", "call"} {
-			t.Run(first+" first", func(t *testing.T) {
-				inBothLanguages(t, func(t *testing.T, p *project) { testUpdate(t, p, r, old, first) })
-			})
-		}
-	})
+	t.Parallel()
+	for _, first := range []string{"reload", "step", "call"} {
+		t.Run(first+" first", func(t *testing.T) {
+			inBothLanguages(t, func(t *testing.T, p *project) { testUpdate(t, p, first) })
+		})
+	}
 }
 
-func testUpdate(t *testing.T, p *project, r *released.Release, old stack, first string) {
+func testUpdate(t *testing.T, p *project, first string) {
 	install := []string{"sdk", ".", "--lang", p.either("python", "node")}
-	(&project{stack: old, t: t, dir: p.dir}).cli(0, install...)
+	(&project{stack: releasedStack(t), t: t, dir: p.dir}).cli(0, install...)
 
 	// Python loads the event loop and the client at their first use, which here comes after the update.
 	p.edit("valves", p.either(`, retry=1, backoff="10ms"`, `.with({ retry: 1, backoff: "10ms" })`), "")
@@ -49,11 +48,7 @@ func testUpdate(t *testing.T, p *project, r *released.Release, old stack, first 
 	n.send("tank", "t1", "fill", nil)
 	n.settle()
 
-	output := p.cli(0, "sdk", ".")
-	wantText(t, "the output", output, "from "+r.Version, "changed")
-	if !atLeast(r, released.V050) { // which has moved the modules into folders
-		wantText(t, "the output", output, "removed")
-	}
+	wantText(t, "the output", p.cli(0, "sdk", "."), "from "+released.Last.Version, "changed")
 
 	fresh := &project{stack: p.stack, t: t, dir: t.TempDir()}
 	fresh.cli(0, install...)

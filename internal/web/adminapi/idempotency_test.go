@@ -224,7 +224,7 @@ func TestFixturesKeepTheirResponses(t *testing.T) {
 		text := fmt.Sprintf("PRAGMA journal_mode = WAL; BEGIN; PRAGMA application_id = %d; PRAGMA user_version = %d;",
 			appID, version)
 		for _, suffix := range []string{"", "-rows"} {
-			part, err := os.ReadFile(fmt.Sprintf("../../../testdata/schema/%s-%d%s.sql", kind, version, suffix))
+			part, err := os.ReadFile(fmt.Sprintf("../../../testdata/stored/schema/%s-%d%s.sql", kind, version, suffix))
 			must(t, err)
 			text += string(part)
 		}

@@ -49,8 +49,8 @@ function asVersion(version, reply) {
   return reply;
 }
 
-for (const file of readdirSync(new URL("journals", TESTDATA))) {
-  for (const [name, { app, request, reply }] of Object.entries(read(`journals/${file}`))) {
+for (const file of readdirSync(new URL("../stored/journals", TESTDATA))) {
+  for (const [name, { app, request, reply }] of Object.entries(read(`../stored/journals/${file}`))) {
     test(`journal ${file}: ${name}`, async () => {
       const got = json.parse(await programs.get(build(app, () => 1)).step(request));
       assert.deepEqual(asVersion(parseInt(file), got), reply);

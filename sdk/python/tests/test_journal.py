@@ -30,7 +30,7 @@ def as_version(version, reply):
     return reply
 
 
-@pytest.mark.parametrize("path", sorted((TESTDATA / "journals").glob("*.json")), ids=lambda path: path.name)
+@pytest.mark.parametrize("path", sorted(TESTDATA.parent.glob("stored/journals/*.json")), ids=lambda path: path.name)
 def test_stored_journals_continue(path):
     for name, case in json.loads(path.read_text()).items():
         app = shop.build(case["app"], lambda line: pytest.fail(f"{line} was executed"))
