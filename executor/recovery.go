@@ -118,6 +118,9 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		if e.restore, err = restored.Last(ctx, tx); err != nil {
 			return err
 		}
+		if err := e.notifyRestored(ctx, tx); err != nil {
+			return err
+		}
 
 		if suspect, err = crashSuspect(ctx, tx, e.boot); err != nil {
 			return err

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"fmt"
 
 	"postrider/agent"
 	"postrider/executor/internal/calls"
@@ -69,6 +70,30 @@ func preventRepeatedCalls(ctx context.Context, tx *sqlite.Tx) error {
 		return err
 	}
 	return calls.Restored(ctx, tx)
+}
+
+// notifyRestored tells the runs of a restore whose agents ask for that.
+func (e *Executor) notifyRestored(ctx context.Context, tx *sqlite.Tx) error {
+	for name, a := range e.agents {
+		if declarer, ok := a.(interface{ Handles(inputType string) bool }); !ok || !declarer.Handles(restored.NoticeType) {
+			continue
+		}
+
+		notices, err := e.restore.Notices(ctx, tx, name)
+		if err != nil {
+			return err
+		}
+		for _, n := range notices {
+			_, err := inbox.AcceptOnce(ctx, tx, inbox.Arrival{
+				Tenant: n.Tenant, Run: n.Run, Agent: name, ID: n.ID, ExplicitID: true,
+				Type: restored.NoticeType, Source: restored.NoticeSource, Data: []byte("{}"),
+			})
+			if err != nil {
+				return fmt.Errorf("tell run %s of the restore: %w", n.Run, err)
+			}
+		}
+	}
+	return nil
 }
 
 // applyRestore gives a's step the mark that package restored decides on, and returns the rules for its calls.

@@ -58,6 +58,7 @@ func (n *Node) newReporter() *setup.NodeReporter {
 	return setup.NewNodeReporter(n.db.store, func() setup.Node {
 		report := fixed
 		report.Agents, report.Tools, report.AppVersions = n.describeAgents(), n.describeTools(), n.describeVersions()
+		report.Unattended = n.executor.Unattended()
 		if apps, ok := o.Tools[glob.Apps].(appsDescriber); ok && n.started.Load() {
 			report.AppChanges = apps.Changes() // the apps learn what the node hosts only after Open
 		}

@@ -10,6 +10,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/calls"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/executor/runner"
 	"postrider/internal/errcode"
@@ -49,73 +50,129 @@ func (c *CallConflict) Error() string {
 // Unwrap returns ErrConflict.
 func (c *CallConflict) Unwrap() error { return validate.ErrConflict }
 
+// Deciding is a request to decide about a call. Its methods do the same as ApproveCall and the functions after it.
+type Deciding struct {
+	ID, Reason string
+
+	// ExpectVersion fails the decision with ErrConflict unless the call still has this query.CallInfo.Version; "": no check.
+	// Without it, a retry that was decided for one attempt can repeat a later one.
+	ExpectVersion string
+}
+
 // ApproveCall lets a call that awaits approval start.
 func ApproveCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
-	return decision{"approve", reason, []string{calls.AwaitingApproval}, (*calls.Call).Approve}.apply(ctx, store, id)
+	return Deciding{ID: id, Reason: reason}.Approve(ctx, store)
 }
 
 // RejectCall refuses a call that awaits approval. The agent receives the reason as the error of the result. A call
 // that may have been performed already becomes uncertain instead.
 func RejectCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
-	finish := func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
-		return c.Reject(ctx, tx, cmp.Or(reason, "rejected by an operator"))
-	}
-	return decision{"reject", reason, []string{calls.AwaitingApproval}, finish}.apply(ctx, store, id)
+	return Deciding{ID: id, Reason: reason}.Reject(ctx, store)
 }
 
 // RetryCall makes an uncertain call pending again, under the same idempotency key. If its tool needs approval and the
 // call has none, it then awaits approval. It is performed even if it was cancelled or has expired.
 func RetryCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
-	return decision{"retry", reason, []string{calls.Uncertain}, (*calls.Call).Retry}.apply(ctx, store, id)
+	return Deciding{ID: id, Reason: reason}.Retry(ctx, store)
 }
 
-// ResolveCall ends an uncertain call as a success with the given JSON as its result, without performing it.
+// ResolveCall ends an uncertain call as a success with the given JSON as its result, without performing it. It also
+// replaces the result of a call with query.CallInfo.Replaceable, whose run then continues.
 func ResolveCall(ctx context.Context, store *sqlite.Store, id string, result []byte, reason string) (Decided, error) {
+	return Deciding{ID: id, Reason: reason}.Resolve(ctx, store, result)
+}
+
+// FailCall is ResolveCall with an error. It also fails a pending call, for example if the tool stays unreachable.
+func FailCall(ctx context.Context, store *sqlite.Store, id, text, reason string) (Decided, error) {
+	return Deciding{ID: id, Reason: reason}.Fail(ctx, store, text)
+}
+
+// Approve is ApproveCall.
+func (d Deciding) Approve(ctx context.Context, store *sqlite.Store) (Decided, error) {
+	return decision{d, "approve", []string{calls.AwaitingApproval}, (*calls.Call).Approve}.apply(ctx, store)
+}
+
+// Reject is RejectCall.
+func (d Deciding) Reject(ctx context.Context, store *sqlite.Store) (Decided, error) {
+	finish := func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
+		return c.Reject(ctx, tx, cmp.Or(d.Reason, "rejected by an operator"))
+	}
+	return decision{d, "reject", []string{calls.AwaitingApproval}, finish}.apply(ctx, store)
+}
+
+// Retry is RetryCall.
+func (d Deciding) Retry(ctx context.Context, store *sqlite.Store) (Decided, error) {
+	return decision{d, "retry", []string{calls.Uncertain}, (*calls.Call).Retry}.apply(ctx, store)
+}
+
+// Resolve is ResolveCall.
+func (d Deciding) Resolve(ctx context.Context, store *sqlite.Store, result []byte) (Decided, error) {
 	if err := calls.CheckResult(result, runner.ResultLimit, errcode.Fixed); err != nil {
 		return Decided{}, &validate.FieldError{Field: "result", Err: err}
 	}
 
 	finish := func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
-		return c.Finish(ctx, tx, agent.CallOK, result, "")
+		return c.Resolve(ctx, tx, agent.CallOK, result, "")
 	}
-	return decision{"resolve", reason, []string{calls.Uncertain}, finish}.apply(ctx, store, id)
+	return decision{d, resolve, []string{calls.Uncertain}, finish}.apply(ctx, store)
 }
 
-// FailCall ends an uncertain call with an error, without performing it. It also fails a pending call, for example if
-// the tool stays unreachable.
-func FailCall(ctx context.Context, store *sqlite.Store, id, text, reason string) (Decided, error) {
+// Fail is FailCall.
+func (d Deciding) Fail(ctx context.Context, store *sqlite.Store, text string) (Decided, error) {
 	if strings.TrimSpace(text) == "" || len(text) > 4096 {
 		err := fmt.Errorf("has %d bytes; 1 to 4096 bytes of text are allowed", len(strings.TrimSpace(text)))
 		return Decided{}, &validate.FieldError{Field: "error", Err: err}
 	}
 
 	finish := func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
-		return c.Finish(ctx, tx, agent.CallError, nil, text)
+		return c.Resolve(ctx, tx, agent.CallError, nil, text)
 	}
-	return decision{"resolve", reason, []string{calls.Uncertain, calls.Pending}, finish}.apply(ctx, store, id)
+	return decision{d, resolve, []string{calls.Uncertain, calls.Pending}, finish}.apply(ctx, store)
 }
+
+// resolve is the action whose entries in the audit table calls.ReplaceableSQL looks for.
+const resolve = "resolve"
 
 type decision struct {
-	action, reason string
-	from           []string // the statuses that the decision applies to
-	change         func(*calls.Call, context.Context, *sqlite.Tx) error
+	Deciding
+	action string
+	from   []string // the statuses that the decision applies to
+	change func(*calls.Call, context.Context, *sqlite.Tx) error
 }
 
-func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (Decided, error) {
-	if err := validate.Reason(d.reason); err != nil {
+// check returns an error unless the decision applies to the call.
+func (d decision) check(ctx context.Context, tx *sqlite.Tx, c *calls.Call) error {
+	version, replaceable, err := c.ReadVersion(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if err := c.ExpireIfDue(ctx, tx); err != nil { // the node may be stopped, and a late approval must not seem to work
+		return err
+	}
+
+	applies := slices.Contains(d.from, c.Status) || replaceable && d.action == resolve
+	if !applies {
+		return &CallConflict{c.ID, c.Status, c.Approved, d.from}
+	}
+	if d.ExpectVersion != "" && d.ExpectVersion != version {
+		return fmt.Errorf("%w: call %s has changed since version %.64q, and is now %s at attempt %d; "+
+			"check it again before you decide", validate.ErrConflict, c.ID, d.ExpectVersion, c.Status, c.Attempts)
+	}
+	return nil
+}
+
+func (d decision) apply(ctx context.Context, store *sqlite.Store) (Decided, error) {
+	if err := validate.Reason(d.Reason); err != nil {
 		return Decided{}, err
 	}
 
 	return idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Decided, error) {
-		c, args, err := calls.Find(ctx, tx, id)
+		c, args, err := calls.Find(ctx, tx, d.ID)
 		if err != nil {
 			return Decided{}, err
 		}
-		if err := c.ExpireIfDue(ctx, tx); err != nil { // the node may be stopped, and a late approval must not seem to work
+		if err := d.check(ctx, tx, c); err != nil {
 			return Decided{}, err
-		}
-		if !slices.Contains(d.from, c.Status) {
-			return Decided{}, &CallConflict{c.ID, c.Status, c.Approved, d.from}
 		}
 
 		was := c.Status
@@ -128,8 +185,8 @@ func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (De
 		if c.Outcome != "" {
 			detail += ", outcome " + string(c.Outcome)
 		}
-		if d.reason != "" {
-			detail += ": " + d.reason
+		if d.Reason != "" {
+			detail += ": " + d.Reason
 		}
 		return out, audit(ctx, tx, d.action, c.Tenant+"/"+c.RunName+" call "+c.ID, detail)
 	})
@@ -162,4 +219,25 @@ func rewindCalls(ctx context.Context, tx *sqlite.Tx, run int64, out *Rewound) er
 		}
 	}
 	return err
+}
+
+// maxNamedCalls limits the calls that the reason of a pause names.
+const maxNamedCalls = 10
+
+// pauseForCalls keeps a rewound run from repeating the calls by itself. It is an operator's pause, because a second
+// rewind would end any other, and no longer list the calls.
+func pauseForCalls(ctx context.Context, tx *sqlite.Tx, run int64, performed []PerformedCall) error {
+	var names []string
+	for _, c := range performed[:min(len(performed), maxNamedCalls)] {
+		names = append(names, c.Tool+" "+c.ID)
+	}
+	if more := len(performed) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("and %d more", more))
+	}
+
+	reason := "rewound past calls that it may repeat when it is resumed: " + strings.Join(names, ", ")
+	if err := runstate.PauseAfterCancellation(ctx, tx, run, reason); err != nil {
+		return err
+	}
+	return runstate.ReapplyOperatorPause(ctx, tx, run)
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"postrider/executor/internal/inbox"
@@ -61,6 +62,11 @@ func (d *devices) find(tenant, run string) (agent, declared string) {
 func (d *devices) has(run *liveRun, step int64) bool {
 	agent, _ := d.find(run.tenant, run.name)
 	return agent == run.agent || step > 0 && d.node.DevicesOf(run.agent) != nil
+}
+
+// isAttended reports whether a run can wait for an operator.
+func (d *devices) isAttended(run *liveRun) bool {
+	return !d.has(run, run.step) && !slices.Contains(d.node.Unattended, run.agent)
 }
 
 // connect makes a declared device get its wanted value again, and creates its run if necessary. A start does that anyway.

@@ -279,10 +279,18 @@ func (stored *storedInput) checkRun(ctx context.Context, tx *sqlite.Tx) error {
 		return stored.refuse("drop", "is for agent %s, but run %s belongs to agent %s",
 			stored.Agent, stored.Run, stored.runAgent)
 	case runstate.Ended(stored.runStatus):
-		return stored.refuse("reopen", "cannot be requeued: run %s is %s and accepts no input",
-			stored.Run, stored.runStatus)
+		return stored.refuseForEnd(ctx, tx, fmt.Sprintf("run %s is %s and accepts no input", stored.Run, stored.runStatus))
 	}
 	return nil
+}
+
+// refuseForEnd refuses an input whose run has ended, and suggests reopening that run if it can be reopened.
+func (stored *storedInput) refuseForEnd(ctx context.Context, tx *sqlite.Tx, cause string) error {
+	helps := "reopen"
+	if finished, _ := inbox.WorkflowEnded(ctx, tx, stored.Tenant, stored.Run); finished { // an error costs only the hint
+		helps = "drop"
+	}
+	return stored.refuse(helps, "cannot be requeued: %s", cause)
 }
 
 // readdress gives an input that arrived while its agent had another name to the run's agent, once that name is gone.
@@ -317,7 +325,7 @@ func (stored *storedInput) assign(ctx context.Context, tx *sqlite.Tx) error {
 	run, err := inbox.OpenRun(ctx, tx, stored.Arrival)
 	if errors.Is(err, validate.ErrConflict) {
 		cause := strings.TrimPrefix(err.Error(), validate.ErrConflict.Error()+": ")
-		return stored.refuse("reopen", "cannot be requeued: %s", cause)
+		return stored.refuseForEnd(ctx, tx, cause)
 	}
 	if err != nil {
 		return err

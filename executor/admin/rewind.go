@@ -80,6 +80,9 @@ type Rewound struct {
 	// Resumes is set if the run was paused and the rewind ends that pause, so that it consumes its queued inputs.
 	Resumes bool `json:"resumes"`
 
+	// Paused is set if the rewind has paused the run as Pause does, because it could otherwise repeat the Calls.
+	Paused bool `json:"paused"`
+
 	// PreviousBranch is the live branch before the rewind. After a dry run, pass it as Rewinding.ExpectBranch.
 	PreviousBranch string `json:"previous_branch"`
 
@@ -104,6 +107,9 @@ var errDryRun = errors.New("dry run")
 // If the target step returned continue, the run takes its next step at once. If it ended the run, the run stays ended.
 // Otherwise the run takes its first input. A run that Pause has paused stays paused. A dry run executes the same
 // transaction and rolls it back.
+//
+// If an abandoned step has a call that was or may have been performed, the run is left paused until Resume. That does not
+// apply with AllInputs or Inputs, which ask for a repeat, or to a device or an unattended agent.
 //
 // The run of a device of app.devices first takes a step that ends its holds and commands its rest, whatever its status.
 //
@@ -233,6 +239,17 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 			return Rewound{}, err
 		}
 	}
+
+	mayRepeat := len(out.Calls) > 0 && fork.status() == runstate.Ready
+	wantsRepeat := r.AllInputs || len(r.Inputs) > 0
+	if mayRepeat && !wantsRepeat && devices.isAttended(run) {
+		out.Paused = true
+		out.Resumes = false
+		if err := pauseForCalls(ctx, tx, run.id, out.Calls); err != nil {
+			return Rewound{}, err
+		}
+	}
+
 	if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
 		return Rewound{}, fmt.Errorf("update rewind counter: %w", err)
 	}

@@ -130,7 +130,8 @@ func resumeBatch(
 
 // Reopen lets a done or failed run consume inputs again, including those it left pending, and emits
 // postrider.run.resumed. A rewind to the step that ended the run ends it again. Errors: ErrInvalid, ErrNotFound,
-// ErrConflict (the run has not ended). The run of a device of app.devices first ends its holds and commands its rest.
+// ErrConflict (the run has not ended, or is a workflow that has returned or failed by itself). The run of a device of
+// app.devices first ends its holds and commands its rest.
 func Reopen(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
 	return restartRun(ctx, store, tenant, run, reason, reopen)
 }
@@ -191,6 +192,14 @@ func reopen(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 	}
 	if !run.ended() {
 		return Resumed{}, run.conflict("is %s, not done", run.status)
+	}
+
+	finished, err := inbox.WorkflowEnded(ctx, tx, tenant, name)
+	if err != nil {
+		return Resumed{}, err
+	}
+	if finished {
+		return Resumed{}, run.conflict("is a workflow that has finished, so it cannot be reopened; rewind it, or start another run")
 	}
 
 	if _, err := inbox.RestoreAnswers(ctx, tx, run.id); err != nil {

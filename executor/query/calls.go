@@ -68,7 +68,14 @@ type CallInfo struct {
 
 	// OriginalName is the text from which the run's name was derived, or empty if there is none.
 	OriginalName string
+
+	// Replaceable means that the run is paused because it cannot take the result that an operator has given the call. The
+	// call can then be resolved again.
+	Replaceable bool
 }
+
+// Version identifies the call's attempt and state, for admin.Deciding.ExpectVersion. Its format may change.
+func (c *CallInfo) Version() string { return calls.Version(c.Attempts, c.Status, c.UpdatedUS) }
 
 // Finished reports whether the call's status is final.
 func (c *CallInfo) Finished() bool { return slices.Contains(CallStatuses[4:], c.Status) }
@@ -81,7 +88,7 @@ type CallFilter struct {
 	Limit             int   // 0: 100
 }
 
-const callColumns = `SELECT
+var callColumns = `SELECT
 		c.id,
 		c.ulid,
 		r.tenant,
@@ -116,7 +123,8 @@ const callColumns = `SELECT
 		(c.status = 'pending' OR c.status = 'awaiting_approval') AND ` + callorder.SuspendedSQL + `,
 		COALESCE(c.expires_us, 0),
 		COALESCE(c.stopped, ''),
-		COALESCE(r.original_name, ''), `
+		COALESCE(r.original_name, ''),
+		` + calls.ReplaceableSQL + ", "
 
 const callJoins = " CROSS JOIN run r ON r.id = c.run LEFT JOIN branch b ON b.id = c.branch "
 
@@ -153,6 +161,13 @@ func Calls(ctx context.Context, store *sqlite.Store, f CallFilter) ([]CallInfo, 
 		ORDER BY c.id
 		LIMIT ?6`,
 		f.Tenant, f.Run, f.Tool, strings.Join(f.Statuses, ","), f.After, f.Limit)
+}
+
+// ReplaceableCalls returns a run's call with Replaceable and its result, if the run has one.
+func ReplaceableCalls(ctx context.Context, store *sqlite.Store, tenant, run string) ([]CallInfo, error) {
+	return readCalls(ctx, store, callColumns+"c.result FROM call c"+callJoins+`WHERE c.ulid = (
+			SELECT causation FROM inbox WHERE id = (SELECT claim_input FROM run WHERE tenant = ? AND name = ?)
+		) AND `+calls.ReplaceableSQL, tenant, run)
 }
 
 // ReadCall reads one call with its result. IDs are unique across tenants, and case does not matter. It returns
@@ -199,7 +214,7 @@ func readCalls(ctx context.Context, store *sqlite.Store, query string, args ...a
 		err := rows.Scan(&c.Row, &c.ID, &c.Tenant, &c.Run, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool,
 			(*[]byte)(&c.Args), &c.Status, &c.Outcome, &c.Error, &c.Attempts, &c.Approved, &c.Undone, &c.Replayed,
 			&c.WaitsFor, &c.Correlation, &c.CreatedUS, &c.UpdatedUS, &c.Parallel, &c.Held, &c.ExpiresUS, &c.Stopped,
-			&c.OriginalName, (*[]byte)(&c.Result))
+			&c.OriginalName, &c.Replaceable, (*[]byte)(&c.Result))
 		if c.ExpiresUS != 0 {
 			if c.Status == CallUncertain && c.ExpiresUS <= store.SteadyUS() {
 				c.Stopped = cmp.Or(c.Stopped, "expired")

@@ -293,10 +293,14 @@ func (w *world) resolve(id, result string) {
 	w.settle()
 }
 
+// rewind rewinds run r, and resumes it if that has paused it.
 func (w *world) rewind(to int64) admin.Rewound {
 	w.Helper()
 	out, err := admin.Rewind(w.Context(), w.store, "default", "r", to, "")
 	w.must(err)
+	if out.Paused {
+		w.resume()
+	}
 	w.settle()
 	return out
 }

@@ -234,7 +234,10 @@ func TestDecisionAboutARunOfTheBackupCausesAnUncertainCall(t *testing.T) {
 		return err
 	}
 	rewind := func(w *world, run string) error {
-		_, err := admin.Rewind(w.Context(), w.store, "default", run, 1, "")
+		if _, err := admin.Rewind(w.Context(), w.store, "default", run, 1, ""); err != nil {
+			return err
+		}
+		_, err := admin.Resume(w.Context(), w.store, "default", run, "")
 		return err
 	}
 

@@ -70,7 +70,9 @@ func (a *app) callsResolve() *cobra.Command {
 --error, it receives the status "error" and that text. --error also fails a pending call, for example if its tool
 stays unreachable. The decision is recorded in the audit table. The node does not have to be running.
 
-The exit code is 4 if the call has any other status.`,
+If the run pauses because the result does not fit, resolve the call again. The run then continues with the new result.
+
+The exit code is 4 if the call has any other status, or if its run has used the result.`,
 		Example: "  postrider calls resolve " + exampleCall + " --result '{\"receipt\": 4711}'\n" +
 			"  postrider calls resolve " + exampleCall + " --error 'the bank has no such payment'",
 		ValidArgsFunction: a.completeCall(query.CallUncertain, query.CallPending),
@@ -80,7 +82,7 @@ The exit code is 4 if the call has any other status.`,
 	return a.decision(c, auditedReason, ops.Resolve)
 }
 
-// parseDecision adds --result and --error to a request, and validates it before a file or the database is opened.
+// parseDecision adds the optional flags to a request, and validates it before a file or the database is opened.
 func (a *app) parseDecision(c *cobra.Command, r *ops.DecideCall) error {
 	if c.Flags().Changed("error") {
 		r.Error = new(c.Flag("error").Value.String())
@@ -88,9 +90,14 @@ func (a *app) parseDecision(c *cobra.Command, r *ops.DecideCall) error {
 	if c.Flags().Changed("result") {
 		r.Result = []byte(c.Flag("result").Value.String())
 	}
+	if c.Flags().Changed("expect-version") {
+		r.ExpectVersion = new(c.Flag("expect-version").Value.String())
+	}
 
 	err := r.Validate()
 	switch {
+	case errors.Is(err, ops.ErrEmptyVersion):
+		return cmdkit.Usagef("--expect-version must not be empty")
 	case errors.Is(err, ops.ErrNoReason):
 		return cmdkit.WithHint(cmdkit.Usagef("--reason TEXT is required"),
 			"the agent receives the reason, so that it can act on it")
@@ -113,6 +120,7 @@ const auditedReason = "`TEXT` to record in the audit table"
 // decision completes a command that decides about one call.
 func (a *app) decision(c *cobra.Command, reasonUsage string, decision ops.Decision) *cobra.Command {
 	reason := c.Flags().String("reason", "", reasonUsage)
+	c.Flags().String("expect-version", "", "fail with exit code 4 unless the call still has the `VERSION` that calls show printed")
 	c.Args = a.args(1, "ID")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r := ops.DecideCall{Decision: decision, ID: given[0], Reason: *reason}

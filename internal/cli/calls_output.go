@@ -26,6 +26,9 @@ func callNote(c *query.CallInfo) string {
 	if c.Undone {
 		notes = append(notes, "undone by a rewind")
 	}
+	if c.Replaceable {
+		notes = append(notes, "its run cannot take the result; use calls resolve again")
+	}
 	if c.Held {
 		notes = append(notes, "held while an operator pauses or cancels its run")
 	}
@@ -49,7 +52,7 @@ func (a *app) printCall(c *query.CallInfo) error {
 
 	pairs := []string{"id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "step", number(c.Step), "call id", c.CallID,
 		"created", ops.Timestamp(c.CreatedUS), "updated", ops.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts),
-		"approved", yesNo(c.Approved), "tool", c.Tool, "args", string(c.Args), "status", c.Status}
+		"version", c.Version(), "approved", yesNo(c.Approved), "tool", c.Tool, "args", string(c.Args), "status", c.Status}
 	pairs = withOriginalName(pairs, c.OriginalName)
 	summary, detail := ops.CallError(c)
 	for _, p := range [][2]string{
@@ -93,21 +96,26 @@ func (a *app) printCall(c *query.CallInfo) error {
 
 // callAdvice returns the instructions for a call that waits for an operator, one per line.
 func callAdvice(c *query.CallInfo) []string {
+	call := c.ID + " --expect-version " + c.Version()
+	if c.Replaceable {
+		return []string{"its run cannot take the result; to replace it: postrider calls resolve " + call + " --result JSON"}
+	}
+
 	switch c.Status {
 	case query.CallAwaitingApproval:
-		return []string{fmt.Sprintf("postrider calls approve %s, or postrider calls reject %[1]s --reason TEXT", c.ID)}
+		return []string{fmt.Sprintf("postrider calls approve %s, or postrider calls reject %[1]s --reason TEXT", call)}
 	case query.CallUncertain:
 		lines := []string{
 			"check in the tool's own records whether the action happened",
-			"if it did: postrider calls resolve " + c.ID + " --result JSON",
-			"only if it did not: postrider calls retry " + c.ID,
-			"to mark it as failed: postrider calls resolve " + c.ID + " --error TEXT",
+			"if it did: postrider calls resolve " + call + " --result JSON",
+			"only if it did not: postrider calls retry " + call,
+			"to mark it as failed: postrider calls resolve " + call + " --error TEXT",
 		}
 		if c.Stopped != "" {
-			lines[2] = "only if it did not, and you still want the " + c.Stopped + " call: postrider calls retry " + c.ID
+			lines[2] = "only if it did not, and you still want the " + c.Stopped + " call: postrider calls retry " + call
 		}
 		if c.Undone {
-			lines[2] = "only if it did not, and you still want it despite the rewind: postrider calls retry " + c.ID
+			lines[2] = "only if it did not, and you still want it despite the rewind: postrider calls retry " + call
 		} else if c.Replayed {
 			lines = append(lines, "a retry also tells the node that the lost history did not get this far, so the calls that follow from this one run normally",
 				"so if the call had failed or was rejected before the restore, use --error instead")

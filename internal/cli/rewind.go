@@ -35,10 +35,14 @@ Call results and replies that the abandoned steps consumed are pending again if 
 command. External inputs, including other commands from other runs, are not redelivered unless you select them with
 --inputs. If the target step returned "continue", the run first takes a step without input. The --inject input comes
 next, then all other inputs. If the target step ended the run, the run stays ended: --inject is rejected, and pending
-inputs wait for postrider runs reopen.
+inputs are not delivered.
 
 Tool calls of the abandoned steps are cancelled if they have not started. A call that is started or uncertain blocks the
 run's later calls until it ends, and its result is not delivered. The calls of kept steps are not repeated.
+
+If a call of the abandoned steps was or may have been performed, the run is left paused, because it could make that call
+again. Check the listed calls, and then use postrider runs resume. With --inputs the run continues, and so do devices
+and unattended agents.
 
 The run of a device first ends its holds and commands its rest, whatever the target step.
 
@@ -143,6 +147,10 @@ func (a *app) printRewound(out *admin.Rewound, queue string) error {
 	}
 	if out.CancelledCalls > 0 {
 		pairs = append(pairs, "calls cancelled", number(out.CancelledCalls))
+	}
+	if out.Paused {
+		pairs = append(pairs, "paused", "yes: the run may repeat the calls that cannot be undone",
+			"", a.named("check them, and then: postrider runs resume ")+out.Run)
 	}
 	if out.Resumes {
 		pairs = append(pairs, "resumes", "yes: the run was paused, with "+queue)

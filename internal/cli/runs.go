@@ -296,7 +296,8 @@ func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, 
 
 func (a *app) runsReopen() *cobra.Command {
 	return a.restartCommand("reopen", "Reopen a done or failed run so that it accepts inputs again", `Reopen a run that is done or failed so that it accepts inputs again, starting with any that it left unconsumed. The node
-may be running. The exit code is 4 if the run is not done or failed.
+may be running. A workflow can be reopened only after runs cancel --force. The exit code is 4 if the run is not done or
+failed, or is a workflow that has finished by itself.
 
 Inputs that were dead-lettered because the run had ended can then be requeued; list them with
 postrider inbox dead --run RUN. Rewinding to the step that ended the run ends it again.`,

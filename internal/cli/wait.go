@@ -54,7 +54,8 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		case ops.HandedOver:
 			return a.printHandedOver(sent, &in)
 		}
-		if err := ops.NotConsumed(&in); err != nil {
+		canReopen := func() bool { return ops.CanReopen(ctx, store, in.Tenant, in.Run) }
+		if err := ops.NotConsumed(&in, canReopen); err != nil {
 			return withRemedy(err)
 		}
 

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/glob"
 	"postrider/internal/sqlite"
 )
 
@@ -29,6 +31,8 @@ type DecideCall struct {
 	Decision   Decision
 	ID, Reason string
 
+	ExpectVersion *string // see admin.Deciding; nil: no check
+
 	// Resolve needs exactly one of these.
 	Result []byte // JSON
 	Error  *string
@@ -43,6 +47,8 @@ func (r DecideCall) Validate() error {
 		return ErrNoReason
 	case r.Decision == Resolve && (r.Result == nil) == (r.Error == nil):
 		return ErrResultOrError
+	case r.ExpectVersion != nil && *r.ExpectVersion == "": // an unset variable in a script must not turn the check off
+		return ErrEmptyVersion
 	}
 	return nil
 }
@@ -61,26 +67,43 @@ func (r DecideCall) Do(ctx context.Context, store *sqlite.Store) (admin.Decided,
 }
 
 func (r DecideCall) write(ctx context.Context, store *sqlite.Store) (admin.Decided, error) {
+	deciding := admin.Deciding{ID: r.ID, Reason: r.Reason}
+	if r.ExpectVersion != nil {
+		deciding.ExpectVersion = *r.ExpectVersion
+	}
+
 	switch r.Decision {
 	case Approve:
-		return admin.ApproveCall(ctx, store, r.ID, r.Reason)
+		return deciding.Approve(ctx, store)
 	case Reject:
-		return admin.RejectCall(ctx, store, r.ID, r.Reason)
+		return deciding.Reject(ctx, store)
 	case Retry:
-		return admin.RetryCall(ctx, store, r.ID, r.Reason)
+		return deciding.Retry(ctx, store)
 	case Resolve:
 		if r.Error != nil {
-			return admin.FailCall(ctx, store, r.ID, *r.Error, r.Reason)
+			return deciding.Fail(ctx, store, *r.Error)
 		}
 		if err := r.checkResult(ctx, store); err != nil {
 			return admin.Decided{}, err
 		}
-		return admin.ResolveCall(ctx, store, r.ID, r.Result, r.Reason)
+		return deciding.Resolve(ctx, store, r.Result)
 	}
 	return admin.Decided{}, fmt.Errorf("%w decision %q", executor.ErrInvalid, r.Decision)
 }
 
-// checkResult refuses a result that the tool could not have returned, because a result cannot be corrected.
+// ResultSchema returns the JSON Schema of a tool's result, or nil if the tool declares none.
+func ResultSchema(tools agent.Tools, name string) json.RawMessage {
+	tool, _ := tools.Find(name)
+	if tool == nil {
+		tool = tools[glob.Apps]
+	}
+	if declarer, ok := tool.(interface{ ResultSchema(string) json.RawMessage }); ok {
+		return declarer.ResultSchema(name)
+	}
+	return nil
+}
+
+// checkResult refuses a result that the tool could not have returned.
 func (r DecideCall) checkResult(ctx context.Context, store *sqlite.Store) error {
 	call, err := query.ReadCall(ctx, store, r.ID)
 	tool, canCheck := r.Tools[call.Tool].(interface{ CheckResult([]byte) error })

@@ -12,6 +12,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
 )
@@ -83,6 +84,12 @@ type Restart struct {
 	Tenant, Run, Reason string
 	Reopen              bool
 	DropOlder           *time.Duration // first drop the inputs of at least this age; nil: none; ignored with Reopen
+}
+
+// CanReopen reports whether a run that has ended can be reopened. After an error it is true, and Restart has the details.
+func CanReopen(ctx context.Context, store *sqlite.Store, tenant, run string) bool {
+	d, err := query.Show(ctx, store, tenant, run)
+	return err != nil || !journal.HasEnded(d.State)
 }
 
 // Validate returns a *RuleError or nil.

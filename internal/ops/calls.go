@@ -28,7 +28,7 @@ func Call(c *query.CallInfo) []byte {
 		"attempts", c.Attempts, "approved", c.Approved, "undone", c.Undone, "replayed", c.Replayed, "waits_for", c.WaitsFor,
 		"correlation", c.Correlation, "created_at", timestampOrNull(c.CreatedUS), "updated_at", timestampOrNull(c.UpdatedUS),
 		"parallel", c.Parallel, "held", c.Held, "expires_at", timestampOrNull(c.ExpiresUS), "stopped", c.Stopped,
-		"structured", rawOrNull(c.Structured))
+		"structured", rawOrNull(c.Structured), "version", c.Version(), "replaceable", c.Replaceable)
 }
 
 // ReadResults adds the results to calls from query.Calls. A call that retention has deleted in the meantime gets none.
@@ -52,8 +52,15 @@ var unfinishedStatuses = []string{query.CallPending, query.CallAwaitingApproval,
 const ShownCalls = 50
 
 // UnfinishedCalls reads a run's oldest unfinished calls. It reads one more than is shown, to tell whether there are more.
+// A call that must be resolved again counts as unfinished, and comes first.
 func UnfinishedCalls(ctx context.Context, store *sqlite.Store, tenant, run string) ([]query.CallInfo, error) {
-	return query.Calls(ctx, store, query.CallFilter{Tenant: tenant, Run: run, Statuses: unfinishedStatuses, Limit: ShownCalls + 1})
+	replaceable, err := query.ReplaceableCalls(ctx, store, tenant, run)
+	if err != nil {
+		return nil, err
+	}
+
+	calls, err := query.Calls(ctx, store, query.CallFilter{Tenant: tenant, Run: run, Statuses: unfinishedStatuses, Limit: ShownCalls + 1})
+	return append(replaceable, calls...), err
 }
 
 // callPairs returns the JSON fields for the calls of a run or a step, as arguments for Object. It returns nil for no calls.

@@ -108,11 +108,11 @@ func outcomePairs(sent executor.Submitted, outcome string) []any {
 }
 
 // NotConsumed returns the error, with its remedy, that ends send --wait. It returns nil for the other outcomes. These
-// include Unhosted and BehindPause, which that command waits out.
-func NotConsumed(in *query.InputInfo) error {
+// include Unhosted and BehindPause, which that command waits out. canReopen is CanReopen for the input's run.
+func NotConsumed(in *query.InputInfo, canReopen func() bool) error {
 	explain := func(advice Advice, what string) error {
 		err := fmt.Errorf("input %s of run %s %s", in.ID, in.Run, what)
-		return &remedyError{err, Remedy{Advice: advice, Run: in.Run, Row: in.Row, Backlog: PausedQueue(in)}}
+		return &remedyError{err, Remedy{Advice: advice, Run: in.Run, Queue: Inbox, Row: in.Row, Backlog: PausedQueue(in)}}
 	}
 
 	switch Classify(in) {
@@ -125,7 +125,11 @@ func NotConsumed(in *query.InputInfo) error {
 	case Paused:
 		return explain(ResumeOrDrop, "was not consumed: the run is paused at this input: "+Cause(in.LastError))
 	case RunEnded:
-		return explain(ReopenOrDrop, "was not consumed: run "+in.Run+" is "+in.RunStatus)
+		what := "was not consumed: run " + in.Run + " is " + in.RunStatus
+		if canReopen() {
+			return explain(ReopenOrDrop, what)
+		}
+		return explain(DropRow, what)
 	}
 	return nil
 }

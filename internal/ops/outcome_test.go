@@ -25,7 +25,7 @@ func TestClassify(t *testing.T) {
 		{query.InputPending, "paused", BehindPause, true, false},
 	} {
 		in := &query.InputInfo{State: c.state, RunStatus: c.runStatus}
-		got, err := Classify(in), NotConsumed(in)
+		got, err := Classify(in), NotConsumed(in, func() bool { return true })
 		if got != c.want || got.NeedsOperator() != c.needsOperator || (err != nil) != c.endsSend {
 			t.Errorf("%+v: outcome %d, error %v", c, got, err)
 		}

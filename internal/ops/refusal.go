@@ -30,6 +30,7 @@ var (
 	ErrNegativeAge       = &RuleError{"drop_older", "must not be negative"}
 	ErrNoReason          = &RuleError{"reason", "is required, because the agent receives it"}
 	ErrInvalidReason     = &RuleError{"reason", "must have at most 1024 bytes and no control characters"}
+	ErrEmptyVersion      = &RuleError{"expect_version", "must not be empty"}
 	ErrResultOrError     = &RuleError{"body", "must have exactly one of result and error"}
 )
 

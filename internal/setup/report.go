@@ -43,6 +43,8 @@ type Node struct {
 	Release     string       `json:"release"`                // empty before 0.6.0
 	AppVersions []AppVersion `json:"app_versions,omitempty"` // the built-in app's, and then in the order of --app
 
+	Unattended []string `json:"unattended,omitempty"` // the names of these agents; read by a rewind
+
 	OriginalNames map[string]string `json:"original_names"` // keyed by the runs of Schedules, which only a tick creates
 
 	Problems []control.Problem `json:"problems,omitempty"` // stored so that a separate relay can publish them

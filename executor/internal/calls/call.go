@@ -247,8 +247,9 @@ func (c *Call) event(nowUS int64) record.Record {
 	}
 }
 
-// deliver stores the input that carries the call's result. A nil result is null, and nil structured content is left out.
-func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) error {
+// resultData returns the data of the input with the call's result. A nil result is null, and nil structured content is
+// left out.
+func (c *Call) resultData(r agent.CallResult) []byte {
 	if r.Result == nil {
 		r.Result = []byte("null")
 	}
@@ -267,8 +268,11 @@ func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) e
 	if r.Structured != nil {
 		data = append(append(data, `,"structured":`...), r.Structured...)
 	}
-	data = append(data, '}')
+	return append(data, '}')
+}
 
+// deliver stores the input that carries the call's result.
+func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) error {
 	return inbox.DeliverResult(ctx, tx, c.Run, inbox.Arrival{
 		Tenant:        c.Tenant,
 		Run:           c.RunName,
@@ -276,7 +280,7 @@ func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) e
 		ID:            ResultIDPrefix + c.ID,
 		Type:          agent.TypeCallResult,
 		Source:        inbox.SourceCall,
-		Data:          data,
+		Data:          c.resultData(r),
 		Correlation:   c.Correlation,
 		Causation:     c.ID,
 		Trace:         c.Trace,

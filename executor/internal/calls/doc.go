@@ -16,7 +16,8 @@
 // so a rewind removes or redelivers it like a command that the run sent to itself.
 //
 // call.go loads and stores a call, create.go adds those of a step, start.go starts one, cancel.go cancels and expires
-// them, and status.go has the other transitions. Package callorder decides which calls may start.
+// them, decide.go guards an operator's decision and replaces a resolved result, and status.go has the other transitions.
+// Package callorder decides which calls may start.
 //
 // Its tests are in packages executor and runner.
 package calls

@@ -20,6 +20,17 @@ func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string
 	return j.AwaitedTypes(), j.Started(), nil
 }
 
+// WorkflowEnded is journal.HasEnded for a run's state.
+func WorkflowEnded(ctx context.Context, tx *sqlite.Tx, tenant, name string) (bool, error) {
+	run, _, _, err := findRun(ctx, tx, tenant, name)
+	if err != nil {
+		return false, err
+	}
+
+	state, _, err := readHeadState(ctx, tx, run)
+	return journal.HasEnded(state), err
+}
+
 // readJournal returns a run's journal, which is empty before its first step. It returns nil if the run is no workflow, or
 // its state is damaged.
 func readJournal(ctx context.Context, tx *sqlite.Tx, run int64) (*journal.Journal, error) {

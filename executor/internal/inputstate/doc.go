@@ -7,6 +7,7 @@
 //	Consume   pending               consumed
 //	Cancel    pending               cancelled
 //	Refuse    pending               dead         stores the traceback
+//	Replace   pending               pending      changes the ID and the data, and clears the failed attempts
 //	HandOver  pending               handed-over  clears the last error
 //	Drop      pending, dead         dropped
 //	Requeue   consumed, cancelled,  pending      clears the failed attempts, corrects the times, and exempts the input

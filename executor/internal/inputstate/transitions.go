@@ -70,6 +70,12 @@ func Annotate(ctx context.Context, tx *sqlite.Tx, row int64, note string) error 
 	return update(ctx, tx, "annotate input", "UPDATE inbox SET reason = reason || ?2 WHERE id = ?1", row, note)
 }
 
+// Replace gives a pending input another ID and other data. It keeps its place in the order.
+func Replace(ctx context.Context, tx *sqlite.Tx, row int64, id string, data []byte) error {
+	return update(ctx, tx, "replace input",
+		"UPDATE inbox SET input_id = ?2, data = ?3, "+noFailure+" WHERE id = ?1 AND "+pending, row, id, data)
+}
+
 // HandOver ends an input that has left for another node.
 func HandOver(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
 	return update(ctx, tx, "hand over input", `UPDATE inbox SET

@@ -45,6 +45,9 @@
 //	  has RiskOtherKey, or an attended workflow's risk    no automatic retry                   MayRetry
 //	  starts after an operator's retry                    unmarked, as are the run's timers    StartCall
 //
+//	A run of an agent that declares NoticeType
+//	  was in the backup                                   gets that input                      Restore.Notices
+//
 //	Retention reaches
 //	  a step of an unfinished, restored workflow          kept, up to maxKeptSteps             PruneLimit
 //	  a call that was given up                            kept until its mark has run out      RemovableCallSQL

@@ -75,6 +75,7 @@ func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 		FROM run r
 		CROSS JOIN call c INDEXED BY call_step ON c.run = r.id AND c.step < r.oldest
 		WHERE r.id >= ? AND r.oldest > 0 AND c.finished = 1 AND c.reported_step < r.oldest
+			AND c.ulid IS NOT (SELECT causation FROM inbox WHERE id = r.claim_input) -- it may be resolved again
 			AND `+restored.RemovableCallSQL+`
 		ORDER BY r.id LIMIT ?`,
 		[]any{c.pass.callRun, c.store.SteadyUS(), left.rows},

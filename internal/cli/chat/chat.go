@@ -129,7 +129,11 @@ func (c *chat) check(ctx context.Context) (exists bool, err error) {
 			cmdkit.WithHint(fmt.Errorf("%w: run %s belongs to agent %s", executor.ErrConflict, c.Run, run.Agent),
 				"omit RUN to start a new run")
 	case run.Status == "done" || run.Status == "failed":
-		return true, cmdkit.WithHint(fmt.Errorf("%w: run %s is %s", executor.ErrConflict, c.Run, run.Status),
+		ended := fmt.Errorf("%w: run %s is %s", executor.ErrConflict, c.Run, run.Status)
+		if !ops.CanReopen(ctx, c.store, c.Tenant, c.Run) {
+			return true, cmdkit.WithHint(ended, "omit RUN to start a new run")
+		}
+		return true, cmdkit.WithHint(ended,
 			"run postrider runs reopen %s to let it accept inputs again, or omit RUN to start a new run", c.Run)
 	}
 	return true, nil

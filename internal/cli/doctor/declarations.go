@@ -12,6 +12,7 @@ import (
 	"postrider/internal/host/app"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/record/journal"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
@@ -58,6 +59,8 @@ func checkStoredRuns(ctx context.Context, d Options, apps *app.Set, sources []in
 		case run.Agent != s.Agent:
 			found = append(found, ineffective(fmt.Sprintf("the run of '%s' belongs to agent %s", s, run.Agent),
 				"name another run"))
+		case journal.HasEnded(run.State):
+			found = append(found, ineffective(fmt.Sprintf("the workflow of '%s' has finished", s), "name another run"))
 		case run.Status == "done" || run.Status == "failed":
 			found = append(found, ineffective(fmt.Sprintf("the run of '%s' is %s", s, run.Status),
 				"to let it accept inputs again, run postrider runs reopen "+run.Run))

@@ -72,5 +72,6 @@ func describeLeftovers(ctx context.Context, store *sqlite.Store) (detail, hint s
 
 	return fmt.Sprintf("inputs left pending by ended runs: %d (%s)", left.Inputs, strings.Join(names, ", ")),
 		"list an ended run's inputs with postrider inbox ls --run RUN, " +
-			"then deliver them with runs reopen or rewind, or discard them with inbox drop --pending --run RUN", nil
+			"then deliver them with runs reopen or rewind (a finished workflow needs the rewind), " +
+			"or discard them with inbox drop --pending --run RUN", nil
 }

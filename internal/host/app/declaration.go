@@ -96,6 +96,7 @@ type Connect struct{ Agent, Run string }
 // Tool is a declared function.
 type Tool struct {
 	agent.ToolInfo
+	ResultSchema        json.RawMessage // nil: not declared
 	Approve, Idempotent bool
 	UserApproval        bool // a confirmed call by an agent of the same app needs no operator
 	Concurrency         int  // the limit on calls in flight (see turns.go); 0: no limit
@@ -298,6 +299,8 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 			Name, Description string
 			InputSchema       json.RawMessage
 			Meta              struct {
+				ResultSchema json.RawMessage `json:"postrider/result_schema"`
+
 				Approve      bool `json:"postrider/approve"`
 				UserApproval bool `json:"postrider/user_approval"`
 				Idempotent   bool `json:"postrider/idempotent"`
@@ -318,7 +321,7 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 			t.InputSchema = nil
 		}
 		info := agent.ToolInfo{Name: t.Name, Description: t.Description, Schema: t.InputSchema}
-		d.Tools = append(d.Tools, Tool{info, t.Meta.Approve, t.Meta.Idempotent, t.Meta.UserApproval, t.Meta.Concurrency})
+		d.Tools = append(d.Tools, Tool{info, t.Meta.ResultSchema, t.Meta.Approve, t.Meta.Idempotent, t.Meta.UserApproval, t.Meta.Concurrency})
 	}
 
 	slices.SortFunc(d.Tools, func(a, b Tool) int { return cmp.Compare(a.Name, b.Name) })

@@ -1,6 +1,10 @@
 package app
 
-import "postrider/internal/setup"
+import (
+	"encoding/json"
+
+	"postrider/internal/setup"
+)
 
 // DescribeSetup returns the kind "app", and the app's command without secrets.
 func (h hostedAgent) DescribeSetup() (kind, source string) { return "app", h.app.source() }
@@ -27,6 +31,14 @@ func (s *Set) DescribeFunction(name string) (source string, needsApproval, idemp
 		return "", false, false, nil
 	}
 	return a.source(), t.Approve, t.Idempotent, a.problem()
+}
+
+// ResultSchema returns the JSON Schema that an app declares for a function's result, or nil.
+func (s *Set) ResultSchema(name string) json.RawMessage {
+	if _, t := s.owner(name); t != nil {
+		return t.ResultSchema
+	}
+	return nil
 }
 
 func (a *App) source() string {

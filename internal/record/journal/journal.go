@@ -149,7 +149,15 @@ type Outcome struct {
 }
 
 // Ended reports whether the workflow has returned or failed.
-func (s *Summary) Ended() bool { return s.Outcome.Result != nil || s.Outcome.Error != "" }
+func (s *Summary) Ended() bool {
+	return s.Outcome.Result != nil || s.Outcome.Error != "" || s.Outcome.Cause != ""
+}
+
+// HasEnded reports whether a state is that of a workflow that has returned or failed, and so refuses every input.
+func HasEnded(state []byte) bool {
+	s, ok := Summarize(state)
+	return ok && s.Ended()
+}
 
 func (s *Summary) known() bool { return s.Version >= 1 && s.Version <= newestVersion }
 

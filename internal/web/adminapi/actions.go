@@ -224,6 +224,7 @@ func (a *API) decide(decision ops.Decision) func(*request) action {
 			r.Result, r.Error = q.body.raw("result"), ifGiven(q.body, "error", q.body.text)
 		}
 		r.Reason = q.body.text("reason")
+		r.ExpectVersion = ifGiven(q.body, "expect_version", q.body.text)
 
 		q.check(r.Validate())
 		return newAction(a.store, r.Do, marshal)

@@ -383,6 +383,7 @@ paths:
       operationId: reopenRun
       tags: [runs]
       summary: Let a done or failed run accept inputs again
+      description: The status is 409 for a workflow, unless it was cancelled by force.
       parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:
@@ -653,7 +654,7 @@ paths:
       tags: [calls]
       summary: Let a call that awaits approval start
       parameters: [*idempotencyKey]
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Decision"}}}}
       responses:
         <<: *actionErrors
         "200": {description: The decision was recorded., content: {application/json: {schema: {$ref: "#/components/schemas/Decided"}}}}
@@ -676,7 +677,7 @@ paths:
       summary: Perform an uncertain call again
       description: Retry a call only if its action did not happen; otherwise it happens twice.
       parameters: [*idempotencyKey]
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Decision"}}}}
       responses:
         <<: *actionErrors
         "200": {description: The decision was recorded., content: {application/json: {schema: {$ref: "#/components/schemas/Decided"}}}}
@@ -686,7 +687,7 @@ paths:
       operationId: resolveCall
       tags: [calls]
       summary: End an uncertain call with a result or an error, without performing it
-      description: An error also gives up on a pending call.
+      description: An error also gives up on a pending call. A call that is replaceable can be resolved again.
       parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Resolution"}}}}
       responses:

@@ -348,6 +348,8 @@ Call:
     expires_at: *optionalTime
     stopped: {type: string, enum: ["", cancelled, expired], description: Why the call gets no further attempt unless an operator retries it.}
     structured: *userJSON
+    version: {type: string, description: "Identifies the call's attempt and state. Pass it to a decision as expect_version."}
+    replaceable: {type: boolean, description: "The run cannot take the result that an operator has given, so the call can be resolved again."}
 
 # Actions and their results
 
@@ -362,14 +364,22 @@ Cancel:
     force: {type: boolean, description: "End the run as failed at once, without its agent."}
     reason: *reason
 
-Rejection:
+Decision:
+  optional: [expect_version, reason]
   properties:
+    expect_version: &expectVersion {type: string, minLength: 1, description: Fail with status 409 unless the call still has this version.}
+    reason: *reason
+
+Rejection:
+  optional: [expect_version]
+  properties:
+    expect_version: *expectVersion
     reason: {<<: *reason, minLength: 1, description: Text for the agent and the audit log. It must not be blank.}
 
 Resolution:
   oneOf:
-    - {optional: [reason], properties: {result: *userJSON, reason: *reason}}
-    - {optional: [reason], properties: {error: {type: string, minLength: 1}, reason: *reason}}
+    - {optional: [expect_version, reason], properties: {result: *userJSON, expect_version: *expectVersion, reason: *reason}}
+    - {optional: [expect_version, reason], properties: {error: {type: string, minLength: 1}, expect_version: *expectVersion, reason: *reason}}
 
 DropAndResume:
   optional: [reason]
@@ -452,6 +462,7 @@ Rewound:
       items: {properties: {id: *text, step: *integer, tool: *text, status: *callStatus, outcome: *callOutcome}}
     cancelled_calls: *integer
     resumes: {type: boolean, description: "The run was paused, and now consumes its queued inputs."}
+    paused: {type: boolean, description: "The run is left paused until it is resumed, because it could repeat the calls."}
     previous_branch: {type: string, description: "The live branch before the rewind. After a dry run, pass it as expect_branch."}
     warning: {type: string, description: "Only for the run of a device, which the rewind sends to rest."}
 

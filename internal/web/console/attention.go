@@ -36,7 +36,7 @@ func (c *Console) attention(ctx context.Context, n *counts) (items g.Group, err 
 		{n.PendingFailures, c.failureItems, "/runs?failure=pending", "pending failure"},
 		{n.Unhosted, c.runItems("unhosted"), "/runs?status=unhosted", "unhosted run"},
 		{int64(len(n.behind)), lagItems(n.behind), "", "slow agent"},
-		{n.leftovers.Runs, leftoverItems(n.leftovers.Newest), "", "ended run"},
+		{n.leftovers.Runs, c.leftoverItems(n.leftovers.Newest), "", "ended run"},
 		{n.deadLetters(), c.deadItems, "/dead", "dead letter"},
 		{n.Held, c.probationItems, "", "held record"},
 		{n.Unreceipted, c.unreceiptedItems, "", "overdue command"},

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"net/http"
 
 	g "maragu.dev/gomponents"
@@ -75,16 +76,25 @@ func (c *Console) callCard(call *query.CallInfo, back string) g.Node {
 			"its effect. It is not retried automatically.", call.Stopped))),
 		g.If(call.Undone, notice("", g.Text("A rewind has abandoned the step of this call, so the agent gets no result."))),
 		g.If(call.Replayed && !call.Finished(), notice("warn", g.Text("The history that was lost in a restore may include this action, possibly under another key."))),
-		decisions(call, back)))
+		c.decisions(call, back)))
 }
 
-func decisions(call *query.CallInfo, back string) g.Node {
+func (c *Console) decisions(call *query.CallInfo, back string) g.Node {
 	decision := func(name, label, class string, fields ...g.Node) g.Node {
 		return confirmable(name+"-"+call.ID, label, form(pathOf("calls", call.ID, name), back, h.Class("stack"),
 			h.P(h.Strong(text(call.Tool)), g.Text(" called by "), h.Strong(runLabel(call.Tenant, call.Run))),
-			g.Group(fields), actions(button(label, class))))
+			hidden("version", call.Version()), g.Group(fields), actions(button(label, class))))
 	}
 	fail := decision("fail", "Mark as failed", "danger", textInput("Error for the agent", "error", "", h.Required()))
+	resolve := func(label string) g.Node {
+		return decision("resolve", label, "primary", resultType(ops.ResultSchema(c.Node.Tools, call.Tool)),
+			jsonInput("Result for the agent (JSON)", "result", "", h.Required()), reasonInput())
+	}
+
+	if call.Replaceable {
+		return g.Group{h.P(g.Text("The run is paused because it cannot take this result. It continues if you give it one that fits.")),
+			actions(resolve("Replace the result"), fail)}
+	}
 
 	switch call.Status {
 	case query.CallAwaitingApproval:
@@ -94,7 +104,7 @@ func decisions(call *query.CallInfo, back string) g.Node {
 	case query.CallUncertain:
 		return g.Group{
 			h.P(g.Text("This call may or may not have been performed. Look up its idempotency key in the tool's own records before you decide.")),
-			actions(decision("resolve", "It was performed", "primary", jsonInput("Result for the agent (JSON)", "result", "null"), reasonInput()),
+			actions(resolve("It was performed"),
 				decision("retry", "Retry", "danger", h.P(g.Text("Retry only if the action did not happen. Otherwise it happens twice.")),
 					g.If(call.Replayed, h.P(g.Text("A retry also lets the calls that follow from this one run normally. "+
 						"If the call had failed or was rejected before the restore, mark it as failed instead."))), reasonInput()),
@@ -108,14 +118,32 @@ func decisions(call *query.CallInfo, back string) g.Node {
 	return nil
 }
 
+// resultType shows the JSON Schema of a tool's result, or only its type if it has nothing else.
+func resultType(schema json.RawMessage) g.Node {
+	var keywords map[string]any
+	if json.Unmarshal(schema, &keywords) != nil || len(keywords) == 0 {
+		return h.P(g.Text("The tool declares no result type."))
+	}
+
+	name, isName := keywords["type"].(string)
+	if !isName || len(keywords) > 1 {
+		return h.Div(h.P(g.Text("The tool's result has this JSON Schema:")), jsonBlock(schema, fullBytes))
+	}
+	return h.P(g.Text("The tool's result has the type "), code(name), g.If(name == "string", g.Text(", so it needs double quotes")), g.Text("."))
+}
+
 func (c *Console) decide(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
 	decision := r.PathValue("decision")
 	request := ops.DecideCall{Decision: ops.Decision(decision), ID: r.PathValue("id"), Reason: auditReason(r)}
+	request.ExpectVersion = new(field(r, "version"))
 	switch request.Decision {
 	case ops.Approve, ops.Retry:
 	case ops.Reject:
 		request.Reason = field(r, "reason") // the agent receives it as typed
 	case ops.Resolve:
+		if field(r, "result") == "" {
+			return idempotency.Response{}, invalid("result", "is required; enter null if the tool returns nothing")
+		}
 		request.Result, request.Tools = jsonField(r, "result"), c.Node.Tools
 	case "fail":
 		request.Decision, request.Error = ops.Resolve, new(field(r, "error"))

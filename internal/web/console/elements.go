@@ -68,8 +68,9 @@ func textInput(label, name, value string, attributes ...g.Node) g.Node {
 	return labeled(label, h.Input(h.Type("text"), h.Name(name), h.Value(value), h.AutoComplete("off"), h.AutoCapitalize("off"), g.Group(attributes)))
 }
 
-func jsonInput(label, name, value string) g.Node {
-	return labeled(label, h.Textarea(h.Name(name), h.Rows("4"), h.Class("mono"), h.SpellCheck("false"), h.AutoCapitalize("off"), g.Text(value)))
+func jsonInput(label, name, value string, attributes ...g.Node) g.Node {
+	return labeled(label, h.Textarea(h.Name(name), h.Rows("4"), h.Class("mono"), h.SpellCheck("false"), h.AutoCapitalize("off"),
+		g.Group(attributes), g.Text(value)))
 }
 
 // selectInput has an option for each value. The label of the empty value is "All".

@@ -81,14 +81,15 @@ func lagItems(behind []query.Lag) func(context.Context) (g.Group, int64, error) 
 }
 
 // leftoverItems lists the runs that have ended with pending inputs.
-func leftoverItems(runs []query.LeftoverRun) func(context.Context) (g.Group, int64, error) {
-	return func(context.Context) (g.Group, int64, error) {
+func (c *Console) leftoverItems(runs []query.LeftoverRun) func(context.Context) (g.Group, int64, error) {
+	return func(ctx context.Context) (g.Group, int64, error) {
 		return g.Map(runs, func(r query.LeftoverRun) g.Node {
 			subject := g.Group{h.Strong(runLink(r.Tenant, r.Run)), g.Text(" of agent "), text(r.Agent)}
-			cause := g.Text("The run is " + r.Status + ", and left " + plural(r.Inputs, "input") +
-				" pending. Reopen or rewind the run to deliver its inputs, or drop them on its page.")
+			canReopen := ops.CanReopen(ctx, c.Node.Store, r.Tenant, r.Run)
+			cause := g.Text("The run is " + r.Status + ", and left " + plural(r.Inputs, "input") + " pending. " +
+				cmp.Or(when(canReopen, "Reopen or rewind"), "Rewind") + " the run to deliver its inputs, or drop them on its page.")
 			return item("left:"+r.Tenant+":"+r.Run, tonedBadge("warn", "undelivered"), subject, cause,
-				form(runURL(r.Tenant, r.Run)+"/reopen", "/", button("Reopen", "")))
+				g.If(canReopen, form(runURL(r.Tenant, r.Run)+"/reopen", "/", button("Reopen", ""))))
 		}), int64(len(runs)), nil
 	}
 }

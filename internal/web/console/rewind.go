@@ -63,6 +63,8 @@ func (c *Console) rewindPage(ctx context.Context, r *http.Request) (view, error)
 		pageHeader(g.Text(title), g.Group{g.Text("Run "), runLink(w.Tenant, w.Run), g.Text(". This is a dry run: nothing has changed yet.")}),
 		g.If(out.Resumes, notice("warn", h.P(g.Text("The run is paused, and the rewind resumes it. It has "),
 			queueSummary(pending, oldestDueUS), g.Text(".")))),
+		g.If(out.Paused, notice("warn", h.P(g.Text("The rewind leaves the run paused, because it could repeat the calls that cannot be undone. "+
+			"Check them before you resume it.")))),
 		g.If(out.Warning != "", notice("warn", h.P(text(capitalize(out.Warning)+".")))),
 		card("dry-run", "What the rewind does", padded(
 			h.Dl(h.Class("facts figures"), count("Steps abandoned", out.Abandoned), count("Records withheld", out.Withheld), count("Records already shipped", out.Shipped),

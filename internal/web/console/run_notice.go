@@ -11,6 +11,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/ops"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite/idempotency"
 )
 
@@ -32,7 +33,8 @@ func runNotice(d *query.RunDetail, pausedAt int64, back string) g.Node {
 		content = notice("warn", h.P(unhostedAdvice(r.Agent)))
 	case hasEnded(d):
 		content = notice(when(r.Status == "failed", "bad"), h.P(g.Text("This run has ended, and accepts no inputs.")),
-			g.If(r.LastError != "", cause), actions(form(runURL(r.Tenant, r.Run)+"/reopen", back, button("Reopen", ""))))
+			g.If(r.LastError != "", cause),
+			g.If(!journal.HasEnded(d.State), actions(form(runURL(r.Tenant, r.Run)+"/reopen", back, button("Reopen", "")))))
 	case r.Cancelling && r.Attempts == 0:
 		content = notice("warn", h.P(g.Text("A cancellation waits for its step. No call of the run starts before that.")))
 	case isRetrying(r):

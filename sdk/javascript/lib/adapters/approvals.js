@@ -143,6 +143,9 @@ function declare(app, name, agents) {
     .on("decide", (state, ctx, { key }) => {
       begin(state, ctx);
       return Object.hasOwn(state.open, key) && delete state.open[key];
+    })
+    .on("postrider.restored", (state, { input }) => {
+      if (input.source === "restore") state.open = {}; // any request in the backup may have been decided since
     });
 }
 

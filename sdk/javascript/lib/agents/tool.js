@@ -133,6 +133,7 @@ export class Tool {
       _meta: {
         "postrider/approve": Boolean(approve),
         "postrider/idempotent": Boolean(idempotent),
+        ...(this.result && { "postrider/result_schema": jsonSchema(this.result, "#") }),
         ...(userApproval && { "postrider/user_approval": true }),
         ...(concurrency && { "postrider/concurrency": concurrency }),
       },

@@ -67,6 +67,12 @@ def declare_ledger(app: App, name: str) -> None:
                 del self.open[matches[0]]
             return len(matches) == 1
 
+        @on("postrider.restored")
+        def restored(self, ctx: Context) -> None:
+            """Any request in the backup may have been decided since."""
+            if ctx.input["source"] == "restore":
+                self.open = {}
+
     app.agent(name=name, pure=True)(Ledger)
     declared.add(name)
 

@@ -152,8 +152,21 @@ class Tool:
             "name": self.name,
             "description": inspect.getdoc(self.function) or "",
             "inputSchema": schema,
-            "_meta": {"postrider/approve": self.approve, "postrider/idempotent": self.idempotent, **limit, **user},
+            "_meta": {
+                "postrider/approve": self.approve,
+                "postrider/idempotent": self.idempotent,
+                **self._describe_result(),
+                **limit,
+                **user,
+            },
         }
+
+    def _describe_result(self) -> Object:
+        definitions: Object = {}
+        schema = _jsonschema.describe(self.result, definitions)
+        if definitions:
+            schema["$defs"] = definitions
+        return {"postrider/result_schema": schema} if schema else {}
 
     def bind(self, args: tuple[Any, ...], kwargs: Object) -> Object:
         """Names the arguments of a call."""

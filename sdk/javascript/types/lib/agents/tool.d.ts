@@ -83,6 +83,7 @@ export class Tool {
         _meta: {
             "postrider/concurrency"?: number | undefined;
             "postrider/user_approval"?: boolean | undefined;
+            "postrider/result_schema"?: any;
             "postrider/approve": boolean;
             "postrider/idempotent": boolean;
         };
