@@ -12,7 +12,7 @@ export { Sim } from "./lib/sim/sim.js";
 export { currentCall } from "./lib/agents/tool.js";
 export { Workflow } from "./lib/workflow/context.js";
 
-export const version = "0.6.0";
+export const version = "0.7.0";
 
 /** @typedef {import("./lib/base/scope.js").Call} Call */
 /** @typedef {import("./lib/devices/step.js").DeviceNotice} DeviceNotice */

@@ -10,7 +10,7 @@ import (
 
 // Release is the version of this source tree. It is a constant because Go records no version without a git checkout, and
 // only a pseudo-version without a tag.
-const Release = "0.6.0"
+const Release = "0.7.0"
 
 // Inventory is the part of a node's state that says what the node runs, and how many dead letters it has.
 type Inventory struct {

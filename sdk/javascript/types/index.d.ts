@@ -4,7 +4,7 @@ export { Devices } from "./lib/devices/devices.js";
 export { Sim } from "./lib/sim/sim.js";
 export { currentCall } from "./lib/agents/tool.js";
 export { Workflow } from "./lib/workflow/context.js";
-export const version: "0.6.0";
+export const version: "0.7.0";
 export type Call = import("./lib/base/scope.js").Call;
 export type DeviceNotice = import("./lib/devices/step.js").DeviceNotice;
 export type Status = import("./lib/client/client.js").Status;

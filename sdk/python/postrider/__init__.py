@@ -45,7 +45,7 @@ else:
         return sorted({*globals(), *__all__})
 
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 __all__ = [
     "App",
