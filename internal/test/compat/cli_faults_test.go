@@ -31,8 +31,8 @@ func TestEnvironmentVariables(t *testing.T) {
 	b, broker := v010.loadUpgraded(t), " --broker "+mqtttest.Port(t)
 	const noDB = " --db missing/x.db --listen off"
 	noVariable := strings.Fields(`help version status result error follow since until prefix search problems retired
-		skip allow-changes ignore max-age latest drop-older pending force retained package same-disk`)
-	noVariable = append(noVariable, "all") // releases before 0.4.0 read it, which could drop every dead letter
+		skip allow-changes ignore max-age latest drop-older pending force retained package same-disk
+		all checkout pending-failure`)
 	tested := []string{"dir", "approve", "idempotent"}
 
 	doctor := strings.Fields("doctor --db missing.db --tool t=exec:cat")

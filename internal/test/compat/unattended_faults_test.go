@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -135,9 +133,7 @@ func TestPinFleetHealth(t *testing.T) {
 	c.addMetrics(c.server.metrics())
 
 	// Other tests pin the remaining keys and metrics. Here, last_seen_at depends on timing.
-	aboutHealth := regexp.MustCompile(`health|\.problems|node_problem`)
-	f := slices.DeleteFunc(c.facts, func(fact string) bool { return !aboutHealth.MatchString(fact) })
-	released.CheckPin(t, "fleet-health.txt", f)
+	released.CheckPin(t, "fleet-health.txt", c.keep(`health|\.problems|node_problem`))
 }
 
 func TestHealthIsReportedBetweenVersions(t *testing.T) {
