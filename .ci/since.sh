@@ -25,7 +25,8 @@ faults        ^internal/test/(e2e|compat|released|bintest|mqtttest|pgtest)/|^tes
 faults        ^examples/|^docs/(.*/)?(postgres|upgrading|brokers)
 sdk-binary    ^(durable|internal/builtin)/
 sdk-binary    ^(sdk|testdata/sdk|internal/(host/(app|kind|tool)|replay|test/sdktest))/|^docs/unattended\.md$
-frameworks    ^sdk/.*(adapters/|/(ai|pydantic_ai|openai_agents)\.)|^(testdata|\.ci)/frameworks/
+frameworks    ^sdk/.*(adapters/|/(ai|pydantic_ai|openai_agents)\.)|^(testdata|testdata/stored/.*|\.ci)/frameworks/
+frameworks    ^testdata/compat/api-adapters-
 frameworks    ^(examples|testdata)/chat/|^internal/test/sdktest/framework_|^docs/(frameworks|streaming)\.md$
 dist          ^packaging/|(^|/)(package\.json|pyproject\.toml)$|^\.ci/uv/|^\.dockerignore$
 platforms     _(linux|darwin|unix|other|arm)\.go$|^go\.(mod|sum)$|^packaging/.*\.go$

@@ -8,14 +8,14 @@ demo          quick    first  the README's demo
 test          quick    first  the README's test command
 lint          quick    first  the linters and type checkers, on all code
 race          quick    first  the race detector on the executor, the relay, the node, SQLite and the Go API
-sdk           quick    left   the SDKs' own tests, their scenarios on the binary, and their pinned APIs and journals
+sdk           quick    left   the SDKs' own tests, their scenarios on the binary, and their pinned APIs and stored journals
 contract      quick    right  the contract suite and one kill test, on Mosquitto
 full-size     full     first  make test with the full number of cases, on the disk
 race-rest     full     first  the race detector on the other packages
 sdk-binary    full     left   the other tests of the SDKs on the binary, and those of Go programs
-faults        full     left   kill loops, failing disks, power cuts, PostgreSQL and the released binaries; needs root
+faults        full     left   kill loops, failing disks, power cuts, PostgreSQL and the last release's binary; needs root
 frameworks    full     right  the adapters with the real agent frameworks, and the chat example in Chromium
-sdk-released  full     right  the apps, clients and projects of every release, also with frameworks
+sdk-released  full     right  the apps, clients and projects of the last release, also with frameworks
 interpreters  full     right  the SDKs' own tests on other versions of Python and Node.js
 mcp           full     right  the reference MCP servers, and one on the Python MCP SDK
 site          full     right  a strict build of the manual's site

@@ -70,8 +70,9 @@ func TestDistOnlyANewInstallationGetsADiskBudget(t *testing.T) {
 	t.Parallel()
 
 	install := installCommand(t, distFile(t, native(t).debArch+".deb"), "")
-	old := installCommand(t, released.V030.Deb(t), "") // the last release without a budget
-	budgeted := installCommand(t, released.V040.Deb(t), "")
+	last := installCommand(t, released.Last.Deb(t), "")
+	old := last + "rm /etc/postrider/disk.env\n" // as the releases before 0.4.0 have left a machine
+	budgeted := last + "sed -i s/=20%/=50%/ /etc/postrider/disk.env\n"
 
 	const (
 		database = "mkdir -p /var/lib/postrider; touch /var/lib/postrider/postrider.db\n"
@@ -97,7 +98,7 @@ func TestDistOnlyANewInstallationGetsADiskBudget(t *testing.T) {
 		{"budget turned off", install + set("POSTRIDER_MAX_DISK=0"), "0"},
 		{"upgrade", old, ""},
 		{"upgrade with a budget", budgeted, "50%"},
-		{"upgrade of an upgrade", old + budgeted, ""},
+		{"upgrade of an upgrade", old + last, ""},
 		{"upgrade with settings", old + set("POSTRIDER_NODE=a"), ""},
 		{"upgrade after a removal", old + remove, ""},
 		{"purge that left a database", old + database + purge, ""},

@@ -19,7 +19,7 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// A gateway of 0.5.0 is killed during an outage of its uplink, and upgraded. Its fold is upgraded afterwards.
+// A gateway of the last release is killed during an outage of its uplink, and upgraded. Its fold is upgraded afterwards.
 //
 // With the deb package, the app keeps its copy of the old SDK until the runs are half done. With pip and npm, it gets the
 // package's SDK at once.
@@ -34,10 +34,10 @@ func TestDistPackageUpgradesAKilledGateway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, old, keepsSDK := newTerminal(t), released.V050.Binary(t), c.install == deb
+			s, old, keepsSDK := newTerminal(t), released.Last.Binary(t), c.install == deb
 			if keepsSDK {
 				s = isolatedTerminal(t)
-				s.run("dpkg --install " + released.V050.Deb(t))
+				s.run("dpkg --install " + released.Last.Deb(t))
 			}
 			s.run(old + " sdk . --lang " + c.lang + "\nsed 's|../../../sdk/javascript|./postrider|' " +
 				checkout(t) + "/packaging/testdata/gateway/" + c.file + " >" + c.file)
@@ -78,7 +78,7 @@ func TestDistPackageUpgradesAKilledGateway(t *testing.T) {
 			testkit.Must(t, oldFold.Wait())
 			s.start(c.program + fold)
 			if keepsSDK {
-				s.expect("postrider sdk . 2>&1; postrider reload", "from 0.5.0 to ")
+				s.expect("postrider sdk . 2>&1; postrider reload", "from "+released.Last.Version+" to ")
 			}
 
 			s.finishWork(c.program)

@@ -154,7 +154,7 @@ func (s *shop) checkPriorities() {
 }
 
 func TestSystemdUpgradesARelease(t *testing.T) {
-	old := released.Packaged[len(released.Packaged)-1]
+	old := released.Last
 	s := newShop(t)
 	s.upload(old.Deb(t), "/root/old.deb")
 	s.upload(distFile(t, "amd64.deb"), "/root/postrider_new_amd64.deb")

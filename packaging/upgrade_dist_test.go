@@ -37,12 +37,12 @@ func TestDistUpgradesKeepTheSettings(t *testing.T) {
 	aborted := mustFail(installCommand(t, deb, `printf '#!/bin/sh\nexit 1\n' >DEBIAN/preinst; chmod 755 DEBIAN/preinst`))
 
 	// The files are edited after the first command of a history.
-	histories := map[string][]string{"current": {current, next, current, remove, next}}
-	for _, release := range released.Packaged {
-		old := installCommand(t, release.Deb(t), "")
-		histories[release.Version] = []string{old, aborted, current, next, remove, next}
-		histories[release.Version+" removed"] = []string{old, remove, current}
-		histories[release.Version+" rollback"] = []string{old, current, old, current}
+	old := installCommand(t, released.Last.Deb(t), "")
+	histories := map[string][]string{
+		"current":  {current, next, current, remove, next},
+		"released": {old, aborted, current, next, remove, next},
+		"removed":  {old, remove, current},
+		"rollback": {old, current, old, current},
 	}
 
 	const edited = "echo POSTRIDER_NODE=a | tee -a node.env fold.env"
@@ -60,12 +60,9 @@ func TestDistUpgradesKeepTheSettings(t *testing.T) {
 		}
 	}
 
-	v020, v030, v040, v050 := histories["0.2.0"][0], histories["0.3.0"][0], histories["0.4.0"][0], histories["0.5.0"][0]
 	for name, before := range map[string]string{
-		"deleted":             v030 + "rm /etc/postrider/node.env",
+		"deleted":             old + "rm /etc/postrider/node.env",
 		"deleted in current":  current + "rm /etc/postrider/fold.env",
-		"every release":       v020 + v030 + v040 + v050 + "cd /etc/postrider\n" + edited,
-		"stuck at a question": v020 + "cd /etc/postrider\n" + edited + "\n" + mustFail(v030),
 		"provided in advance": "mkdir /etc/postrider; cd /etc/postrider; touch disk.env node.env; ln -s /run/unmounted fold.env",
 	} {
 		t.Run(name, func(t *testing.T) {

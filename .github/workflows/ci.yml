@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the compatibility tests build earlier releases from their commits
+          fetch-depth: 0 # the compatibility tests build the last release from its commit
           persist-credentials: false
 
       - uses: actions/setup-go@v6

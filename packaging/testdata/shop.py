@@ -8,7 +8,7 @@ from postrider import App, Context, Workflow, on
 
 EDITION = "first"
 
-app = App()  # not strict, because it also runs on the SDK of 0.4.0
+app = App()
 
 
 @app.tool

@@ -38,6 +38,19 @@ func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
 	})
 }
 
+// The release's session has a command queued on the legacy topic when the node is upgraded and turns those topics off.
+func TestQueuedLegacyCommandBecomesADeadLetter(t *testing.T) {
+	t.Parallel()
+	receiver, broker := current(t, t.TempDir()), startBroker(t)
+	lastRelease(t, receiver.dir).start(serveReceiver + broker).stop()
+	publish(t, broker, record.Topics{}.NodeInbox("default", "n2"), false,
+		`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"r"}`)
+
+	receiver.start(serveReceiver + broker + " --legacy-topics=false")
+	receiver.awaitSQL(`SELECT outcome = 'dead' FROM inbox`)
+	receiver.expect("inbox dead -o jsonl", "legacy topics are turned off")
+}
+
 // A node answers each fold on the topics that this fold reads.
 func TestLateFoldsOfBothVersions(t *testing.T) {
 	t.Parallel()

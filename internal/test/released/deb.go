@@ -6,9 +6,6 @@ import (
 	"testing"
 )
 
-// Packaged lists the releases that have a deb package, oldest first.
-var Packaged = []*Release{V020, V030, V040, V050}
-
 // nativeOnly limits a release's packaging program to the platform of this machine.
 const nativeOnly = `package main
 

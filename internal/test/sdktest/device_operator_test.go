@@ -17,7 +17,6 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/test/mqtttest"
-	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -85,13 +84,11 @@ type device struct {
 	commands             func() []string // that it has got
 }
 
-// inYard runs a test in both languages, with the current SDKs and with those of 0.5.0.
+// inYard runs a test in both languages, with the current SDKs and with those of the last release.
 func inYard(t *testing.T, test func(*testing.T, *yard)) {
 	t.Parallel()
-	older := currentStack()
-	older.sdk = filepath.Join(released.V050.Extract(t, "sdk"), "sdk")
-
-	for name, s := range map[string]stack{"current": currentStack(), "0.5.0": older} {
+	for name, s := range releasedStack(t).upgrades() {
+		s.apps = currentStack().apps
 		t.Run(name, func(t *testing.T) {
 			s.inBothLanguages(t, func(t *testing.T, p *project) { test(t, p.newYard()) })
 		})
@@ -287,7 +284,6 @@ func TestStopOutlastsAStoppedNodeAndAKill(t *testing.T) {
 	})
 }
 
-// Scripts for 0.5.0 expect that, because the run had ended at once.
 func TestStopOnAStoppedNodeCanBeUndone(t *testing.T) {
 	inYard(t, func(t *testing.T, y *yard) {
 		for _, stop := range stops {
@@ -335,7 +331,7 @@ func TestStopOutlastsARestore(t *testing.T) {
 	})
 }
 
-// The run already wants rest, so the SDKs of 0.5.0 answer the cancellation with no command.
+// The run already wants rest when it is stopped.
 func TestRestOutlastsABrokerOutage(t *testing.T) {
 	inYard(t, func(t *testing.T, y *yard) {
 		valve := y.valve()

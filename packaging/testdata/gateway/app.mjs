@@ -1,4 +1,4 @@
-// An app for the SDK of 0.5.0. The file ledger has what the bank saw, and a charge of 3 cents hangs.
+// An app for the last release's SDK. The file ledger has what the bank saw, and a charge of 3 cents hangs.
 
 import { appendFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
