@@ -82,7 +82,7 @@ func TestKeptWorkflowFollowsRewindRestoreReloadAndCancellation(t *testing.T) {
 
 		step := n.run("r").Step
 		n.spell("abcdefghij", "klm")
-		n.post(n.run("r").path()+"/rewind", object{"to": step})
+		n.rewindAndResume(n.run("r").path(), step)
 		n.spell("abcdefghij", "KLM")
 
 		n.direct("backup")

@@ -221,7 +221,7 @@ func (s *shop) rewindOrder(o *order, to int, undoesAnswer bool) {
 	path := runPath("order", o.id)
 	journal := fetch[struct{ State object }](s.node, fmt.Sprint(path, "/steps/", to), nil).State["journal"]
 	keepsQuestion := strings.Contains(fmt.Sprint(journal), "ask credit@")
-	report := fetch[rewind](s.node, path+"/rewind", object{"to": to})
+	report := s.rewindAndResume(path, to)
 	s.counts["rewinds"]++
 
 	for _, c := range report.Calls {

@@ -235,6 +235,7 @@ type step struct {
 type rewind struct {
 	Inputs []struct{ Type, Becomes string }
 	Calls  []call // that were or may have been performed
+	Paused bool
 }
 
 func (n *node) post(path string, body object) {

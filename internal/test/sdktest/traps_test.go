@@ -30,7 +30,17 @@ func (n *node) rewindBefore(name, inputType string) rewind {
 	if i < 0 {
 		n.t.Fatalf("run %s has not consumed a %s: %v", name, inputType, steps)
 	}
-	return fetch[rewind](n, r.path()+"/rewind", object{"to": steps[i].Step - 1})
+	return n.rewindAndResume(r.path(), steps[i].Step-1)
+}
+
+// rewindAndResume lets a run continue even if the rewind has passed a performed call.
+func (n *node) rewindAndResume(path string, to int) rewind {
+	n.t.Helper()
+	report := fetch[rewind](n, path+"/rewind", object{"to": to})
+	if report.Paused {
+		n.post(path+"/resume", nil)
+	}
+	return report
 }
 
 func (n *node) awaitLogged(line string) {

@@ -17,6 +17,7 @@ var apps = map[string]func() durable.App{
 	"bench":     bench,
 	"client":    client,
 	"generated": generated,
+	"lost":      lost,
 	"overlap":   overlap,
 	"restored":  restored,
 	"shop":      shop,
