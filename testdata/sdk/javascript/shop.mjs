@@ -1,4 +1,4 @@
-// The app of ../scenarios.json and ../journals. It must do exactly what its Python twin does.
+// The app of ../scenarios.json and the stored journals. It must do exactly what its Python twin does.
 
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-"""The app of ../scenarios.json and ../journals. It must do exactly what its JavaScript twin does."""
+"""The app of ../scenarios.json and the stored journals. It must do exactly what its JavaScript twin does."""
 
 from __future__ import annotations
 
