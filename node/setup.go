@@ -58,6 +58,7 @@ func (n *Node) newReporter() *setup.NodeReporter {
 	return setup.NewNodeReporter(n.db.store, func() setup.Node {
 		report := fixed
 		report.Agents, report.Tools, report.AppVersions = n.describeAgents(), n.describeTools(), n.describeVersions()
+		report.AgentTools = n.agentTools()
 		report.Unattended = n.executor.Unattended()
 		if apps, ok := o.Tools[glob.Apps].(appsDescriber); ok && n.started.Load() {
 			report.AppChanges = apps.Changes() // the apps learn what the node hosts only after Open
@@ -108,6 +109,16 @@ func (n *Node) describeAgents() (list []setup.Agent) {
 		list = append(list, a)
 	}
 	return list
+}
+
+// agentTools returns the tools that agents perform by themselves, such as an LLM agent's publish.
+func (n *Node) agentTools() (names []string) {
+	for _, a := range n.o.Agents {
+		if a, ok := a.(interface{ BuiltinTools() []string }); ok {
+			names = append(names, a.BuiltinTools()...)
+		}
+	}
+	return names
 }
 
 func (n *Node) describeVersions() (list []setup.AppVersion) {

@@ -16,14 +16,19 @@ const (
 // Pattern is a value of a flag that selects tools.
 type Pattern struct{ Flag, Text string }
 
-// IsName reports whether the pattern has no wildcards. A name that matches nothing is probably a mistake, whereas a
-// wildcard may be meant for tools that only other nodes have.
-func (p Pattern) IsName() bool { return !strings.ContainsAny(p.Text, "*?[") }
+// HoldsCalls says what follows if an approval pattern matches no tool.
+const HoldsCalls = "calls are held for approval until it is corrected"
+
+// NeedsAttention reports whether it matters that the pattern matches no tool. A wildcard of --idempotent may be meant for
+// tools that only other nodes have.
+func (p Pattern) NeedsAttention() bool {
+	return p.Flag == Approve || !strings.ContainsAny(p.Text, "*?[")
+}
 
 // Warning says what follows if the pattern matches no tool.
 func (p Pattern) Warning() string {
 	if p.Flag == Approve {
-		return p.Flag + " " + p.Text + " matches no tool, so it holds no calls"
+		return p.Flag + " " + p.Text + " matches no tool, so " + HoldsCalls
 	}
 	return p.Flag + " " + p.Text + " matches no tool"
 }
@@ -49,9 +54,8 @@ func (n *Node) UnusedPatterns() (unused []Pattern) {
 		}
 	}
 
-	for _, pattern := range glob.Unused(n.Approve, names) {
-		applies := func(name string) bool { return len(glob.Mistyped([]string{pattern}, nil, name)) > 0 }
-		if !slices.ContainsFunc(names, applies) {
+	for _, pattern := range n.Approve {
+		if !glob.Applies(pattern, slices.Concat(names, n.AgentTools)...) {
 			add(Pattern{Approve, pattern})
 		}
 	}

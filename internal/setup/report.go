@@ -32,8 +32,9 @@ const (
 type Node struct {
 	Agents     []Agent    `json:"agents"`
 	Tools      []Tool     `json:"tools"`
-	Approve    []string   `json:"approve"`    // patterns
-	Idempotent []string   `json:"idempotent"` // patterns
+	AgentTools []string   `json:"agent_tools,omitempty"` // the tools that agents perform by themselves
+	Approve    []string   `json:"approve"`               // patterns
+	Idempotent []string   `json:"idempotent"`            // patterns
 	Schedules  []Schedule `json:"schedules"`
 	Zone       string     `json:"zone"` // the time zone of a schedule without CRON_TZ; "": unknown
 	Skips      []Skip     `json:"skips"`

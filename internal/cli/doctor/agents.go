@@ -67,7 +67,7 @@ func dryRunAgent(ctx context.Context, d Options, spec string) (*executor.Dry, er
 // checkModel checks the file, the key, the tools and the model of an agent of kind llm.
 func checkModel(ctx context.Context, d Options, name, path string) Finding {
 	check := "agent " + name
-	model, err := cmdkit.HostModel(name, path, llm.Options{Tools: d.tools, Topics: d.Topics()})
+	model, err := cmdkit.HostModel(name, path, llm.Options{Tools: d.tools, Approve: d.Calls.Approve, Topics: d.Topics()})
 	if err != nil {
 		return failedCheck(check, err)
 	}
@@ -86,4 +86,16 @@ func checkModel(ctx context.Context, d Options, name, path string) Finding {
 		return Finding{check, StateFail, problem.Text, problem.Hint}
 	}
 	return Finding{check, StateWarn, problem.Text, problem.Hint}
+}
+
+// builtinTools returns the tools that the llm agents perform by themselves. checkModel reports invalid files.
+func builtinTools(specs []string) (names []string) {
+	for _, spec := range specs {
+		if _, kindName, path, err := kind.ParseSpec(spec); err == nil && kindName == "llm" {
+			if f, err := llm.Load(path); err == nil {
+				names = append(names, f.BuiltinTools()...)
+			}
+		}
+	}
+	return names
 }

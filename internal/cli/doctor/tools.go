@@ -12,7 +12,7 @@ import (
 	"postrider/internal/glob"
 	"postrider/internal/host/app"
 	"postrider/internal/host/tool"
-	"postrider/node"
+	"postrider/internal/setup"
 )
 
 // checkTools checks the tools without calling them. It stores them in d for the later checks, which must end before
@@ -52,7 +52,7 @@ func checkTools(ctx context.Context, d *Options, apps *app.Set) (found []Finding
 	d.tools = maps.Clone(tools)
 	maps.Copy(d.tools, d.Builtin.Tools)
 
-	return slices.Concat(found, slices.Concat(checked...), checkPatterns(ctx, d.Calls, d.tools)), func() {
+	return slices.Concat(found, slices.Concat(checked...), checkPatterns(ctx, d)), func() {
 		for _, t := range tools {
 			if closer, ok := t.(interface{ Close(context.Context) error }); ok {
 				each.Go(func() { _ = closer.Close(ctx) }) // the findings are complete
@@ -80,7 +80,8 @@ func checkUnusable(ctx context.Context, check string, t agent.Tool) (found []Fin
 }
 
 // checkPatterns reports the patterns that match no tool. Unlike a starting node, it knows the tools of the MCP servers.
-func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found []Finding) {
+func checkPatterns(ctx context.Context, d *Options) (found []Finding) {
+	c, tools := d.Calls, d.tools
 	if len(c.Approve)+len(c.Idempotent) == 0 {
 		return nil
 	}
@@ -106,8 +107,8 @@ func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found 
 			" only without its quotes or case, but applies anyway", hint})
 	}
 	for _, pattern := range glob.Unused(c.Approve, names) {
-		if resembled[pattern] == nil {
-			found = append(found, Finding{"approve", StateFail, pattern + " matches no tool, so it holds no calls", hint})
+		if resembled[pattern] == nil && !glob.Applies(pattern, builtinTools(d.AgentSpecs)...) {
+			found = append(found, Finding{"approve", StateFail, pattern + " matches no tool, so " + setup.HoldsCalls, hint})
 		}
 	}
 	for _, pattern := range glob.Unused(c.Idempotent, names) {

@@ -89,13 +89,13 @@ func unknownToolItems(names []setup.Pattern) func(context.Context) (g.Group, int
 	return func(context.Context) (g.Group, int64, error) {
 		shown := names[:min(len(names), attentionItems)]
 		return g.Map(shown, func(p setup.Pattern) g.Node {
-			effect := "runs without approval"
+			effect := "Any tool may be the intended one, so " + setup.HoldsCalls
 			if p.Flag == setup.Idempotent {
-				effect = "is not retried after an unknown outcome"
+				effect = "If the name is misspelled, the intended tool is not retried after an unknown outcome"
 			}
 
 			subject := g.Group{h.Strong(text(p.Flag + " " + p.Text)), g.Text(" matches no tool")}
-			cause := g.Text("If the name is misspelled, the intended tool " + effect + ". Correct it, and restart the node.")
+			cause := g.Text(effect + ". Correct it, and restart the node.")
 			return item("unknown:"+p.Flag+":"+p.Text, tonedBadge("warn", "unknown tool"), subject, cause,
 				linkButton("/setup", "Show the tools"))
 		}), int64(len(shown)), nil

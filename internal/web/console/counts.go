@@ -79,7 +79,7 @@ func (c *Console) readCounts(ctx context.Context) (n counts, err error) {
 	if err != nil {
 		return counts{}, err
 	}
-	n.unknown = slices.DeleteFunc(stored.Report.UnusedPatterns(), func(p setup.Pattern) bool { return !p.IsName() })
+	n.unknown = slices.DeleteFunc(stored.Report.UnusedPatterns(), func(p setup.Pattern) bool { return !p.NeedsAttention() })
 	n.hasDevices = slices.ContainsFunc(stored.Report.Agents, hasDevices)
 
 	cache.counts, cache.until = n, time.Now().Add(min(max(countReuseFactor*time.Since(start), minCountReuse), maxCountReuse))
