@@ -12,6 +12,9 @@ func TestHeadsKeptForALaggingFoldAreNoLossAtAnother(t *testing.T) {
 	f.sync()
 
 	n.age(1)
+	n.mustHaveRuns("r")
+	n.Exec("DELETE FROM ship_log") // as for a low disk
+	n.age(1)
 	n.mustHaveRuns("")
 	for range 2 {
 		clear(f.cursors[:])

@@ -149,6 +149,9 @@ func (e *Executor) watchLimits(ctx context.Context) time.Duration {
 	}
 
 	level := e.checkDisk(ctx)
+	if level >= inbox.DiskReserve {
+		e.wakeMaintenance.Signal() // a refused input commits nothing that would
+	}
 	switch { // other errors also occur elsewhere and are logged there
 	case refused && level == inbox.DiskFull:
 		if e.throttle.Allow("disk full") {

@@ -108,7 +108,7 @@ func (e *Executor) checkDisk(ctx context.Context) inbox.DiskLevel {
 	r.disk.Store(&disk)
 
 	var used int64
-	if o := &e.o; r.low() && (o.MaxDisk > 0 || o.MaxDiskPercent > 0 || o.KeepSteps > 0 || o.KeepFor > 0) {
+	if p := e.retentionPolicy(); r.low() && (p.LimitsSize() || p.KeepSteps > 0 || p.KeepFor > 0) {
 		_ = e.store.Get(ctx, "SELECT "+sqlite.UsedBytesSQL, nil, &used) // outside inputs wait if this fails
 	}
 

@@ -176,8 +176,8 @@ func TestBudgetDeletesBeforeTheDiskRefusesInputs(t *testing.T) {
 		others.Store(4*mib + mib/4)
 		n.clean(time.Second)
 		n.feed(50, true, n.emit)
-		if near, err := Intake(n.t.Context(), store, ""); near != "" || err != nil || n.OverBudget() != "" {
-			n.t.Errorf("after another program has taken space: %q, %v, %q", near, err, n.OverBudget())
+		if _, err := Intake(n.t.Context(), store, ""); err != nil || n.OverBudget() != "" {
+			n.t.Errorf("after another program has taken space: %v, %q", err, n.OverBudget())
 		}
 	})
 }

@@ -40,13 +40,21 @@ func withCard(t *testing.T, budget int64, test func(n *onCard)) {
 			Disk:   func(string) (float64, float64, error) { return float64(n.free()), cardSize, nil },
 		})
 		n.Executor = New(store, "n1", n.agents, Options{
-			MaxDisk: budget, Limits: Limits{MinFree: cardReserve}, KeepShipped: 20 * time.Hour, DedupWindow: time.Hour,
+			MaxDisk: budget, MakeRoom: true, Limits: Limits{MinFree: cardReserve},
+			KeepShipped: 20 * time.Hour, DedupWindow: time.Hour,
 			Routes: map[string]Route{"valve": {Node: "n2"}}, Logger: slog.New(slog.NewTextHandler(&n.logged, nil)),
 		})
 		testkit.Must(n.t, n.recoverClaims(n.t.Context()))
 		n.folds = outbox.NewFoldTracker(n.newOutbox(), n.log)
 		test(n)
 	})
+}
+
+// settlePressure gives retention the time to see that no more space is being taken.
+func (n *onCard) settlePressure() {
+	n.clean(time.Minute)
+	n.clean(5 * time.Second)
+	n.clean(5 * time.Second)
 }
 
 func (n *onCard) free() int64 { return max(0, cardSize-n.others.Load()-filesSize(n.path)) }
@@ -139,11 +147,11 @@ func TestLowDiskKeepsRecordsThatCannotFreeEnough(t *testing.T) {
 }
 
 func TestUnconfirmedRecordsAreDeletedToEndARefusal(t *testing.T) {
-	withCard(t, cardSize/2, func(n *onCard) {
+	withAndWithoutBudget(t, func(n *onCard) {
 		n.confirm(n.folds)
 		n.feed(150, true, n.emit)
 		n.leave(cardReserve - 2*mib) // the inputs take 1.5 MB, and so do the events
-		n.clean(time.Minute)
+		n.settlePressure()
 
 		if kept := n.Number("SELECT count(*) FROM outbox"); n.refuses() || kept < 30 || kept > 120 {
 			n.t.Errorf("%d records are left, and %d bytes are free", kept, n.free())

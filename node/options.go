@@ -119,7 +119,7 @@ type Steps struct {
 // neither KeepSteps nor KeepFor keeps it; if neither is set, all steps are kept.
 type Retention struct {
 	DedupWindow time.Duration // how long input IDs are kept; default 7 days
-	KeepShipped time.Duration // how long published records are kept; default 7 days, negative means forever
+	KeepShipped time.Duration // how long records are kept, and until the known folds have them; default 7 days, negative: forever
 	KeepSteps   int64         // number of a run's newest steps
 	KeepFor     time.Duration // age of steps
 
@@ -129,10 +129,12 @@ type Retention struct {
 	KeepFinished time.Duration // done and failed runs; default forever
 	KeepIdle     time.Duration // idle runs; default forever
 
-	// MaxDisk keeps the database and its WAL within that many bytes by deleting the oldest history, even if the fields
-	// above would keep it. It also deletes before Limits.MinFree would refuse an input. States, pending work, unsent
-	// records, and input IDs and finished runs within DedupWindow stay, and may exceed it.
-	MaxDisk        int64   // default off; at least MinDisk
+	// By default, the oldest history is deleted before Limits.MinFree would refuse an input, even if the fields above
+	// would keep it. States, pending work, unsent records, input IDs and the results of finished runs stay.
+	//
+	// A positive MaxDisk also keeps the database and its WAL within that many bytes, for which it removes finished runs
+	// after DedupWindow too. A negative MaxDisk deletes nothing for space, so a full disk refuses inputs.
+	MaxDisk        int64   // at least MinDisk if positive
 	MaxDiskPercent float64 // a percentage of the file system's size, in place of MaxDisk
 }
 
@@ -229,6 +231,7 @@ func (o *Options) executorOptions() executor.Options {
 		KeepIdle:       max(0, o.Retention.KeepIdle),
 		MaxDisk:        max(0, o.Retention.MaxDisk),
 		MaxDiskPercent: o.Retention.MaxDiskPercent,
+		MakeRoom:       o.Retention.MaxDisk >= 0,
 		Limits: executor.Limits{
 			MinFree:          max(0, o.Limits.MinFree),
 			MaxWAL:           max(0, o.Limits.MaxWAL),

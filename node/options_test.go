@@ -18,7 +18,7 @@ func TestZeroIsTheDefaultAndNegativeIsOff(t *testing.T) {
 	t.Parallel()
 	const week = 7 * 24 * time.Hour
 	want := executor.Options{Workers: 64, MaxAttempts: 5, MaxContinue: 10_000, MaxRecord: 256 << 10, DedupWindow: week, KeepShipped: week,
-		Limits: executor.Limits{MinFree: 64 << 20, MaxWAL: 256 << 20}, Topics: record.Topics{Root: "postrider"}, Routes: map[string]executor.Route{}}
+		MakeRoom: true, Limits: executor.Limits{MinFree: 64 << 20, MaxWAL: 256 << 20}, Topics: record.Topics{Root: "postrider"}, Routes: map[string]executor.Route{}}
 	check := func(o Options) {
 		t.Helper()
 		want.Logger = o.Logger
@@ -29,8 +29,8 @@ func TestZeroIsTheDefaultAndNegativeIsOff(t *testing.T) {
 	}
 	o := echoOptions(t)
 	check(o)
-	o.Retention, o.Limits = Retention{KeepShipped: -1, KeepSteps: -1, KeepFor: -1}, Limits{-1, -1, -1, -1}
-	want.KeepShipped, want.Limits = 0, executor.Limits{}
+	o.Retention, o.Limits = Retention{KeepShipped: -1, KeepSteps: -1, KeepFor: -1, MaxDisk: -1}, Limits{-1, -1, -1, -1}
+	want.KeepShipped, want.MakeRoom, want.Limits = 0, false, executor.Limits{}
 	check(o)
 }
 

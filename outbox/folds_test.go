@@ -130,7 +130,7 @@ func TestNodeWarnsBeforeAndAfterRetentionDeletesUnconfirmedRecords(t *testing.T)
 	b.expect("wall:1", "")
 	b.clock.Advance(testKeep / 2)
 	b.expect("wall:1", "fold wall has not confirmed records")
-	if b.logged.Count("retention will delete") != 1 || b.tracker.Health() == "" {
+	if b.logged.Count("a fold is far behind") != 1 || b.tracker.Health() == "" {
 		t.Errorf("health %q, log:\n%s", b.tracker.Health(), b.logged.String())
 	}
 	b.must(testutil.CollectAndCompare(b.tracker, strings.NewReader(`# HELP postrider_outbox_fold_lag_shipments Shipments after that number.
@@ -226,7 +226,7 @@ func TestFoldsAreForgotten(t *testing.T) {
 		b.expect("b:0", "fold b")
 	}
 	b.clock.Advance(2 * testKeep)
-	b.expect("", "")
+	b.expect("b:0", "fold b") // silence alone never releases its records
 
 	const maxKnownFolds = 32
 	for i := range 3 * maxKnownFolds {

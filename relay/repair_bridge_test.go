@@ -107,6 +107,7 @@ func TestOutageBehindABridgeIsReportedAtBothEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			c.retention.MaxDisk = 1 // age alone deletes nothing that the fold awaits
 			b, wall := newBridgedNode(t, c.retention), newFold(t)
 			sub := b.startFold(wall)
 			stop := b.ship()

@@ -24,8 +24,8 @@ func (a *app) foldShow() *cobra.Command {
 		Use:   "show RUN",
 		Short: "Show the events of a run's live lineage, in order, up to the first gap",
 		Long: `Show the events of a run's live lineage that the fold has received, in order, up to the first gap. Events undone by a
-rewind or a restore are left out. Table output also lists holes: ranges of events that the node deleted (see
---keep-shipped) before the fold received them.
+rewind or a restore are left out. Table output also lists holes: ranges of events that the node deleted
+before the fold received them.
 
 A run name has several histories if it was used again on its node: after runs rm or the run's expiry, or by another
 database with the same node name. The command shows the one with the newest event, and lists the others. Select one

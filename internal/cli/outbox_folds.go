@@ -18,8 +18,8 @@ func (a *app) outboxFolds() *cobra.Command {
 confirmed the events of its tenants and partitions, and LAG is the number of later shipments. STATE is one of:
 
   ok        no unconfirmed record is past half of the node's --keep-shipped
-  at-risk   retention will delete records that the fold has not confirmed
-  lost      retention has deleted such records, and the fold has not caught up since
+  at-risk   an older record is unconfirmed; it stays unless the node needs its space
+  lost      unconfirmed records were deleted for space, and the fold has not caught up since
 
 "(overdue)" after the state means that neither this nor any other fold has confirmed a shipped event for five minutes,
 or for three poll rounds if that is longer.
@@ -55,11 +55,9 @@ func (a *app) printFolds(folds []outbox.FoldStatus) error {
 func (a *app) outboxForget() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "forget FOLD",
-		Short: "Stop warning about a fold that was permanently removed",
-		Long: `Remove a fold from the node's known folds, so that the node no longer warns about the records that it has not confirmed.
-The fold becomes known again if it sends another sync request. The node may be running.
-
-A node also forgets a fold that has sent no request for --keep-shipped plus 7 days, unless it is overdue.`,
+		Short: "Stop waiting for a fold that was permanently removed",
+		Long: `Remove a fold from the node's known folds, so that the node no longer keeps the records that it has not confirmed beyond
+--keep-shipped, or warns about them. The fold becomes known again if it sends another sync request. The node may be running.`,
 		Example: "  postrider outbox forget east",
 		Args:    a.rejectFlags(a.args(1, "FOLD"), "tenant"),
 	}

@@ -73,7 +73,9 @@ func (a *app) printSetup(s *ops.Setup) error {
 		return err
 	}
 
-	tables := []statusTable{brokerTable(s), versionTable(s), agentTable(s), ruleTable(s), scheduleTable(s), toolTable(s)}
+	tables := []statusTable{
+		brokerTable(s), versionTable(s), agentTable(s), ruleTable(s), scheduleTable(s), toolTable(s), historyTable(s),
+	}
 	for _, t := range tables {
 		if len(t.rows) == 0 {
 			continue
@@ -158,6 +160,15 @@ func toolTable(s *ops.Setup) statusTable {
 	for _, tool := range s.Tools {
 		t.add(tool.Name, tool.Kind, tool.Source, stateText(tool.State, tool.Cause),
 			cmp.Or(strings.Join(tool.Approval, ", "), "none"), yesNo(tool.Idempotent))
+	}
+	return t
+}
+
+func historyTable(s *ops.Setup) statusTable {
+	t := statusTable{head: []string{"HISTORY DELETED FOR", "LAST", "STEPS", "REDUCED RUNS", "RECORDS", "UNCONFIRMED"}}
+	if d := s.DeletedHistory; d != nil {
+		t.add(stateText(d.Cause, ""), toSecond(d.LastTime), number(d.Steps), number(d.Reduced), number(d.Records),
+			number(d.Unconfirmed))
 	}
 	return t
 }

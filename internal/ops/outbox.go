@@ -51,7 +51,7 @@ func DeadCause(s *outbox.Cause) []byte {
 	return Object("records", s.Records, "first_at", timestampOrNull(s.FirstUS), "last_at", timestampOrNull(s.LastUS), "cause", s.Cause)
 }
 
-// FoldState returns ok, at-risk or lost, according to whether retention deletes records that the fold has not confirmed.
+// FoldState returns ok, at-risk or lost, according to the age and the fate of the fold's unconfirmed records.
 func FoldState(f *outbox.FoldStatus) string {
 	switch {
 	case f.LostUS != 0:

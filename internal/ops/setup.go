@@ -30,6 +30,18 @@ type Setup struct {
 	Tools        []SetupTool     `json:"tools"`
 
 	AppVersions []setup.AppVersion `json:"app_versions"`
+	// DeletedHistory is nil if the node has deleted nothing for space.
+	DeletedHistory *DeletedHistory `json:"deleted_history,omitempty"`
+}
+
+// DeletedHistory counts what the node has deleted for a low disk or its budget, and has the cause of the last deletion.
+type DeletedHistory struct {
+	Cause       string `json:"cause"`
+	LastTime    Time   `json:"last_time"`
+	Steps       int64  `json:"steps"`
+	Reduced     int64  `json:"reduced_runs"`
+	Records     int64  `json:"records"`
+	Unconfirmed int64  `json:"unconfirmed_records"`
 }
 
 // Time is in microseconds since 1970. In JSON, it is a Timestamp, or null for 0.
@@ -108,7 +120,9 @@ func ReadSetupWith(ctx context.Context, store *sqlite.Store, q Queues) (*Setup, 
 
 	r.checkProcesses()
 	r.addBrokers(&q)
-	for _, add := range []func(context.Context) error{r.addAgents, r.checkDevices, r.addRules, r.addSchedules} {
+	for _, add := range []func(context.Context) error{
+		r.addAgents, r.checkDevices, r.addRules, r.addSchedules, r.addDeletedHistory,
+	} {
 		if err := add(ctx); err != nil {
 			return nil, err
 		}
@@ -233,6 +247,23 @@ func (r *setupReader) checkDevices(ctx context.Context) error {
 		r.warn("%s%s.", strings.ToUpper(line[:1]), line[1:])
 	}
 	return err
+}
+
+// lowDiskWarningTime is how long a deletion for a low disk remains a warning.
+const lowDiskWarningTime = 7 * 24 * time.Hour
+
+func (r *setupReader) addDeletedHistory(ctx context.Context) error {
+	budget, err := setup.ReadBudget(ctx, r.store)
+	d := &budget.Deleted
+	if err != nil || d.Cause == "" {
+		return err
+	}
+
+	r.DeletedHistory = &DeletedHistory{d.Cause, Time(d.LastUS), d.Steps, d.Reduced, d.Records, d.Unconfirmed}
+	if d.Cause == setup.LowDisk && r.store.NowUS()-d.LastUS < lowDiskWarningTime.Microseconds() {
+		r.warn("The disk was low, so the oldest history was deleted to keep accepting inputs (%s).", d.Counts())
+	}
+	return nil
 }
 
 // stuckByAgent describes each agent's paused runs and dead letters, which are all that shows of an agent that fails every

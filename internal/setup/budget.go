@@ -20,6 +20,30 @@ type Budget struct {
 	Grace       time.Duration `json:"grace_ns"`
 	Warning     string        `json:"warning"`      // why the budget was exceeded when this was stored
 	DeadLetters int64         `json:"dead_letters"` // deleted so far
+	Deleted     Deleted       `json:"deleted"`
+}
+
+// The causes for which history is deleted.
+const (
+	LowDisk    = "low_disk"
+	OverBudget = "max_disk"
+)
+
+// Deleted counts the history that a node has deleted for its budget or a low disk.
+type Deleted struct {
+	Cause  string `json:"cause"` // of the last deletion; empty if there was none
+	LastUS int64  `json:"last_us"`
+
+	Steps       int64 `json:"steps"`
+	Reduced     int64 `json:"reduced"` // finished runs that were reduced to their outcome
+	Records     int64 `json:"records"`
+	Unconfirmed int64 `json:"unconfirmed"` // those of the Records that a known fold had not confirmed
+}
+
+// Counts describes the totals.
+func (d *Deleted) Counts() string {
+	return fmt.Sprintf("steps: %d, finished runs reduced to their result: %d, shipped records: %d, of which unconfirmed: %d",
+		d.Steps, d.Reduced, d.Records, d.Unconfirmed)
 }
 
 // CapacityOf returns the Capacity for a database file of at most limit bytes.

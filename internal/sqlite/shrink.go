@@ -64,7 +64,7 @@ func (s *Store) Shrink(ctx context.Context, maxBytes int64) (more bool, err erro
 	}
 
 	// Moving a page changes about three others, and the transaction should fit into a third of the WAL.
-	batch := min(surplus, min(s.writer.walLimit.Load(), walLimit)/12/l.pageSize)
+	batch := min(surplus, min(s.writer.walLimit.Load(), DefaultWALLimit)/12/l.pageSize)
 	release := func(ctx context.Context, tx *Tx) error {
 		released, err := releasePages(ctx, tx, batch)
 		if more = released < surplus; !more || file.Size() > maxBytes {

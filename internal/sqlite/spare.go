@@ -94,7 +94,7 @@ func (s *Store) Room(ctx context.Context) (float64, error) {
 	}
 
 	reserved := l.free*l.pageSize + max(0, spareSize(s.path)-spareForStart)
-	if wal, err := os.Stat(s.path + "-wal"); err == nil && wal.Size() <= walLimit { // a larger one is held by a reader
+	if wal, err := os.Stat(s.path + "-wal"); err == nil && wal.Size() <= DefaultWALLimit { // a larger one is held by a reader
 		reserved += max(0, wal.Size()-minWALLimit)
 	}
 	return free + float64(reserved-workingBytes), nil

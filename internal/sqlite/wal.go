@@ -18,8 +18,8 @@ import (
 // SQLite starts its own. Above the limit, the writer truncates the file. A checkpoint writes a whole disk block for each
 // scattered page, so fewer checkpoints write less, although each takes longer.
 const (
-	// walLimit applies unless LimitWAL or a low disk changes it.
-	walLimit = 6 << 20
+	// DefaultWALLimit applies unless LimitWAL or a low disk changes it.
+	DefaultWALLimit = 6 << 20
 
 	minWALLimit = 240 << 10
 

@@ -58,7 +58,7 @@ func TestWriterCheckpointsInAPause(t *testing.T) {
 			}
 			return fi.Size()
 		}
-		const pauseCheckpointBytes = walLimit * 5 / 8
+		const pauseCheckpointBytes = DefaultWALLimit * 5 / 8
 		empty := sizeAfter(0, time.Minute)
 		if size := sizeAfter(pauseCheckpointBytes*7/8, time.Minute); size != empty {
 			t.Errorf("a short WAL was checkpointed: the file grew from %d to %d bytes", empty, size)
@@ -165,7 +165,7 @@ func TestWALStaysBoundedWithActiveReaders(t *testing.T) {
 		largest = max(largest, size)
 	}
 	t.Logf("largest WAL %d KiB, truncated %d times in %d attempts", largest>>10, emptied, f.hit("checkpoint")-before)
-	if largest > 2*walLimit { // without truncateWAL, the WAL grows by 64 KiB per commit
+	if largest > 2*DefaultWALLimit { // without truncateWAL, the WAL grows by 64 KiB per commit
 		t.Errorf("the WAL grew to %d KiB", largest>>10)
 	}
 }
@@ -184,7 +184,7 @@ func TestWALTruncationBacksOffDuringALongRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := f.hit("checkpoint")
-	if err := s.Write(t.Context(), forceWALCheck(s, insertBlob(1, walLimit))); err != nil {
+	if err := s.Write(t.Context(), forceWALCheck(s, insertBlob(1, DefaultWALLimit))); err != nil {
 		t.Fatal(err)
 	}
 	look := func(due bool, tries int, delay time.Duration) {
@@ -218,7 +218,7 @@ func TestWALTruncationBacksOffDuringALongRead(t *testing.T) {
 	}
 	look(true, 10, 10*time.Second)
 	look(false, 11, 0)
-	if size := walSize(t, s); size > walLimit {
+	if size := walSize(t, s); size > DefaultWALLimit {
 		t.Errorf("the WAL has %d KiB", size>>10)
 	}
 }

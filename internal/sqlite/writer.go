@@ -133,7 +133,7 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 		}),
 	}
 	w.notices = noticeLog{log: w.log, history: map[string]*noticeHistory{}}
-	w.walLimit.Store(walLimit)
+	w.walLimit.Store(DefaultWALLimit)
 	w.walLimitChanged = make(chan struct{}, 1)
 
 	l, err := w.connect(ctx)

@@ -257,7 +257,7 @@ groups:
         annotations:
           summary: A fold may lose events to retention
           description: >-
-            Retention on {{ $labels.instance }} {{ if eq $value 2.0 }}has deleted{{ else }}will delete{{ end }}
+            Retention on {{ $labels.instance }} {{ if eq $value 2.0 }}has deleted{{ else }}may have to delete{{ end }}
             records that the fold {{ $labels.fold }} has not confirmed.
           runbook: operating/troubleshooting.md#a-fold-is-behind
 

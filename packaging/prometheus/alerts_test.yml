@@ -439,7 +439,7 @@ tests:
           - exp_labels: {severity: critical, instance: "edge:8420", fold: east}
             exp_annotations:
               summary: A fold may lose events to retention
-              description: Retention on edge:8420 will delete records that the fold east has not confirmed.
+              description: Retention on edge:8420 may have to delete records that the fold east has not confirmed.
               runbook: operating/troubleshooting.md#a-fold-is-behind
       - alertname: PostriderFoldRetentionRisk
         eval_time: 20m

@@ -61,9 +61,13 @@ const (
 type Disk struct {
 	Level         DiskLevel
 	Free, Reserve float64
+	// FreePages is the unused part of the database file, which counts as free. It is set only if Free is below Reserve.
+	FreePages float64
 	// Room is the result of sqlite.Store.Room. It is set only from DiskLow on.
 	Room float64
 }
+
+const freePagesQuery = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
 
 // MeasureDisk returns the state of the store's disk under these limits.
 func (l Limits) MeasureDisk(ctx context.Context, store *sqlite.Store) (Disk, error) {
@@ -73,6 +77,11 @@ func (l Limits) MeasureDisk(ctx context.Context, store *sqlite.Store) (Disk, err
 	}
 
 	d := Disk{Free: free, Reserve: l.Reserve(size), Room: free}
+	if free < d.Reserve {
+		if err := store.Get(sqlite.Brief(ctx, store), freePagesQuery, nil, &d.FreePages); err != nil {
+			return Disk{}, fmt.Errorf("count free pages: %w", err)
+		}
+	}
 	if free < max(d.Reserve/4, ampleFree) {
 		if d.Room, err = store.Room(ctx); err != nil {
 			return Disk{}, err
@@ -84,9 +93,9 @@ func (l Limits) MeasureDisk(ctx context.Context, store *sqlite.Store) (Disk, err
 		d.Level = DiskFull
 	case d.Room < nearlyFullRoom:
 		d.Level = DiskNearlyFull
-	case free < d.Reserve/4:
+	case free+d.FreePages < d.Reserve/4:
 		d.Level = DiskLow
-	case free < d.Reserve:
+	case free+d.FreePages < d.Reserve:
 		d.Level = DiskReserve
 	}
 	return d, nil
@@ -94,6 +103,9 @@ func (l Limits) MeasureDisk(ctx context.Context, store *sqlite.Store) (Disk, err
 
 func (d Disk) String() string {
 	text := fmt.Sprintf("%.1f MiB are free on the disk", d.Free/(1<<20))
+	if d.FreePages >= 1<<20 {
+		text += fmt.Sprintf(" and %.1f MiB within the database", d.FreePages/(1<<20))
+	}
 	if d.Reserve > 0 {
 		text += fmt.Sprintf(", and inputs are refused below %.1f MiB", d.Reserve/(1<<20))
 	}

@@ -24,6 +24,7 @@ type Policy struct {
 	KeepFinished, KeepIdle            time.Duration
 	KeepSteps, MaxDisk                int64
 	MaxDiskPercent                    float64
+	MakeRoom                          bool
 	Limits                            inbox.Limits
 
 	// A disk budget needs these. Cause returns what the reasons of similar dead letters have in common.
@@ -44,8 +45,10 @@ type Cleaner struct {
 	payloads     outbox.PayloadTrimmer
 	throttle     retry.Throttle
 
-	space   space
-	movedAt time.Time // when the horizon last moved
+	space    space
+	pressure pressure
+	movedAt  time.Time // when the horizon last moved
+	loggedAt time.Time // when a deletion for the budget was last logged
 	// earlier has two earlier measurements, the older first, which give the rate of growth.
 	earlier [2]space
 	budget  setup.Budget
@@ -53,8 +56,7 @@ type Cleaner struct {
 	stored *setup.Budget
 	// exhaustedAt is the size of the data after the last pass, if that pass could free no more.
 	exhaustedAt int64
-	refusedAt   int64 // size of the data when the disk began to refuse inputs
-	diskFull    bool  // a transaction of this pass or the last did not fit on the disk
+	diskFull    bool // a transaction of this pass or the last did not fit on the disk
 	warning     atomic.Value
 }
 
@@ -76,7 +78,9 @@ type passState struct {
 
 	failed               bool // a stage has failed
 	damaged              bool // rows stay because of damage
-	overBudget           bool // the pass deletes for the disk budget
+	overBudget           bool // the pass deletes for the disk budget or a low disk
+	budgetExceeded       bool // the budget is a reason, and not only the disk
+	continues            bool // the previous pass has not freed enough
 	exhausted            bool // the horizon has reached the present
 	deadInputs, deadWork deadScan
 
@@ -92,7 +96,7 @@ func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger, expired pr
 	return &Cleaner{store: store, policy: policy, log: log, m: newMetrics(expired)}
 }
 
-// stages are the parts of a pass. Those that are marked forBudget run only for the disk budget.
+// stages are the parts of a pass. Those that are marked forBudget run only for the disk budget or a low disk.
 var stages = []struct {
 	run       func(*Cleaner, context.Context) (more bool, err error)
 	forBudget bool
@@ -179,12 +183,12 @@ func (c *Cleaner) endPass() (again bool) {
 	c.exhaustedAt, c.diskFull = 0, c.diskFull && p.failed
 	switch {
 	case over && !p.exhausted && !p.failed:
-		*p = passState{}
+		*p = passState{continues: true}
 		return true
 	case over || p.exhausted:
 		c.exhaustedAt, pause = c.space.used, min(pause, exhaustedPause)
 	}
-	if c.diskFull {
+	if c.diskFull || c.pressure.futile {
 		pause = time.Second
 	}
 
@@ -197,10 +201,10 @@ const reclaimRows = 4096
 
 // reclaim executes a batch of pending deletes, or else returns a batch of free pages to the file system.
 func (c *Cleaner) reclaim(ctx context.Context) (more bool, err error) {
-	if more, err = c.sweepAll(ctx); more {
-		return true, err
+	if more, err = c.sweepAll(ctx); more || c.keepsFreePages() {
+		return more, err
 	}
-	more, shrinkErr := c.store.Shrink(ctx, c.space.history.limit)
+	more, shrinkErr := c.store.Shrink(ctx, c.space.inBudget.limit)
 	return more, errors.Join(err, shrinkErr)
 }
 

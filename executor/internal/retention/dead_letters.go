@@ -177,8 +177,8 @@ func (c *Cleaner) deleteRepeats(ctx context.Context, repeats []repeat) error {
 	c.pass.removed += int(deleted)
 	c.m.deadLetters.Add(float64(deleted))
 	if c.throttle.Allow("dead letters") {
-		c.log.Info("deleted repeated dead letters to stay within --max-disk; the first and the newest of each cause stay",
-			"total", budget.DeadLetters)
+		c.log.Info("deleted repeated dead letters to free space; the first and the newest of each cause stay",
+			"cause", c.cause(), "total", budget.DeadLetters)
 	}
 	return nil
 }

@@ -21,13 +21,15 @@ import (
 //	                    one pass
 //
 // A pass starts as soon as the data exceeds high, and moves the horizon far enough to reach low. The headroom takes the
-// inputs that arrive meanwhile. If no history is left, the pass goes on to dead timers, and then to recovery.go.
+// inputs that arrive meanwhile. If no history is left, the pass goes on to dead timers, and then to recovery.go. A low disk
+// sets such marks too, also without a budget (pressure.go).
 
 const (
 	minDisk   = 1_000_000 // bytes; an empty database and the smallest WAL take about a quarter of it
 	unlimited = 1 << 62
 	// A limit divided by smallShare is too little to matter.
-	smallShare = 16
+	smallShare      = 16
+	maxIntakeMargin = 4 << 20
 
 	measureInterval = 20 * time.Millisecond
 	readerPause     = 500 * time.Millisecond
@@ -38,42 +40,57 @@ const (
 // space is one measurement of the database and its disk, in bytes.
 type space struct {
 	at       time.Time
-	used     int64   // pages that hold data; without a budget, the whole file
+	used     int64   // pages that hold data; both whole files while no limit is near
 	headroom float64 // how much more data fits before inputs are refused; may be +Inf
-	free     int64
 	runs     int64
 
-	budget, wal int64 // 0 without a budget
-	walLimit    int64 // the part of wal that is in effect
+	file, free, reserve int64
+	share               int64 // the part of the disk that other programs leave to the node
+
+	budget   int64 // 0 without a budget
+	wal      int64 // the room for the WAL; 0 if nothing is deleted for space
+	walLimit int64 // the part of wal that is in effect
 	// inBudget follows from the budget, and ignores the disk.
 	inBudget marks
 	// intake ignores the budget, and leaves enough of the disk free that no input is refused.
 	intake marks
 	// lastResort is the lower of inBudget and intake.
 	lastResort marks
-	// history also leaves enough of the disk free that the health check reports nothing.
+	// healthy ignores the budget, and leaves enough of the disk free that the health check reports nothing.
+	healthy marks
+	// history has the marks in effect: the lower of inBudget and those of the pressure.
 	history marks
 }
 
 // marks are the sizes in the drawing above.
 type marks struct{ low, high, limit int64 }
 
-// marksFor divides a limit. The rows of different runs share pages, so a pass writes least if it covers only a few
-// transactions. But it examines every run, so it must free more if there are many.
+func (m marks) lower(o marks) marks {
+	return marks{low: min(m.low, o.low), high: min(m.high, o.high), limit: min(m.limit, o.limit)}
+}
+
+// slackFor returns how much a pass frees. The rows of different runs share pages, so it writes least if it covers only a
+// few transactions. But it examines every run, so it must free more if there are many.
+func slackFor(limit, runs int64) int64 { return min(max(1<<20, 512*runs), limit/smallShare) }
+
+// marksFor divides a limit.
 func marksFor(limit, runs int64) marks {
 	limit = max(limit, 0)
 	high := setup.CapacityOf(limit)
-	return marks{low: high - min(max(1<<20, 512*runs), limit/smallShare), high: high, limit: limit}
+	return marks{low: high - slackFor(limit, runs), high: high, limit: limit}
 }
 
 // intakeMarks leaves only the headroom that the inputs between two passes need.
 func intakeMarks(limit int64) marks {
 	limit = max(limit, 0)
-	margin := min(limit/8, 4<<20)
+	margin := min(limit/8, maxIntakeMargin)
 	return marks{low: limit - 2*margin, high: limit - margin, limit: limit}
 }
 
 func (p *Policy) hasBudget() bool { return p.MaxDisk > 0 || p.MaxDiskPercent > 0 }
+
+// LimitsSize reports whether history is deleted for a budget or a low disk.
+func (p *Policy) LimitsSize() bool { return p.MakeRoom || p.hasBudget() }
 
 const usageQuery = `SELECT ` + sqlite.UsedBytesSQL + `,
 		COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'run'), 0) - removed_runs
@@ -88,34 +105,40 @@ func (c *Cleaner) measure(ctx context.Context) error {
 		return fmt.Errorf("measure the database: %w", err)
 	}
 
-	s := space{at: time.Now(), used: file.Size(), free: int64(min(free, unlimited))}
-	limit, room, reserve := float64(unlimited), free+float64(file.Size()), c.policy.Limits.Reserve(size)
+	wal := c.store.WAL(ctx, unlimited)
+	s := space{at: time.Now(), file: file.Size(), used: file.Size() + wal, free: int64(min(free, unlimited))}
+	limit, room, reserve := float64(unlimited), free+float64(s.file), c.policy.Limits.Reserve(size)
+	s.reserve, s.share = int64(reserve), s.free+s.file+wal
+
+	maxWAL := int64(sqlite.DefaultWALLimit)
 	if c.policy.hasBudget() {
+		size = cmp.Or(size, unlimited) // some file systems report none
+		s.budget = cmp.Or(c.policy.MaxDisk, max(minDisk, int64(size*c.policy.MaxDiskPercent/100)))
+		maxWAL = sqlite.MaxWALLimit
+	}
+	if c.policy.LimitsSize() {
+		budget := cmp.Or(s.budget, unlimited)
+		available := int64(min(room-2*reserve, unlimited)+float64(wal)) &^ (1<<20 - 1) // rounded, so that it rarely changes
+		s.wal = min(max(min(budget, available, cmp.Or(c.policy.Limits.MaxWAL, unlimited)), minDisk)/4, maxWAL)
+		limit = float64(budget - s.wal)
+		room += float64(wal - s.wal)
+	}
+
+	healthyLimit := int64(min(room-2*reserve, unlimited))
+	if s.budget > 0 || c.policy.MakeRoom && s.used > setup.CapacityOf(healthyLimit) {
 		if err := c.store.Get(ctx, usageQuery, nil, &s.used, &s.runs); err != nil {
 			return fmt.Errorf("measure the database: %w", err)
 		}
-		s.headroom = room - reserve - float64(s.used)
-
-		size = cmp.Or(size, unlimited) // some file systems report none
-		s.budget = cmp.Or(c.policy.MaxDisk, max(minDisk, int64(size*c.policy.MaxDiskPercent/100)))
-		wal := c.store.WAL(ctx, unlimited)
-		available := int64(min(room-2*reserve, unlimited)+float64(wal)) &^ (1<<20 - 1) // rounded, so that it rarely changes
-		s.wal = min(max(min(s.budget, available, cmp.Or(c.policy.Limits.MaxWAL, unlimited)), minDisk)/4, sqlite.MaxWALLimit)
-		limit = float64(s.budget - s.wal)
-		room += float64(min(0, wal-s.wal))
 	}
 
-	s.history = marksFor(int64(min(limit, room-2*reserve)), s.runs)
-	s.inBudget, s.intake = marksFor(int64(limit), s.runs), intakeMarks(int64(min(room-reserve, unlimited)))
-	s.lastResort = marks{
-		low: min(s.inBudget.low, s.intake.low), high: min(s.inBudget.high, s.intake.high),
-		limit: min(s.inBudget.limit, s.intake.limit),
-	}
-	if s.headroom > 0 || c.refusedAt == 0 {
-		c.refusedAt = s.used
-	}
+	s.headroom = room - reserve - float64(s.used)
+	s.inBudget, s.healthy = marksFor(int64(limit), s.runs), marksFor(healthyLimit, s.runs)
+	s.intake = intakeMarks(int64(min(room-reserve, unlimited)))
+	s.lastResort = s.inBudget.lower(s.intake)
+	c.pressure.observe(&s)
+	s.history = s.inBudget.lower(c.pressure.marks(&s))
 
-	if s.budget > 0 {
+	if s.wal > 0 {
 		wal := s.wal
 		if s.used > s.lastResort.limit { // the WAL gives way to data
 			wal /= 4
@@ -129,7 +152,7 @@ func (c *Cleaner) measure(ctx context.Context) error {
 // mustStartEarly reports whether a pass must start early. After one that has left nothing to delete, new data must come
 // first.
 func (c *Cleaner) mustStartEarly(ctx context.Context) bool {
-	if !c.policy.hasBudget() || time.Since(c.space.at) < measureInterval || c.measure(ctx) != nil {
+	if !c.policy.LimitsSize() || time.Since(c.space.at) < measureInterval || c.measure(ctx) != nil {
 		return false // the next pass reports the error
 	}
 
@@ -137,8 +160,9 @@ func (c *Cleaner) mustStartEarly(ctx context.Context) bool {
 	return s.used > s.history.high && s.used > c.exhaustedAt+max(s.history.high-s.history.low, 32<<10)
 }
 
-// checkSpace decides whether the pass deletes for the budget.
+// checkSpace decides whether the pass deletes for the budget or the disk.
 func (c *Cleaner) checkSpace(ctx context.Context) (err error) {
+	c.pressure.futile = false
 	if err := c.measure(ctx); err != nil {
 		return err
 	}
@@ -152,7 +176,18 @@ func (c *Cleaner) checkSpace(ctx context.Context) (err error) {
 		}
 	}
 
-	c.pass.overBudget = c.policy.hasBudget() && c.space.used > c.space.history.high
+	s := &c.space
+	if c.policy.LimitsSize() && s.used > c.pressure.marks(s).high {
+		helps, err := c.deletingHelps(ctx)
+		if err != nil {
+			return err
+		}
+		c.pressure.futile = !helps
+		s.history = s.inBudget.lower(c.pressure.marks(s))
+	}
+
+	c.pass.overBudget = c.policy.LimitsSize() && s.used > s.history.high
+	c.pass.budgetExceeded = s.used > s.inBudget.high
 	return nil
 }
 
@@ -202,20 +237,22 @@ func (c *Cleaner) removeConfirmed(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	if uplink, _ := setup.ReadUplinkMode(ctx, c.store); uplink.Off || len(folds) > 0 { // after an error, a fold is expected
-		return c.removeShipments(ctx, c.horizon().ship, folds, c.pass.receiptsUS)
+		return c.removeForSpace(ctx, c.horizon().ship, folds)
 	}
 
-	// A first fold may yet appear, so the records stay if they cannot make up for what another program has taken.
-	if s := &c.space; s.used > s.history.limit && s.used <= s.inBudget.high {
-		if other, err := c.otherData(ctx); err != nil || other > s.history.limit {
-			return false, err
-		}
-	}
-	lastSeq, err := c.lastPastGrace(ctx, min(c.budget.Grace, pollGrace))
+	lastSeq, err := c.lastPastGrace(ctx, min(c.budget.Grace, pollGrace)) // a first fold may yet appear
 	if err != nil {
 		return false, err
 	}
-	return c.removeShipments(ctx, lastSeq, nil, c.pass.receiptsUS)
+	return c.removeForSpace(ctx, lastSeq, nil)
+}
+
+// removeForSpace is removeShipments for the budget or the disk.
+func (c *Cleaner) removeForSpace(ctx context.Context, lastSeq int64, folds knownFolds) (more bool, err error) {
+	before := c.pass.removed
+	more, err = c.removeShipments(ctx, lastSeq, folds, c.pass.receiptsUS)
+	c.budget.Deleted.Records += int64(c.pass.removed - before)
+	return more, err
 }
 
 // lastResort reports whether the data would exceed a size even without any history, including that which has been added
@@ -241,13 +278,15 @@ func (c *Cleaner) saveBudget(ctx context.Context) (err error) {
 		return err
 	}
 
+	c.reportDeleted()
 	b, s := &c.budget, &c.space
 	b.Bytes, b.Warning = s.budget, c.report(ctx)
 	if s.used <= s.lastResort.high {
 		b.Grace = 0
 	}
-	if s.budget > 0 && max(b.Capacity-s.history.high, s.history.high-b.Capacity) > b.Capacity/32 {
-		b.Capacity = s.history.high // it follows the free space, and an idle node must not write for every change
+	capacity := min(s.inBudget.high, s.healthy.high)
+	if s.budget > 0 && max(b.Capacity-capacity, capacity-b.Capacity) > b.Capacity/32 {
+		b.Capacity = capacity // it follows the free space, and an idle node must not write for every change
 	}
 
 	known := *c.stored

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/executor/internal/inbox"
+	"postrider/internal/setup"
 	"postrider/internal/units"
 	"postrider/outbox"
 )
@@ -23,7 +24,7 @@ func newMetrics(expired prometheus.Counter) metrics {
 		expired: expired,
 		deadLetters: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "postrider_dead_letters_deleted_total",
-			Help: "Repeated dead letters of unattended agents that were deleted to stay within the disk budget.",
+			Help: "Repeated dead letters of unattended agents that were deleted for the disk budget or a low disk.",
 		}),
 		budget: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "postrider_disk_budget_bytes",
@@ -47,6 +48,31 @@ func (c *Cleaner) OverBudget() string {
 	return warning
 }
 
+// cause says why the pass deletes history.
+func (c *Cleaner) cause() string {
+	if c.pass.budgetExceeded {
+		return setup.OverBudget
+	}
+	return setup.LowDisk
+}
+
+// reportDeleted notes and logs why the pass has deleted history, if it has.
+func (c *Cleaner) reportDeleted() {
+	d := &c.budget.Deleted
+	if !c.pass.overBudget || *d == c.stored.Deleted {
+		return
+	}
+
+	d.Cause, d.LastUS = c.cause(), c.store.NowUS()
+	if d.Cause == setup.LowDisk && c.throttle.Allow("low disk") {
+		c.log.Warn("deleted the oldest history to keep accepting inputs, because the disk is low; "+
+			"--max-disk off keeps everything", "total", d.Counts())
+	} else if d.Cause == setup.OverBudget && time.Since(c.loggedAt) >= ratePeriod {
+		c.loggedAt = time.Now()
+		c.log.Info("deleted the oldest history to stay within --max-disk", "total", d.Counts())
+	}
+}
+
 // ratePeriod is half of the longest time over which the growth beyond the budget is measured.
 const ratePeriod = 12 * time.Hour
 
@@ -59,6 +85,10 @@ func (c *Cleaner) report(ctx context.Context) (warning string) {
 		c.earlier = [2]space{s, s}
 	case s.at.Sub(c.earlier[1].at) > ratePeriod:
 		c.earlier = [2]space{c.earlier[1], s}
+	}
+
+	if c.pressure.futile && s.headroom <= 0 && c.throttle.Allow("futile") {
+		c.log.Warn("history is kept, because deleting it would not free enough of the disk to accept inputs")
 	}
 
 	exceeded := 0.0
@@ -88,6 +118,8 @@ func (c *Cleaner) describeExcess(ctx context.Context) string {
 		return text + ", and deleting has failed; " + c.forecast(ctx)
 	case c.pass.damaged:
 		return text + ", and damaged rows cannot be deleted; " + c.forecast(ctx)
+	case c.pressure.futile && !c.pass.overBudget:
+		return text + ", and deleting history would not free enough; " + c.forecast(ctx)
 	case !c.pass.exhausted:
 		return text + "; history is being deleted"
 	}

@@ -12,8 +12,9 @@
 // branches that rewinds have left. heads.go keeps the heads of expired runs for the folds that have not confirmed them.
 // workflows.go keeps unfinished workflows from expiring, and pins.go keeps single records that are still needed.
 //
-// disk.go applies the disk budget, and disk_report.go reports on it. horizon.go finds the oldest history. dead_letters.go
-// and outcomes.go delete what only the budget may. recovery.go decides about the records that others may still need.
+// disk.go applies the disk budget, and disk_report.go reports on it. pressure.go turns a low disk into such a budget.
+// horizon.go finds the oldest history. dead_letters.go and outcomes.go delete what only a budget may. recovery.go decides
+// about the records that others may still need.
 //
 // Most of its tests are in package executor.
 package retention

@@ -12,8 +12,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A fold learns of a run that it has missed only from the node's heads. If a run expires before a known fold has
-// confirmed it, its lineage therefore stays in table removed_branch, without a tombstone, until that fold does.
+// A fold learns of a run that it has missed only from the node's heads. If a run expires after its unconfirmed records
+// were deleted for space, its lineage therefore stays in table removed_branch, without a tombstone, until that fold confirms.
 
 // maxKeptHeads limits those rows. Beyond it, only the newest row of each partition stays, so that every fold still
 // notices a loss and has something to confirm.
@@ -69,7 +69,7 @@ type keptHead struct{ tenant, run, branch string }
 
 // expireRemoved deletes a batch of old tombstones, or else of released heads.
 func (c *Cleaner) expireRemoved(ctx context.Context) (more bool, err error) {
-	if c.policy.expiryPeriod() == 0 && !c.pass.overBudget {
+	if c.policy.expiryPeriod() == 0 && !c.pass.budgetExceeded {
 		return false, nil
 	}
 	if more, err := c.expireTombstones(ctx); more || err != nil {

@@ -10,19 +10,26 @@ import (
 	"postrider/internal/sqlite/chain"
 )
 
-// rowSizeQueries list the rows (?1, ?2] of the tables that have watermarks, with an estimate of their bytes. A shipment
-// counts as the average number of records, with the size of its last one.
-var rowSizeQueries = [3]string{
-	`SELECT c.id, 64 + COALESCE(length(c.state), 0) + (
+const (
+	checkpointSizesSQL = `SELECT c.id, 64 + COALESCE(length(c.state), 0) + (
 			SELECT COALESCE(sum(256 + length(k.args) + COALESCE(length(k.result), 0)), 0)
 			FROM branch b
 			CROSS JOIN call k ON k.run = b.run AND k.step = c.step
 			WHERE b.id = c.branch
 		)
 		FROM checkpoint c
-		WHERE c.id > ? AND c.id <= ?
-		ORDER BY c.id`,
-	"SELECT id, 192 + length(data) + COALESCE(octet_length(error_detail), 0) FROM inbox WHERE id > ? AND id <= ? ORDER BY id",
+		WHERE c.id > ? AND c.id <= ?`
+
+	inputSizesSQL = `SELECT i.id, 192 + length(i.data) + COALESCE(octet_length(i.error_detail), 0)
+		FROM inbox i
+		WHERE i.id > ? AND i.id <= ?`
+)
+
+// rowSizeQueries list the rows (?1, ?2] of the tables that have watermarks, with an estimate of their bytes. A shipment
+// counts as the average number of records, with the size of its last one.
+var rowSizeQueries = [3]string{
+	checkpointSizesSQL + " ORDER BY c.id",
+	inputSizesSQL + " ORDER BY i.id",
 	`SELECT s.seq, (SELECT 160 + COALESCE(max(length(o.data)), 0) FROM ` + chain.Records.At("s.branch", "s.upto") + `) * max(1, min(
 			COALESCE(s.upto - max(b.gone_lsn, b.fork_lsn), 1),
 			(

@@ -11,8 +11,9 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// The disk budget keeps a finished run for the deduplication window, so that a repeated start finds its name taken. Its
-// last step is then reduced to the outcome: the step's input goes, and so do the entries of a workflow's journal.
+// A low disk never removes a finished run, and the budget keeps it for the deduplication window, so that a repeated start
+// finds its name taken. Its last step is reduced to the outcome: the step's input goes, and so do the entries of a
+// workflow's journal.
 
 // reducibleSQL joins each finished run r to its last checkpoint c, if that is its only step and is not reduced yet.
 const reducibleSQL = `run r
@@ -72,6 +73,9 @@ func (c *Cleaner) reduceFinished(ctx context.Context) (more bool, err error) {
 	}
 
 	p.removed += len(steps)
+	if err == nil {
+		c.budget.Deleted.Reduced += int64(len(steps))
+	}
 	return true, err
 }
 

@@ -47,7 +47,7 @@ const noReceipts = math.MaxInt64
 // ageReceipts decides which receipted commands the pass keeps when the disk budget deletes the records around them.
 func (c *Cleaner) ageReceipts(ctx context.Context) error {
 	switch {
-	case !c.policy.hasBudget() && c.budget.Horizon == [3]int64{}: // no budget has ever deleted anything
+	case !c.pass.overBudget && c.budget.Horizon == [3]int64{}: // nothing was ever deleted for space
 		c.pass.receiptsUS = noReceipts
 	case c.policy.KeepShipped > 0:
 		return c.store.Get(ctx, "SELECT "+observedNow+" - ?2",

@@ -24,7 +24,7 @@ type shipment struct {
 	pinned  []pendingDelete // blocks kept for a record that is still needed
 }
 
-// removeShipped deletes records that were shipped more than KeepShipped ago.
+// removeShipped deletes records that were shipped more than KeepShipped ago, and that the known folds have confirmed.
 func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepShipped == 0 {
 		return false, nil
@@ -33,7 +33,11 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return c.removeShipments(ctx, old.ship, nil, noReceipts)
+	folds, err := readKnownFolds(ctx, c.store)
+	if err != nil {
+		return false, err
+	}
+	return c.removeShipments(ctx, old.ship, folds, noReceipts)
 }
 
 // removeShipments deletes a batch of records in shipping order, up to lastSeq and except for those that folds await. A

@@ -69,7 +69,7 @@ func (c *Cleaner) recoveryLimit(ctx context.Context) (int64, error) {
 		forBudget = other + s.inBudget.limit/2
 	}
 	if float64(s.used-other) < -s.headroom { // new records may take half of the space that was left
-		forDisk = max(other, c.refusedAt) + max(s.free, minDisk/4)
+		forDisk = max(other, c.pressure.refusedAt) + max(s.free, minDisk/4)
 	}
 	return min(forBudget, forDisk), err
 }
@@ -127,15 +127,16 @@ func (c *Cleaner) removeCommandsOrUnconfirmed(ctx context.Context) (more bool, e
 
 	if more, err = c.unpinOldestCommands(ctx); more || err != nil {
 		if more && c.throttle.Allow("receipted") {
-			c.log.Warn("deleting receipted commands that a restored receiver may still need, to stay within --max-disk")
+			c.log.Warn("deleting receipted commands that a restored receiver may still need", "cause", c.cause())
 		}
 		return more, err
 	}
 
-	more, err = c.removeShipments(ctx, lastSeq, nil, c.pass.receiptsUS)
+	before := c.budget.Deleted.Records
+	more, err = c.removeForSpace(ctx, lastSeq, nil)
+	c.budget.Deleted.Unconfirmed += c.budget.Deleted.Records - before
 	if c.pass.unconfirmed = more; more && c.throttle.Allow("unconfirmed") {
-		c.log.Warn("deleting shipped records that a fold may still need, to stay within --max-disk; " +
-			"see postrider outbox folds")
+		c.log.Warn("deleting shipped records that a fold may still need; see postrider outbox folds", "cause", c.cause())
 	}
 	return more, err
 }

@@ -189,7 +189,8 @@ func (c *Cleaner) expiryLimits(ctx context.Context) (limits []any, err error) {
 }
 
 // runHorizons returns the watermarks up to which the disk budget removes runs. A run stays until its records are deleted,
-// which waits for the folds. The name of a finished run also stays for the deduplication window.
+// which waits for the folds. The name of a finished run also stays for the deduplication window, and a low disk alone
+// never frees it.
 func (c *Cleaner) runHorizons(ctx context.Context) (finished, empty watermarks, err error) {
 	if !c.pass.overBudget {
 		return finished, empty, nil
@@ -200,6 +201,9 @@ func (c *Cleaner) runHorizons(ctx context.Context) (finished, empty watermarks, 
 	if err != nil {
 		return finished, empty, fmt.Errorf("read ship log: %w", err)
 	}
+	if !c.pass.budgetExceeded {
+		return finished, empty, nil
+	}
 
 	old, err := c.watermarksAt(ctx, c.policy.DedupWindow)
 	return watermarks{checkpoint: min(empty.checkpoint, old.checkpoint), ship: min(empty.ship, old.ship)}, empty, err
@@ -207,12 +211,11 @@ func (c *Cleaner) runHorizons(ctx context.Context) (finished, empty watermarks, 
 
 // expire removes those of the runs that are still expirable, in one transaction.
 func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error {
-	if len(runs) == 0 {
-		return nil
-	}
-
 	folds, err := readKnownFolds(ctx, c.store)
-	if err != nil {
+	if err == nil && len(folds) > 0 {
+		runs, err = c.withoutUnconfirmed(ctx, runs, folds)
+	}
+	if err != nil || len(runs) == 0 {
 		return err
 	}
 
@@ -237,6 +240,29 @@ func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error 
 	c.pass.removed += removed
 	c.m.expired.Add(float64(removed))
 	return nil
+}
+
+// withoutUnconfirmed returns the runs of which the node has no record that a fold awaits. A run that ships another one
+// afterwards is no longer expirable.
+func (c *Cleaner) withoutUnconfirmed(ctx context.Context, runs []int64, folds knownFolds) (others []int64, _ error) {
+	for _, run := range runs {
+		var tenant, name string
+		var seq int64
+		err := c.store.Get(ctx, `SELECT r.tenant, r.name, s.seq
+			FROM run r
+			CROSS JOIN branch b ON b.run = r.id
+			CROSS JOIN ship_log s ON s.seq = b.ship_seq
+			WHERE r.id = ?
+			ORDER BY s.seq DESC LIMIT 1`,
+			[]any{run}, &tenant, &name, &seq)
+		if err != nil && !errors.Is(err, sql.ErrNoRows) {
+			return nil, fmt.Errorf("read the last shipment of run %d: %w", run, err)
+		}
+		if !folds.await(tenant, name, seq) {
+			others = append(others, run)
+		}
+	}
+	return others, nil
 }
 
 // expireRun removes a run if it is still expirable.

@@ -28,7 +28,10 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 
 // pruneToHorizon is pruneSteps for the disk budget.
 func (c *Cleaner) pruneToHorizon(ctx context.Context) (more bool, err error) {
-	return c.prune(ctx, 1, c.horizon().checkpoint)
+	before := c.pass.prunes
+	more, err = c.prune(ctx, 1, c.horizon().checkpoint)
+	c.budget.Deleted.Steps += int64(c.pass.prunes - before)
+	return more, err
 }
 
 // prune prunes the steps up to the checkpoint ID old from a batch of runs, except for the newest keep of each.

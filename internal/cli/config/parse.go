@@ -254,7 +254,10 @@ func (s *Settings) parseBacklog(value string) (err error) {
 }
 
 func (s *Settings) parseMaxDisk(value string) (err error) {
-	if value == "" || strings.EqualFold(value, "off") {
+	if value == "" {
+		return nil
+	}
+	if strings.EqualFold(value, "off") {
 		value = "0"
 	}
 
@@ -263,6 +266,9 @@ func (s *Settings) parseMaxDisk(value string) (err error) {
 	if err == nil && r.MaxDisk != 0 && r.MaxDisk < node.MinDisk {
 		return fmt.Errorf("%s is below the minimum of %s; write a size with its unit, such as 2GB, or a percentage, such as 20%%",
 			value, units.FormatSize(node.MinDisk))
+	}
+	if r.MaxDisk == 0 && r.MaxDiskPercent == 0 {
+		r.MaxDisk = -1 // in node.Options, 0 is the default
 	}
 	return err
 }

@@ -121,11 +121,13 @@ func (s *Settings) retentionSettings() []setting {
 		{name: "max-disk", in: nodes, env: true, value: new(""), parse: s.parseMaxDisk,
 			brief: "delete old history beyond this: 2GB or 20%", rareIn: Dev,
 			help: "keep the database and its write-ahead log within `LIMIT`, such as 2GB or 20% of the disk, by deleting " +
-				"the oldest history; states, pending work and unsent records stay (default: 0, which sets no limit)"},
+				"the oldest history; states, pending work and unsent records stay; 0 or off deletes nothing for space " +
+				"(default: delete only when the disk is low)"},
 		{name: "dedup-window", in: nodes, env: true, value: &r.DedupWindow, min: minute,
 			help: "remember input IDs for `DURATION` to detect duplicates"},
 		{name: "keep-shipped", in: nodes, env: true, value: &r.KeepShipped, min: minute, zeroIsOff: true,
-			help: "keep shipped records for `DURATION`, at least 1m; 0 keeps them forever"},
+			help: "keep shipped records for `DURATION`, at least 1m, and until the known folds have confirmed them; " +
+				"0 keeps them forever"},
 		{name: "keep-steps", in: nodes, env: true, value: &r.KeepSteps,
 			help: "keep at least the newest `N` steps of each run for rewinding (default: all, unless --keep-for is set)"},
 		{name: "keep-for", in: nodes, env: true, value: &r.KeepFor, min: minute, zeroIsOff: true,

@@ -14,7 +14,7 @@ import (
 // assume replaces the node's disk budget with the one that doctor was given, if that differs.
 func (g *growthCheck) assume(r *node.Retention) {
 	b := &g.set
-	bytes := cmp.Or(r.MaxDisk, int64(g.DiskBytes*r.MaxDiskPercent/100))
+	bytes := cmp.Or(max(0, r.MaxDisk), int64(g.DiskBytes*r.MaxDiskPercent/100))
 	if bytes == 0 || bytes == b.MaxDisk || b.Used == 0 { // a fold has no budget
 		return
 	}

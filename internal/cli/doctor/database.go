@@ -230,7 +230,7 @@ func checkPragmas(x sqlite.Examination) Finding {
 	return f
 }
 
-// checkFolds reports the known folds whose unconfirmed records retention deletes, and events that no fold
+// checkFolds reports the known folds that are far behind or have lost records, and events that no fold
 // confirms. It returns no finding if no fold is known.
 func checkFolds(ctx context.Context, store *sqlite.Store) []Finding {
 	folds, err := outbox.New(store, "").Folds(ctx)
@@ -242,11 +242,11 @@ func checkFolds(ctx context.Context, store *sqlite.Store) []Finding {
 			overdue += "; " + warning
 		}
 		return []Finding{{"folds", StateWarn, overdue,
-			"check the fold and the link to it, and raise --keep-shipped and any --max-disk if the repair takes time; " +
+			"check the fold and the link to it, and raise any --max-disk if the repair takes time; " +
 				"if the fold was permanently removed, run postrider outbox forget FOLD"}}
 	case warning != "":
 		return []Finding{{"folds", StateWarn, warning,
-			"start the fold or raise --keep-shipped and any --max-disk; " +
+			"start the fold, and raise any --max-disk if that takes time; " +
 				"if the fold was permanently removed, run postrider outbox forget FOLD"}}
 	case len(folds) > 0:
 		return []Finding{{"folds", StateOK,

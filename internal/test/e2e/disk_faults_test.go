@@ -151,6 +151,26 @@ func TestNodeRecoversFromAFullDisk(t *testing.T) {
 	}
 }
 
+// Without any flag, a node takes several times the size of its disk in inputs, and says what it has deleted.
+func TestNodeMakesRoomByDefault(t *testing.T) {
+	t.Parallel()
+	d := &devNode{t: t, db: filepath.Join(tmpfs(t, 12), "n.db"), http: mqtttest.Port(t), client: &http.Client{}}
+	d.proc = spawn(t, binary(t), "serve", "--broker", "off", "--node", "n", "--db", d.db, "--listen", d.http,
+		"--agent", "counter=go:counter")
+	awaitReady(t, d.http)
+
+	for i := range 600 {
+		testkit.Eventually(t, "an input is accepted", func() bool {
+			return d.post("r", strconv.Itoa(i), strconv.Quote(strings.Repeat("x", 50_000)))
+		})
+	}
+	for format, want := range map[string]string{"table": "warning: The disk was low", "json": `"cause":"low_disk"`} {
+		if out := output(t, binary(t), "status", "--db", d.db, "-o", format); !strings.Contains(out, want) {
+			t.Errorf("status lacks %q:\n%s", want, out)
+		}
+	}
+}
+
 // One restart with a retention setting is enough on a disk without a free byte.
 func TestRetentionRecoversFromAFullDisk(t *testing.T) {
 	for setting, signal := range map[string]syscall.Signal{"KEEP_STEPS=2": syscall.SIGTERM, "MAX_DISK=2MB": syscall.SIGKILL} {
@@ -160,6 +180,7 @@ func TestRetentionRecoversFromAFullDisk(t *testing.T) {
 			args := []string{"serve", "--no-relay", "--node", "n", "--db", d.db, "--listen", d.http,
 				"--agent", "counter=go:counter"}
 
+			t.Setenv("POSTRIDER_MAX_DISK", "0")
 			d.proc = spawn(t, binary(t), args...)
 			awaitReady(t, d.http)
 			for i := 0; d.post("r", strconv.Itoa(i), strconv.Quote(strings.Repeat("x", 50_000))); {

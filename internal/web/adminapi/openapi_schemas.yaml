@@ -310,7 +310,7 @@ KnownFold:
   description: A fold that has sent this node a sync request.
   properties:
     fold: *text
-    state: {type: string, enum: [ok, at-risk, lost], description: Whether retention deletes records that the fold has not confirmed.}
+    state: {type: string, enum: [ok, at-risk, lost], description: Whether the fold is far behind or has lost records.}
     overdue: {type: boolean, description: Neither this nor any other fold has confirmed a shipped event in time.}
     confirmed_seq: *integer
     lag: {type: integer, description: Shipments that the fold has not confirmed.}
@@ -746,6 +746,7 @@ ChangeList: {properties: {next_cursor: *cursor, items: {type: array, items: {$re
 
 Status:
   description: How a node is set up, as `postrider status` shows it. It contains no secret. A text that does not apply is empty.
+  optional: [deleted_history]
   properties:
     node: *text
     running: {type: boolean}
@@ -757,6 +758,17 @@ Status:
     schedules: {type: array, items: {$ref: "#/components/schemas/StatusSchedule"}}
     tools: {type: array, items: {$ref: "#/components/schemas/StatusTool"}}
     app_versions: {type: array, items: {$ref: "#/components/schemas/StatusAppVersion"}}
+    deleted_history: {$ref: "#/components/schemas/StatusDeletedHistory"}
+
+StatusDeletedHistory:
+  description: The totals of the history that the node has deleted for space. It is absent if there is none.
+  properties:
+    cause: {type: string, enum: [low_disk, max_disk], description: Why history was last deleted.}
+    last_time: {$ref: "#/components/schemas/OptionalTime"}
+    steps: {type: integer, format: int64}
+    reduced_runs: {type: integer, format: int64, description: Finished runs of which only the name and the result are left.}
+    records: {type: integer, format: int64, description: Shipped records.}
+    unconfirmed_records: {type: integer, format: int64, description: Those of them that a fold may still have needed.}
 
 StatusAppVersion:
   description: The version that the running code of an app declares. An app without one is not listed.

@@ -29,8 +29,7 @@ type Status struct {
 	OverdueUS int64
 }
 
-// RetentionWarning returns one line about the folds that are losing records to retention or soon will, or "" if there are
-// none.
+// RetentionWarning returns one line about the folds that are far behind or have lost records, or "" if there are none.
 func RetentionWarning(folds []Status) string {
 	format := func(us int64) string { return time.UnixMicro(us).UTC().Format(time.RFC3339) }
 
@@ -42,8 +41,8 @@ func RetentionWarning(folds []Status) string {
 				format(f.LostUS), f.Name))
 		case f.AtRisk:
 			lines = append(lines, fmt.Sprintf(
-				"fold %s has not confirmed records shipped at %s, and retention deletes them after %s",
-				f.Name, format(f.OldestUS), f.Keep))
+				"fold %s has not confirmed records shipped at %s, which stay until it does or space runs out",
+				f.Name, format(f.OldestUS)))
 		}
 	}
 

@@ -1,6 +1,6 @@
 // Package folds follows how far the known folds have confirmed a node's shipments. A fold is known once it has sent a
-// sync request. The tracker warns before and after retention deletes records that one has not confirmed; it does not
-// hold up retention. It also warns while no fold confirms shipped events.
+// sync request. Retention keeps the records that one has not confirmed, unless it needs their space. The tracker warns
+// while a fold is far behind, after such records were deleted, and while no fold confirms shipped events.
 //
 // The folds are stored in table fold, so that a tracker also works without a broker and in a process without a relay.
 //
@@ -32,9 +32,6 @@ const (
 	refreshInterval = 2 * time.Second
 	// seenInterval separates the writes that only record that a fold is still there.
 	seenInterval = time.Hour
-	// A fold is forgotten after being silent for this long plus the retention period, unless its confirmation is
-	// overdue: the node would then look healthy while nothing arrives.
-	forgetMargin = 7 * 24 * time.Hour
 )
 
 // Tracker keeps the status of the known folds up to date.
@@ -140,7 +137,7 @@ func (t *Tracker) Refresh(ctx context.Context) error {
 	t.logOverdue(previous, statuses)
 	for _, s := range statuses {
 		if s.AtRisk && s.LostUS == 0 && t.throttle.Allow("risk "+s.Name) {
-			t.log.Warn("retention will delete records that a fold has not confirmed", "fold", s.Name,
+			t.log.Warn("a fold is far behind; its records stay until it confirms them or space runs out", "fold", s.Name,
 				"oldest", time.UnixMicro(s.OldestUS).UTC(), "keep_shipped", s.Keep,
 				"last_seen", time.UnixMicro(s.SeenUS).UTC())
 		}
@@ -187,12 +184,6 @@ func (t *Tracker) evaluate(ctx context.Context) (statuses []Status, err error) {
 
 	for _, name := range slices.Sorted(maps.Keys(t.folds)) {
 		f := t.folds[name]
-		overdueUS := t.overdueSince(f)
-		if f.seenUS != 0 && overdueUS == 0 && s.nowUS-f.seenUS > (s.keep+forgetMargin).Microseconds() {
-			t.log.Warn("forgetting a fold that has sent no sync request for a long time",
-				"fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
-			f.seenUS = 0
-		}
 		if f.seenUS == 0 {
 			continue
 		}
@@ -214,7 +205,7 @@ func (t *Tracker) evaluate(ctx context.Context) (statuses []Status, err error) {
 			AtRisk:       f.atRisk(&s) && !f.awaitsPoll(age),
 			LostUS:       f.lostUS,
 			Keep:         s.keep,
-			OverdueUS:    overdueUS,
+			OverdueUS:    t.overdueSince(f),
 		})
 	}
 
@@ -311,8 +302,8 @@ func readShipState(ctx context.Context, store *sqlite.Store) (s shipState, err e
 	return s, nil
 }
 
-// checkLoss notes whether retention has deleted the fold's oldest unconfirmed shipment. A disk budget can do that at
-// any age.
+// checkLoss notes whether retention has deleted the fold's oldest unconfirmed shipment. Only a disk budget or a low
+// disk does that.
 func (t *Tracker) checkLoss(ctx context.Context, name string, f *knownFold) error {
 	if f.unconfirmedSeq == 0 {
 		return nil
