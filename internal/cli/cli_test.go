@@ -201,6 +201,11 @@ func TestFlagDefaultsMatchNodeDefaults(t *testing.T) {
 	check()
 	want.Retention.KeepShipped, want.Limits.MinFree, want.Limits.MaxWAL = -1, -1, -1
 	check("--keep-shipped=0", "--min-free-disk=0", "--max-wal=0")
+	want = node.Defaults()
+	want.Retention.MaxDisk = -1
+	for _, off := range []string{"0", "0%", "0MB", "off"} {
+		check("--max-disk=" + off)
+	}
 }
 
 func TestCommandsForOneRunNeedOneTenant(t *testing.T) {
