@@ -100,6 +100,8 @@ func TestAnInputWithoutATraceContinuesThatOfTheStart(t *testing.T) {
 
 	_, err := admin.Rewind(t.Context(), s.node.Store(), "default", "r", 1, "")
 	testkit.Must(t, err)
+	_, err = admin.Resume(t.Context(), s.node.Store(), "default", "r", "")
+	testkit.Must(t, err)
 	s.order("r", "after a rewind", "", start)
 
 	s.send("r", "order", `"restart"`, "")

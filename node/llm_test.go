@@ -156,6 +156,9 @@ func TestBudgetFollowsTheLineageThroughResumeAndRewind(t *testing.T) {
 	if _, err := admin.Rewind(context.Background(), h.Store(), "default", "r", 2, ""); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := admin.Resume(context.Background(), h.Store(), "default", "r", ""); err != nil { // it has passed a call
+		t.Fatal(err)
+	}
 	if after := h.await("r", "paused", 3); after.Branch == before.Branch {
 		t.Error("the run was not rewound")
 	}

@@ -17,7 +17,15 @@ import (
 // a program in another module cannot do without that name. A call from another of our packages is not such a need.
 //
 //	"node.Config.Locale": "A program that embeds a node chooses the language of its console.",
-var newExports = map[string]string{}
+var newExports = map[string]string{
+	"admin.Deciding": "A program with its own page for operators decides about the call that this page has shown.",
+	"admin.Deciding: ID Reason ExpectVersion Approve Reject Retry Resolve Fail": "See admin.Deciding.",
+
+	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
+	"query.CallInfo.Version":     "A program needs it for admin.Deciding.ExpectVersion.",
+	"query.CallInfo.Replaceable": "A program that has resolved a call learns that the result did not fit.",
+	"query.ReplaceableCalls":     "A program finds the call that it must resolve again for a paused run to continue.",
+}
 
 const exportAdvice = `The next release pins every exported name of an API package, and the exported
 fields and methods of each internal type that such a package exposes.
