@@ -122,7 +122,7 @@ func (c *Console) decisions(call *query.CallInfo, back string) g.Node {
 func resultType(schema json.RawMessage) g.Node {
 	var keywords map[string]any
 	if json.Unmarshal(schema, &keywords) != nil || len(keywords) == 0 {
-		return h.P(g.Text("The tool declares no result type."))
+		return h.P(g.Text("The type of the tool's result is unknown. Enter null if it returns nothing."))
 	}
 
 	name, isName := keywords["type"].(string)
