@@ -88,6 +88,7 @@ func TestScript(t *testing.T) {
 				signals := map[string]syscall.Signal{"STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT, "HUP": syscall.SIGHUP}
 				signalAll(ts, signals[args[0]])
 			},
+			"closed":    closed,
 			"retained":  retained,
 			"httpagent": httpAgent,
 			"sql":       func(ts *testscript.TestScript, _ bool, args []string) { alter(ts, args[0], args[1]) },
@@ -130,6 +131,17 @@ func taken(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	ts.Defer(func() { l.Close() })
 	ts.Setenv(args[0], l.Addr().String())
+}
+
+// closed waits until nothing listens on an address.
+func closed(ts *testscript.TestScript, _ bool, args []string) {
+	testkit.Eventually(&scriptT{ts: ts}, args[0]+" is closed", func() bool {
+		conn, err := net.Dial("tcp", args[0])
+		if err == nil {
+			conn.Close()
+		}
+		return err != nil
+	})
 }
 
 func foreign(ts *testscript.TestScript, _ bool, args []string) {

@@ -53,8 +53,8 @@ type CallResult struct {
 	// Result, it has the same shape for every value. An error may have it too.
 	Structured json.RawMessage `json:"structured,omitempty"`
 
-	// ErrorCode is "unusable_result" if the tool has acted, but its result is too large or malformed. Do not retry
-	// such a call. It is empty for other errors.
+	// ErrorCode is "unusable_result" if an idempotent program has succeeded, but its output is too large or malformed.
+	// Do not retry such a call. It is empty for other errors.
 	ErrorCode string `json:"error_code,omitempty"`
 }
 

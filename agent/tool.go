@@ -11,12 +11,11 @@ import (
 //
 //	nil              The call succeeded. The result must be JSON; nil means null.
 //	*OutageError     The tool was not reached, so the call has certainly not started. It is retried with backoff.
-//	*UncertainError  The call may have had its effect. The same holds for a panic, and for any other error after ctx is done.
 //	*FinalError      No attempt of the call has had its effect. The agent receives the error's text.
-//	other errors     This attempt failed. That is final too, unless an earlier attempt may have had its effect.
+//	other errors     The call may have had its effect, so its outcome is unknown.
 //
-// So a plain error means "failed", and a lost connection needs an *UncertainError. The tools of package durable have the
-// opposite default: there, a plain error leaves the call uncertain.
+// The outcome is also unknown after a panic, after a result that is too large or not JSON, and after a *FinalError that
+// is returned once ctx is done. The call then waits for an operator, unless the tool is idempotent or the agent unattended.
 //
 // A tool may have more methods:
 //
@@ -39,7 +38,7 @@ type ToolRequest struct {
 	Tool               string          // Call.Tool
 	Args               json.RawMessage // Call.Args, byte for byte
 	Key                string          // idempotency key: the same on every attempt, and never used for another call
-	Idempotent         bool            // the node retries the call after an UncertainError
+	Idempotent         bool            // the node retries the call if its outcome is unknown
 	Traceparent        string          // Step.Traceparent of the step that made the call
 }
 
@@ -65,6 +64,7 @@ func (t Tools) Find(name string) (tool Tool, key string) {
 }
 
 // UncertainError reports that a call may or may not have had its effect, for example because the connection was lost.
+// A plain error means the same, but this one also overrides an OutageError or a FinalError that it wraps.
 type UncertainError struct{ Err error }
 
 // Error returns the cause.
@@ -79,7 +79,7 @@ func (e *UncertainError) Error() string {
 func (e *UncertainError) Unwrap() error { return e.Err }
 
 // FinalError reports that a call has failed, and that no attempt with its key has had or will have an effect. It is the
-// only error that ends a call after an attempt whose outcome is unknown.
+// only error that fails the call of a Tool.
 type FinalError struct{ Err error }
 
 // Error returns the cause.

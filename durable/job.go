@@ -14,9 +14,6 @@ import (
 )
 
 const (
-	// maxInFlight limits the functions of an app that run at once. It is half the usual limit on open files.
-	maxInFlight = 512
-
 	jobLimit = 15 * time.Minute
 
 	// keepResult is how long a result is kept for a run that takes no step, because it is paused.
@@ -60,10 +57,8 @@ func (h *hostedWorkflow) startJob(x *execution, op *operation) *job {
 			return
 		}
 
-		select {
-		case h.slots <- struct{}{}:
+		if h.slots.take(ctx, j, slotHolder{h.name, x.request.Run}) {
 			h.execute(ctx, x, op, j)
-		case <-ctx.Done():
 		}
 	})
 	return j
@@ -74,7 +69,7 @@ func (h *hostedWorkflow) execute(ctx context.Context, x *execution, op *operatio
 	run := keyOf(x.request)
 	end := func(result *entry, bug *agent.Error) {
 		if h.jobs.end(run, j, result, bug) {
-			<-h.slots
+			h.slots.free(j)
 		}
 	}
 

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"postrider/agent"
 	"postrider/durable/internal/value"
+	"postrider/internal/errcode"
 )
 
 func (t Tool[In, Out]) declare(p *program) error {
@@ -18,9 +20,19 @@ func (t Tool[In, Out]) declare(p *program) error {
 		return fmt.Errorf("the tool %s has no function; leave a NodeTool out of the App", t.name)
 	case p.hosted.Tools[t.name] != nil && !t.isFake:
 		return fmt.Errorf("the tool %s is declared twice", t.name)
+	case t.timeout < 0:
+		return fmt.Errorf("the timeout of the tool %s must be positive", t.name)
+	case t.concurrency < 0:
+		return fmt.Errorf("the concurrency of the tool %s must be at least 1; omit it for no limit", t.name)
 	}
 
-	p.hosted.Tools[t.name] = hostedTool[In, Out]{t, p}
+	hosted := hostedTool[In, Out]{t: t, p: p}
+	if t.concurrency == 1 {
+		hosted.turns = p.sharedTurn
+	} else if t.concurrency > 1 {
+		hosted.turns = make(chan struct{}, t.concurrency)
+	}
+	p.hosted.Tools[t.name] = hosted
 	p.arguments[t.name] = func(args json.RawMessage) error {
 		_, err := decode[In](content{Data: args}, true)
 		return err
@@ -39,10 +51,26 @@ func (t Tool[In, Out]) declare(p *program) error {
 type hostedTool[In, Out any] struct {
 	t Tool[In, Out]
 	p *program
+
+	turns chan struct{} // has an item for each call in flight; nil: no limit
 }
 
-// IsAppFunction makes the call uncertain if its result is too large. An error would say that the tool has not acted.
-func (hostedTool[In, Out]) IsAppFunction() {}
+// DeclaredTimeout returns the timeout of one attempt, or 0.
+func (h hostedTool[In, Out]) DeclaredTimeout() time.Duration { return h.t.timeout }
+
+// TakeTurn waits until the tool's concurrency admits a call. The node starts the call only afterwards.
+func (h hostedTool[In, Out]) TakeTurn(ctx context.Context) (end func(), err error) {
+	if h.turns == nil {
+		return func() {}, nil
+	}
+
+	select {
+	case h.turns <- struct{}{}:
+		return func() { <-h.turns }, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("wait for the call's turn: %w", context.Cause(ctx))
+	}
+}
 
 func (h hostedTool[In, Out]) ListTools(context.Context) ([]agent.ToolInfo, error) {
 	return []agent.ToolInfo{h.t.Info()}, nil
@@ -59,7 +87,7 @@ func (h hostedTool[In, Out]) Call(ctx context.Context, r agent.ToolRequest) (jso
 	// The app's own calls were checked when they were made. Their type may have gained a field since.
 	in, err := decode[In](content{Data: r.Args}, h.p.hosted.Agents[r.Agent] == nil)
 	if err != nil {
-		return nil, &Failure{Text: "invalid arguments: " + err.Error()}
+		return nil, &errcode.FailedError{Err: &Failure{Text: "invalid arguments: " + err.Error()}}
 	}
 
 	out, err := h.t.f(context.WithValue(ctx, requestKey{}, r), in)
@@ -76,7 +104,7 @@ func (h hostedTool[In, Out]) Call(ctx context.Context, r agent.ToolRequest) (jso
 	case failure != nil && failure.Final:
 		return nil, &agent.FinalError{Err: failure}
 	case failure != nil:
-		return nil, failure
+		return nil, &errcode.FailedError{Err: failure}
 	case isOutage && outage.Err != nil:
 		return nil, &agent.OutageError{Err: errors.New(privateText(outage.Err)), RetryAfter: outage.RetryAfter}
 	case isOutage:

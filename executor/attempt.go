@@ -111,6 +111,7 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 	}
 	pl.confirmer, _ = e.agents[c.agent].(confirmer)
 
+	effects = e.withoutHoldCommands(c, effects)
 	if c.stop().IsLast() {
 		effects = withoutExpiry(effects)
 	}

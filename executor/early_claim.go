@@ -150,7 +150,7 @@ func (e *Executor) mayClaimEarly() bool {
 			return false
 		}
 	}
-	return !e.reserve.low()
+	return !e.reserve.low() && !e.stopping.Load()
 }
 
 // reserveWorker returns a new active worker for a run, or nil if the run has one or cannot start.

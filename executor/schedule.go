@@ -34,6 +34,9 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	}
 
 	delay := sqlite.Forever
+	if e.stopping.Load() { // the next process makes the isolated retries that are left
+		e.isolation = isolation{}
+	}
 	if e.isolation.active {
 		next, err := e.scheduleIsolated(ctx, steps, wg)
 		if err != nil || e.isolation.blocksAll() {
@@ -53,6 +56,10 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	e.firstAgent++
 	for i := range agents {
 		a := agents[(e.firstAgent+i)%len(agents)]
+		if e.isDrained(a.name) {
+			continue
+		}
+
 		next, err := e.scheduleAgent(ctx, steps, a, e.poolOf(a.name), wg)
 		if err != nil {
 			return e.o.Poll, err

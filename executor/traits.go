@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"postrider/agent"
+	"postrider/internal/setup"
 )
 
 // traits is what the options and an agent itself declare about the agent. A reload can change that at any time, and an app
@@ -39,6 +40,14 @@ func (e *Executor) isUnattended(name string) bool {
 func (e *Executor) isStrict(name string) bool {
 	a, ok := e.agents[name].(interface{ InStrictApp() bool })
 	return ok && a.InStrictApp()
+}
+
+// devicesOf returns what an agent of app.devices has declared, or nil for any other agent.
+func (e *Executor) devicesOf(name string) *setup.Devices {
+	if a, ok := e.agents[name].(interface{ DescribeDevices() *setup.Devices }); ok {
+		return a.DescribeDevices()
+	}
+	return nil
 }
 
 // IsWorkflow reports whether an agent has the method Workflow() bool, and that returns true.

@@ -171,3 +171,29 @@ func TestPatternWithoutAToolIsLogged(t *testing.T) {
 		t.Errorf("log: %s", &log)
 	}
 }
+
+type hangingAgent struct{ agent.Func }
+
+func (hangingAgent) HangingFunctions() []string { return []string{"the functions of a hang"} }
+
+func TestHealthNamesFailingCallsAndHangingFunctions(t *testing.T) {
+	t.Parallel()
+	o := echoOptions(t)
+	o.Listen, o.Calls.Idempotent, o.Steps.MaxAttempts = "127.0.0.1:0", []string{"pay"}, 1
+	o.Agents["a"] = hangingAgent{func(context.Context, agent.Step) (agent.Effects, error) {
+		return agent.Effects{Calls: []agent.Call{{Tool: "pay"}}}, nil
+	}}
+	o.Tools = agent.Tools{"pay": agent.ToolFunc(func(context.Context, agent.ToolRequest) (json.RawMessage, error) {
+		return nil, errors.New("status 500")
+	})}
+	n := open(t, newPath(t), o)
+	start(t, n.Run)
+	send(t, n, Input{Agent: "a", Run: "r"})
+
+	for _, want := range []string{"the functions of a hang", "tool pay has left the outcome of 1 or more attempts unknown"} {
+		testkit.Eventually(t, want, func() bool {
+			_, body, _ := testkit.Fetch(t.Context(), "http://"+n.HTTPAddr()+"/readyz")
+			return strings.Contains(string(body), want)
+		})
+	}
+}

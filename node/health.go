@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 
@@ -57,6 +58,11 @@ func (n *Node) checkAgents(context.Context) (degraded string, err error) {
 	var all []string
 	if outages := n.executor.Outages(); outages != "" {
 		all = append(all, outages)
+	}
+	for _, name := range slices.Sorted(maps.Keys(n.o.Agents)) {
+		if a, ok := n.o.Agents[name].(interface{ HangingFunctions() []string }); ok {
+			all = append(all, a.HangingFunctions()...)
+		}
 	}
 	if apps := n.o.apps.Checker; apps != nil {
 		all = append(append(all, apps.FailedReloads()...), apps.ResidentProblems()...)

@@ -51,6 +51,6 @@ EXPOSE 8420
 # upgrade of a large database; it ends with the first check that passes.
 HEALTHCHECK --interval=15s --timeout=10s --start-period=10m CMD ["postrider", "health", "--allow-degraded"]
 
-# With the default --stop-timeout, a node stops within the 10 seconds that Docker allows.
+# A stop waits for the calls in flight, so allow it more than the 10 seconds that Docker does by default.
 ENTRYPOINT ["postrider"]
 CMD ["serve"]

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"postrider/agent"
 	"postrider/executor/internal/calls"
@@ -19,10 +20,11 @@ type apps interface {
 	agent.Tool
 	sharedProcessTool
 
-	// ToolNames, Lookup and Concurrency use the last declarations. Outdated reports whether there may be newer ones.
+	// The following use the last declarations. Outdated reports whether there may be newer ones.
 	ToolNames() []string
 	Lookup(name string) (declared, needsApproval bool)
-	Concurrency(name string) int // 0: no limit
+	Concurrency(name string) int       // 0: no limit
+	Timeout(name string) time.Duration // 0: not declared
 	Outdated() bool
 
 	// Bind returns a boundTool for one attempt, or nil if the newest declarations have no such tool. An error is an outage.

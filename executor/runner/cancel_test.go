@@ -101,7 +101,7 @@ func TestStoppedCallThatHasStarted(t *testing.T) {
 			status, received string
 		}{
 			"succeeds":       {nil, "done", "c1:ok"},
-			"fails":          {errors.New("declined"), "done", "c1:error"},
+			"fails":          {errRefused, "done", "c1:error"},
 			"misses a tool":  {errDown, "cancelled", "c1:" + how},
 			"loses a result": {errLost, "uncertain", ""},
 			"gets 503":       {&agent.OutageError{Err: busyError{}}, "uncertain", ""},

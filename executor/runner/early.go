@@ -15,6 +15,7 @@ type slot struct {
 	early *sqlite.Hold
 
 	function boundTool // nil: none
+	endTurn  func()    // of a limitedTool; nil: none
 	freed    sync.Once
 	awaited  bool // other calls waited for the slot when it was freed
 	last     bool // the call has ended, and has unblocked no other
@@ -25,6 +26,9 @@ func (s *slot) free() {
 	s.freed.Do(func() {
 		if s.function != nil {
 			s.function.Release()
+		}
+		if s.endTurn != nil {
+			s.endTurn()
 		}
 		s.awaited = s.q.leave(s.row)
 	})

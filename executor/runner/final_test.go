@@ -24,7 +24,7 @@ func TestOnlyAFinalErrorEndsACallAfterAnUnknownAttempt(t *testing.T) {
 				outcome := w.block()
 				w.send("r", callsOf("c1 pay"))
 				lose(w, outcome)
-				outcome <- errors.New("conflict")
+				outcome <- errRefused
 				w.pass(2 * time.Second)
 				w.want("c1:started", "c1 c1 c1", "")
 
@@ -38,20 +38,16 @@ func TestOnlyAFinalErrorEndsACallAfterAnUnknownAttempt(t *testing.T) {
 }
 
 func TestErrorsAfterAnUnknownAttemptLeaveTheCallUncertain(t *testing.T) {
-	test(t, runner.Options{Idempotent: []string{"pay"}, MaxAttempts: 2}, func(w *world) {
-		outcome := w.block()
-		w.send("r", callsOf("c1 pay"))
-		outcome <- &agent.UncertainError{}
-		outcome <- errors.New("conflict")
-		w.restart()
-		w.want("c1:uncertain", "c1 c1", "")
+	testRetries(t, func(w *world) {
+		w.pay()
+		w.behave(fail(errRefused))
+		w.pass(time.Hour)
+		w.wantStatus("uncertain")
 		w.contains("error", w.call("c1").Error, "may have had its effect, and the retry failed: conflict")
 
 		w.decide(admin.RetryCall, "c1")
-		outcome <- errors.New("conflict")
-		outcome <- errors.New("conflict")
-		w.settle()
-		w.want("c1:uncertain", "c1 c1 c1 c1", "")
+		w.pass(time.Hour + time.Minute)
+		w.wantStatus("uncertain")
 	})
 }
 
@@ -60,7 +56,7 @@ func TestErrorAfterAnOutageEndsTheCall(t *testing.T) {
 		outcome := w.block()
 		w.send("r", callsOf("c1 pay"))
 		outcome <- &agent.OutageError{}
-		outcome <- errors.New("declined")
+		outcome <- errRefused
 		w.settle()
 		w.want("c1:done", "c1 c1", "c1:error")
 	})

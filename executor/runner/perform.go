@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,10 +24,7 @@ const (
 	maxRetryAfter = 5 * time.Minute
 )
 
-var (
-	repeatBackoff = retry.Backoff{Min: 500 * time.Millisecond, Max: time.Minute}
-	writeBackoff  = retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
-)
+var writeBackoff = retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 
 // The outcomes of an attempt.
 const (
@@ -51,8 +49,13 @@ type attempt struct {
 	load loader
 	size int
 
-	ofFunction bool // the tool is a function of an app
-	mayGiveUp  bool // the agent is unattended, and no process works on the call any more
+	mayGiveUp bool // the agent is unattended, and no process works on the call any more
+}
+
+// invocation is an attempt whose tool has not returned yet.
+type invocation struct {
+	*agent.ToolRequest
+	deadline time.Time
 }
 
 // perform makes one attempt of a call. Nothing is started once running ends, and inFlight limits the attempt itself.
@@ -80,12 +83,12 @@ func (r *Runner) perform(running, inFlight context.Context, s *slot) {
 		return
 	}
 
-	r.invoked.Store(row, request)
-	defer r.invoked.Delete(row)
+	begin, timeout := time.Now(), r.attemptTimeout(tool)
+	r.invoked.Store(row, &invocation{request, begin.Add(timeout)})
 
-	begin := time.Now()
 	a := attempt{outcome: outcomeUncertain, text: "the tool called runtime.Goexit"}
 	defer func() {
+		r.invoked.Delete(row)
 		if p := recover(); p != nil {
 			a.text = fmt.Sprintf("the tool panicked: %v", p)
 			if !r.isUnattended(request.Agent) || r.throttle.Allow("panic of "+key) {
@@ -101,9 +104,7 @@ func (r *Runner) perform(running, inFlight context.Context, s *slot) {
 		}
 		r.commitOutcome(inFlight, s, key, loaded)
 	}()
-	a = r.invoke(inFlight, tool, *request)
-	_, isBuiltIn := tool.(interface{ IsAppFunction() })
-	a.ofFunction = s.function != nil || isBuiltIn
+	a = r.invoke(inFlight, tool, *request, timeout)
 }
 
 // begin prepares the tool, and commits the start of the call. The request is nil if the call does not start now.
@@ -137,6 +138,11 @@ var errNotConfigured = errors.New("the tool is no longer configured")
 func (r *Runner) prepare(ctx context.Context, tool agent.Tool, s *slot) (agent.Tool, error) {
 	if _, ok := tool.(apps); ok {
 		return r.bind(ctx, s)
+	}
+	if t, ok := tool.(limitedTool); ok {
+		var err error
+		s.endTurn, err = t.TakeTurn(ctx)
+		return tool, err
 	}
 	return tool, r.ready(ctx, tool)
 }
@@ -209,12 +215,26 @@ func (r *Runner) start(ctx context.Context, s *slot, matched bool) (request *age
 	return request, err
 }
 
-// invoke calls the tool and classifies what it returns. See agent.Tool.
-func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.ToolRequest) attempt {
+// limitedTool is a tool that declares how many of its calls may be in flight.
+type limitedTool interface {
+	// TakeTurn waits until the tool has room for a call, and returns the function that ends the turn.
+	TakeTurn(context.Context) (end func(), err error)
+}
+
+// attemptTimeout returns how long a tool may take for one attempt.
+func (r *Runner) attemptTimeout(tool agent.Tool) time.Duration {
 	timeout := r.o.Timeout
+	if t, ok := tool.(interface{ DeclaredTimeout() time.Duration }); ok {
+		timeout = cmp.Or(t.DeclaredTimeout(), timeout)
+	}
 	if t, ok := tool.(interface{ StartTime() time.Duration }); ok { // it can connect only within the call
 		timeout += t.StartTime()
 	}
+	return timeout
+}
+
+// invoke calls the tool and classifies what it returns. See agent.Tool.
+func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.ToolRequest, timeout time.Duration) attempt {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timeout: the tool did not finish within %s", timeout))
 	defer cancel()
 
@@ -231,11 +251,8 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 		return unreachable(err)
 	case ctx.Err() != nil:
 		return attempt{outcome: outcomeUncertain, text: context.Cause(ctx).Error()}
-	case uncertain, errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return attempt{outcome: outcomeUncertain, text: err.Error()}
-	default:
-		return failed(err, nil)
 	}
+	return classify(err, nil)
 }
 
 // receivedError is the cause of an outage that a tool reported after it had received the call, such as HTTP status 503.
@@ -244,8 +261,15 @@ type receivedError interface {
 	CallReceived()
 }
 
-func failed(err error, structured []byte) attempt {
+// classify returns the outcome for the error of a tool that has received its call. The call has failed only if the tool
+// says so, because an agent that takes an unknown outcome for a failure repeats the action.
+func classify(err error, structured []byte) attempt {
+	_, uncertain := errors.AsType[*agent.UncertainError](err)
 	_, final := errors.AsType[*agent.FinalError](err)
+	_, failed := errors.AsType[*errcode.FailedError](err)
+	if declared := final || failed; uncertain || !declared {
+		return attempt{outcome: outcomeUncertain, text: err.Error()}
+	}
 	return attempt{outcome: outcomeError, text: err.Error(), code: errcode.Of(err), structured: structured, final: final}
 }
 
@@ -333,7 +357,7 @@ func (r *Runner) change(ctx context.Context, row int64, f func(context.Context, 
 func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a attempt, stopping bool) error {
 	delay := min(max(a.retryAfter, outageBackoff.Min), maxRetryAfter)
 	if a.outcome == outcomeUnreachable {
-		r.limitRetries(tx, c)
+		r.limitUnattendedWorkflow(tx, c)
 	}
 
 	switch {
@@ -355,7 +379,7 @@ func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a atte
 	if !stopping {
 		c.Failures++
 	}
-	if r.mayRepeat(c) {
+	if r.mayRepeat(tx, c) {
 		return r.repeat(ctx, tx, c, a.text, repeatBackoff.Limit(int(c.Failures)-1))
 	}
 	if a.mayGiveUp {

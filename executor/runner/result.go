@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"postrider/agent"
@@ -58,9 +57,6 @@ func (r *Runner) loadResult(ctx context.Context, a attempt) (_ attempt, release 
 		defer retry.Recover(&err)
 		return a.load()
 	}()
-	if _, uncertain := errors.AsType[*agent.UncertainError](err); uncertain || retry.IsPanic(err) {
-		return attempt{outcome: outcomeUncertain, text: err.Error()}, release
-	}
 	var unusable error
 	if structured != nil {
 		if unusable = calls.CheckResult(structured, r.o.MaxResult, errcode.ToolMaxResult); unusable != nil {
@@ -68,18 +64,14 @@ func (r *Runner) loadResult(ctx context.Context, a attempt) (_ attempt, release 
 		}
 	}
 	if err != nil {
-		return failed(err, structured), release
+		return classify(err, structured), release
 	}
 
 	if len(result) == 0 {
 		result = []byte("null")
 	}
 	if err := cmp.Or(calls.CheckResult(result, r.o.MaxResult, errcode.ToolMaxResult), unusable); err != nil {
-		refused := failed(fmt.Errorf("%w its result %w", errcode.ErrPerformed, err), nil)
-		if a.ofFunction { // a workflow would take an error for proof that the action did not happen
-			refused.outcome = outcomeUncertain
-		}
-		return refused, release
+		return classify(fmt.Errorf("%w its result %w", errcode.ErrToolRan, err), nil), release
 	}
 	return attempt{outcome: outcomeOK, result: result, structured: structured}, release
 }

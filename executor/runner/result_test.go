@@ -76,7 +76,7 @@ func TestStructuredContentArrivesBesideTheResult(t *testing.T) {
 			return []byte(result), []byte(structured), nil
 		}}
 		w.tools["jam"] = deferringTool{load: func() (_, _ json.RawMessage, _ error) {
-			return nil, []byte(`{"code":7}`), errors.New("jammed")
+			return nil, []byte(`{"code":7}`), &agent.FinalError{Err: errors.New("jammed")}
 		}}
 		w.restart()
 

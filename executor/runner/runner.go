@@ -7,9 +7,9 @@
 //
 // runner.go scans for due calls, queue.go admits them per tool, approval.go decides which need approval, survivors.go
 // ends the processes of earlier attempts, perform.go makes one attempt, result.go limits the memory for results,
-// expiry.go ends the calls that are too late, stop.go waits for the attempts at shutdown, apps.go binds a call to a
-// process of an app, early.go begins an attempt before its call is committed, and unattended.go ends
-// the uncertain calls that no operator will decide.
+// retries.go repeats idempotent calls, expiry.go ends the calls that are too late, stop.go waits for the attempts at
+// shutdown, apps.go binds a call to a process of an app, early.go begins an attempt before its call is committed,
+// unattended.go ends the uncertain calls that no operator will decide, and stuck.go names the calls that make no progress.
 package runner
 
 import (
@@ -29,6 +29,7 @@ import (
 	"postrider/executor/internal/calls"
 	"postrider/internal/glob"
 	"postrider/internal/retry"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
@@ -44,12 +45,12 @@ const (
 type Options struct {
 	Approve     []string                  // patterns of the tools whose calls need approval
 	Idempotent  []string                  // patterns of the tools whose calls are retried if their outcome is unknown
-	Timeout     time.Duration             // timeout of one attempt
+	Timeout     time.Duration             // timeout of one attempt, unless the tool declares its own
 	MaxResult   int                       // bytes of one result
 	Concurrency int                       // calls in flight per tool
-	MaxAttempts int                       // attempts of an idempotent call that may end without an outcome; 0: 5
+	MaxAttempts int                       // attempts without an outcome after which an idempotent call is stuck; 0: 5
 	Poll        time.Duration             // interval of polling for other processes' writes; 0: 200 ms
-	Grace       time.Duration             // time for calls in flight to finish at shutdown; 0: 4 s
+	Grace       time.Duration             // time for calls in flight to finish at shutdown; 0: the longest timeout
 	BeforeCalls func(ctx context.Context) // called once at startup; no call starts until it returns
 	Notify      func()                    // called after a commit that may hold a result or an event; must not block
 	Logger      *slog.Logger
@@ -60,6 +61,9 @@ type Options struct {
 
 	// IsWorkflow reports whether an agent is a workflow; nil: none is.
 	IsWorkflow func(agent string) bool
+
+	// Devices returns the declaration of each agent of devices; nil: there are none.
+	Devices func() map[string]*setup.Devices
 
 	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteOutcome saves a commit.
 	WriteOutcome func(context.Context, sqlite.Unit) error
@@ -79,7 +83,7 @@ type Runner struct {
 	wake     retry.Wake
 	// budget limits the bytes of large results in memory to resultBudget.
 	budget *semaphore.Weighted
-	// invoked maps a call's row to its *agent.ToolRequest while the tool has the call.
+	// invoked maps a call's row to its *invocation while the tool has the call.
 	invoked sync.Map
 	// assumed has the names that Lookup has accepted because the declarations were outdated.
 	assumed sync.Map
@@ -100,7 +104,6 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 	o.Concurrency = cmp.Or(o.Concurrency, DefaultConcurrency)
 	o.MaxAttempts = cmp.Or(o.MaxAttempts, 5)
 	o.Poll = cmp.Or(o.Poll, 200*time.Millisecond)
-	o.Grace = cmp.Or(o.Grace, 4*time.Second)
 	if o.WriteOutcome == nil {
 		o.WriteOutcome = store.Write
 	}
@@ -112,6 +115,9 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 	}
 	if o.IsWorkflow == nil {
 		o.IsWorkflow = func(string) bool { return false }
+	}
+	if o.Devices == nil {
+		o.Devices = func() map[string]*setup.Devices { return nil }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -148,8 +154,9 @@ func (r *Runner) Wake() {
 
 var errStopped = errors.New("the node stopped during the call")
 
-// Run performs calls until ctx ends. It then gives the calls in flight the grace period to finish, and returns nil. The
-// executor must have registered with the database before, because that is when a copy is detected.
+// Run performs calls until ctx ends. It then gives the calls in flight the grace period to finish, starts only those that
+// send devices to rest, and returns nil. The executor must have registered with the database before, because that is when a
+// copy is detected.
 func (r *Runner) Run(ctx context.Context) error {
 	if err := r.recoverCalls(ctx); err != nil {
 		return fmt.Errorf("start call runner: %w", err)
@@ -168,7 +175,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	inFlight, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(errStopped)
 	var wg sync.WaitGroup
-	defer r.awaitCalls(ctx, &wg, cancel)
+	defer r.awaitCalls(ctx, inFlight, &wg, cancel)
 	wg.Go(func() { r.watchUncertain(ctx, node.Older) })
 
 	launch := func(s *slot) { wg.Go(func() { r.perform(ctx, inFlight, s) }) }
@@ -212,11 +219,11 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 		uncertain = nil
 		return calls.EachUnfinished(ctx, tx, func(c *calls.Call) error {
 			switch {
-			case c.Status == calls.Uncertain && r.mayRepeat(c):
+			case r.resumesRetries(tx, c):
 				return r.repeat(ctx, tx, c, c.Error, 0)
 			case c.Status != calls.Started:
 				return nil
-			case r.mayRepeat(c):
+			case r.mayRepeat(tx, c):
 				return r.repeat(ctx, tx, c, reason, 0)
 			}
 
@@ -233,28 +240,6 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 	}
 	r.o.Notify()
 	return nil
-}
-
-// mayRepeat reports whether a call with an unknown outcome is retried automatically.
-func (r *Runner) mayRepeat(c *calls.Call) bool {
-	idempotent := r.wasIdempotent(c.Tool, c.DeclaredIdempotent)
-	if r.isUnattendedWorkflow(c.Agent) {
-		// A restored call without an attempt has no declaration yet, so start decides.
-		return (idempotent || c.Attempts == 0) && c.MayRepeat(false)
-	}
-
-	return idempotent && c.MayRepeat(r.o.IsWorkflow(c.Agent)) && c.Failures < int64(r.o.MaxAttempts)
-}
-
-// repeat schedules the retry that mayRepeat allows.
-func (r *Runner) repeat(ctx context.Context, tx *sqlite.Tx, c *calls.Call, reason string, delay time.Duration) error {
-	r.limitRetries(tx, c)
-	return c.Repeat(ctx, tx, reason, delay)
-}
-
-// wasIdempotent reports whether a call's last attempt was idempotent, by a flag or by an app's declaration.
-func (r *Runner) wasIdempotent(tool string, declared bool) bool {
-	return declared || glob.Match(r.o.Idempotent, tool)
 }
 
 // workQuery lists the tools that have a call which could start, with one index lookup per tool. A last row without a

@@ -20,13 +20,15 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/executor/runner"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 )
 
 var (
-	errLost = &agent.UncertainError{Err: errors.New("connection lost")}
-	errDown = &agent.OutageError{Err: errors.New("connection refused")}
+	errLost    = &agent.UncertainError{Err: errors.New("connection lost")}
+	errRefused = &errcode.FailedError{Err: errors.New("conflict")}
+	errDown    = &agent.OutageError{Err: errors.New("connection refused")}
 )
 
 func fail(err error) agent.ToolFunc {
@@ -57,11 +59,13 @@ func TestOutcomes(t *testing.T) {
 		tool           agent.ToolFunc
 		status, reason string
 	}{
-		"error":            {fail(errors.New("no funds \xff")), "done", "no funds \uFFFD"},
-		"long error":       {fail(errors.New(strings.Repeat("é", 1<<20))), "done", "é… (truncated)"},
-		"large result":     {returns(strconv.Quote(strings.Repeat("x", 1<<20))), "done", "was performed, but its result has 1048578 bytes"},
-		"not JSON":         {returns("{"), "done", "its result is not JSON"},
-		"deep result":      {returns(strings.Repeat("[", 9999) + strings.Repeat("]", 9999)), "done", "nested too deeply"},
+		"error":            {fail(&agent.FinalError{Err: errors.New("no funds \xff")}), "done", "no funds \uFFFD"},
+		"plain error":      {fail(errors.New("unexpected EOF")), "uncertain", "unexpected EOF"},
+		"refusal":          {fail(errRefused), "done", "conflict"},
+		"long error":       {fail(errors.New(strings.Repeat("é", 1<<20))), "uncertain", "é… (truncated)"},
+		"large result":     {returns(strconv.Quote(strings.Repeat("x", 1<<20))), "uncertain", "the tool ran, but its result has 1048578 bytes"},
+		"not JSON":         {returns("{"), "uncertain", "its result is not JSON"},
+		"deep result":      {returns(strings.Repeat("[", 9999) + strings.Repeat("]", 9999)), "uncertain", "nested too deeply"},
 		"lost":             {fail(errLost), "uncertain", "connection lost"},
 		"lost after retry": {fail(&agent.UncertainError{Err: errDown}), "uncertain", "connection refused"},
 		"own deadline":     {fail(fmt.Errorf("post: %w", context.DeadlineExceeded)), "uncertain", "deadline"},
@@ -80,11 +84,6 @@ func TestOutcomes(t *testing.T) {
 				w.restart()
 				w.want("c1:"+c.status, "c1", map[string]string{"done": "c1:error"}[c.status])
 				w.contains("error", w.call("c1").Error, c.reason)
-				for _, r := range w.results("r") {
-					if (r.ErrorCode == "unusable_result") != strings.HasPrefix(r.Error, "the call was performed") {
-						t.Errorf("the error has the code %q", r.ErrorCode)
-					}
-				}
 			})
 		})
 	}
@@ -165,26 +164,6 @@ func TestShutdownWaitsForACall(t *testing.T) {
 		w.send("r", callsOf("c1 pay", "c2 pay"))
 		w.stop()
 		w.want("c1:done c2:pending", "c1", "")
-	})
-}
-
-func TestIdempotentCallIsRetriedUnderOneKey(t *testing.T) {
-	test(t, runner.Options{Idempotent: []string{"pay"}}, func(w *world) {
-		w.behave(fail(errLost))
-		w.send("r", callsOf("c1 pay"))
-		w.want("c1:pending", "c1", "")
-		w.pass(20 * time.Second)
-		w.restart()
-		w.want("c1:uncertain", "c1 c1 c1 c1 c1", "")
-		w.decide(admin.RetryCall, "c1")
-		w.behave(nil)
-		w.pass(time.Second)
-		w.want("c1:done", "c1 c1 c1 c1 c1 c1 c1", "c1:ok")
-		for _, r := range w.performed() {
-			if r.Key != w.call("c1").ID || !r.Idempotent {
-				w.Errorf("request %+v", r)
-			}
-		}
 	})
 }
 

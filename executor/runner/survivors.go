@@ -93,7 +93,7 @@ func (r *Runner) postponeRetry(ctx context.Context, row int64, reason string) er
 		switch {
 		case err != nil || c.Status != calls.Pending:
 			return err
-		case r.mayRepeat(c):
+		case r.mayRepeat(tx, c):
 			return c.Postpone(ctx, tx, reason, survivorPoll)
 		}
 		return c.MarkUncertain(ctx, tx, reason+"; end them or wait for them, and then check the call's effect again")

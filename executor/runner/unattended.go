@@ -29,16 +29,6 @@ func (r *Runner) isUnattendedWorkflow(name string) bool {
 	return r.o.IsWorkflow(name) && r.isUnattended(name)
 }
 
-// retryPeriod is how long an unattended workflow's call is retried if it has no expiry of its own.
-const retryPeriod = time.Hour
-
-// limitRetries gives that expiry to a call that is about to wait for a retry. The caller stores the call.
-func (r *Runner) limitRetries(tx *sqlite.Tx, c *calls.Call) {
-	if c.ExpiresUS == 0 && r.isUnattendedWorkflow(c.Agent) {
-		c.ExpiresUS = tx.SteadyUS + retryPeriod.Microseconds()
-	}
-}
-
 // isUnattendedCall is false if the call cannot be read. Its next attempt asks again.
 func (r *Runner) isUnattendedCall(ctx context.Context, row int64) bool {
 	var name string
@@ -140,6 +130,7 @@ func (r *Runner) endAttempt(ctx context.Context, name, key string) bool {
 // publicReason matches the start of a call's error, as far as it can have no data of the call: the type and place of an
 // exception, or the node's own words.
 var publicReason = regexp.MustCompile(`^([\w.]+ at [\w.-]+:\d+|\w*(Error|Exception)\b|timeout|no answer|` +
+	`(exit )?status \d+|` +
 	`the node (crashed|stopped)|the tool panicked|the call (expired|was cancelled)|the database was restored|` +
 	`its cause is older than the restore|its step was undone|` + calls.EarlierAttempt + `|` +
 	`the tool ran, but its result exceeds the limit of \w+ ` + regexp.QuoteMeta(errcode.ToolMaxResult.Advice()) + `)`)

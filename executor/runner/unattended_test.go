@@ -56,8 +56,18 @@ func TestUnattendedAgentGetsOneUncertainResult(t *testing.T) {
 	})
 }
 
-func TestUncertainCallIsReportedUntilItsAgentIsUnattended(t *testing.T) {
+func TestUnattendedAgentWaitsOnlyForMaxAttempts(t *testing.T) {
 	test(t, runner.Options{Idempotent: []string{"pay"}, MaxAttempts: 2}, func(w *world) {
+		w.leaveUnattended()
+		w.losePayments()
+		w.send("r", callsOf("c1 pay", "c2 refund"))
+		w.pass(5 * time.Second)
+		w.want("c1:done c2:done", "c1 c1 c2", "c1:uncertain c2:ok")
+	})
+}
+
+func TestUncertainCallIsReportedUntilItsAgentIsUnattended(t *testing.T) {
+	test(t, runner.Options{}, func(w *world) {
 		w.losePayments()
 		w.send("r", callsOf("c1 pay"))
 		w.pass(5 * time.Second)
@@ -68,7 +78,7 @@ func TestUncertainCallIsReportedUntilItsAgentIsUnattended(t *testing.T) {
 		w.equal("blocked", w.blocked(), "run default/r: the uncertain call "+w.call("c1").ID+" of pay holds up a later call")
 
 		w.leaveUnattended()
-		w.want("c1:done c2:done c3:done", "c1 c1 c2 c3", "c2:ok c1:uncertain c3:ok")
+		w.want("c1:done c2:done c3:done", "c1 c2 c3", "c2:ok c1:uncertain c3:ok")
 		w.equal("blocked", w.blocked(), "")
 	})
 }

@@ -141,6 +141,7 @@ func withBrokerPortHint(err error, addr string) error {
 }
 
 func (a *app) runUntilStopped(ctx context.Context, n *node.Node) error {
+	a.running.Store(n)
 	defer a.watchWAL(ctx, n.Store())()
 	return n.Run(ctx)
 }

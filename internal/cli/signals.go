@@ -12,9 +12,7 @@ import (
 	"time"
 
 	"postrider/internal/cli/cmdkit"
-	"postrider/internal/cli/config"
 	"postrider/internal/host/subprocess"
-	"postrider/node"
 )
 
 // untilSignal runs a command that needs a graceful shutdown. The first SIGINT, SIGTERM or SIGHUP cancels its context; a second
@@ -42,7 +40,7 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 	finished, orphaned := make(chan struct{}), make(chan struct{})
 	watcher.Go(func() { watchNPX(orphaned, finished) })
 	watcher.Go(func() {
-		if a.watchSignals(signals, stop, orphaned, finished, shutdownTimeout(options)) {
+		if a.watchSignals(signals, stop, orphaned, finished, a.shutdownTimeout) {
 			os.Exit(cmdkit.ExitFailure) //nolint:forbidigo // the command is stuck, so it cannot return an exit code
 		}
 	})
@@ -55,16 +53,16 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 	return err
 }
 
-// shutdownTimeout returns the time that a command with these options has to stop. A node also gets the time by which
-// --stop-timeout exceeds its default.
-func shutdownTimeout(options any) time.Duration {
-	f, ok := options.(config.Settings)
-	if !ok {
-		return cmdkit.ShutdownTimeout
-	}
+// timeAfterCalls is how long a node may take to stop once its calls have ended.
+const timeAfterCalls = 6 * time.Second
 
-	extra := f.Calls.StopTimeout - node.Defaults().Calls.StopTimeout
-	return max(cmdkit.ShutdownTimeout, cmdkit.ShutdownTimeout+extra, f.Calls.StopTimeout) // the sum may overflow
+// shutdownTimeout returns the time that the command has to stop. A node also gets the time for its calls.
+func (a *app) shutdownTimeout() time.Duration {
+	var calls time.Duration
+	if n := a.running.Load(); n != nil {
+		calls = n.StopTimeout()
+	}
+	return max(cmdkit.ShutdownTimeout, calls+timeAfterCalls, calls) // the sum may overflow
 }
 
 // watchNPX closes orphaned if npx has started this process, and its parent ends. npx passes SIGTERM only to the shell that
@@ -88,7 +86,7 @@ func watchNPX(orphaned chan<- struct{}, finished <-chan struct{}) {
 // the command has finished.
 // Restoring the default action for the second signal would not work, because a shell starts background jobs with SIGINT ignored.
 func (a *app) watchSignals(
-	signals <-chan os.Signal, cancel func(), orphaned, finished <-chan struct{}, limit time.Duration,
+	signals <-chan os.Signal, cancel func(), orphaned, finished <-chan struct{}, timeAllowed func() time.Duration,
 ) (exit bool) {
 	var first os.Signal
 	select {
@@ -99,6 +97,7 @@ func (a *app) watchSignals(
 	}
 
 	cancel()
+	limit := timeAllowed()
 	start, timeout := time.Now(), time.After(limit)
 	for {
 		select {

@@ -3,14 +3,17 @@ package cli
 import (
 	"context"
 	"io"
+	"log/slog"
 	"math"
 	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"postrider/internal/cli/config"
+	"postrider/agent"
+	"postrider/internal/test/testkit"
 	"postrider/node"
 )
 
@@ -28,8 +31,8 @@ func TestSecondSignal(t *testing.T) {
 			signals, finished, exit := make(chan os.Signal), make(chan struct{}), make(chan bool)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			limit := shutdownTimeout(config.Settings{Options: node.Defaults()})
-			go func() { exit <- (&app{Stderr: io.Discard}).watchSignals(signals, cancel, nil, finished, limit) }()
+			a := &app{Stderr: io.Discard}
+			go func() { exit <- a.watchSignals(signals, cancel, nil, finished, a.shutdownTimeout) }()
 			signals <- syscall.SIGINT
 			<-ctx.Done()
 			<-time.After(c.after)
@@ -49,9 +52,15 @@ func TestShutdownTimeoutLeavesRoomForCalls(t *testing.T) {
 	for stop, want := range map[time.Duration]time.Duration{
 		time.Second: 10 * time.Second, time.Minute: 66 * time.Second, math.MaxInt64: math.MaxInt64,
 	} {
-		var f config.Settings
-		f.Calls.StopTimeout = stop
-		if got := shutdownTimeout(f); got != want {
+		o := node.Options{Name: "n", Logger: slog.New(slog.DiscardHandler), Calls: node.Calls{StopTimeout: stop}}
+		o.Agents = map[string]agent.Agent{"a": agent.Func(func(context.Context, agent.Step) (e agent.Effects, _ error) { return })}
+		n, err := node.Open(t.Context(), filepath.Join(t.TempDir(), "n.db"), o)
+		testkit.Must(t, err)
+		t.Cleanup(func() { testkit.Must(t, n.Close()) })
+
+		var a app
+		a.running.Store(n)
+		if got := a.shutdownTimeout(); got != want {
 			t.Errorf("--stop-timeout %s: the process has %s, want %s", stop, got, want)
 		}
 	}

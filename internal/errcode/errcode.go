@@ -20,7 +20,6 @@ const (
 // These errors start a text, as in fmt.Errorf("%w its result is too large", ErrToolRan).
 var (
 	ErrToolRan        = errors.New("the tool ran, but")
-	ErrPerformed      = errors.New("the call was performed, but")
 	ErrInvalidEffects = errors.New("invalid effects")
 	ErrInvalidReply   = errors.New("invalid reply")
 )
@@ -31,10 +30,18 @@ var ErrNoReply = errors.New("no reply")
 // ErrNoStep follows the name of a run.
 var ErrNoStep = errors.New("has not completed a step yet")
 
+// FailedError reports that an attempt of a call has failed, and that this is certain. Unlike an agent.FinalError, it says
+// nothing about the earlier attempts.
+type FailedError struct{ Err error }
+
+func (e *FailedError) Error() string { return e.Err.Error() }
+
+func (e *FailedError) Unwrap() error { return e.Err }
+
 // Of returns the code for the error of a call or of an operation, or "".
 func Of(err error) string {
 	switch {
-	case errors.Is(err, ErrToolRan), errors.Is(err, ErrPerformed):
+	case errors.Is(err, ErrToolRan):
 		return UnusableResult
 	case errors.Is(err, ErrNoStep):
 		return NotStarted

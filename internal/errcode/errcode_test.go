@@ -5,7 +5,6 @@ import "testing"
 func TestPinnedWords(t *testing.T) {
 	for words, err := range map[string]error{
 		"the tool ran, but":            ErrToolRan,
-		"the call was performed, but":  ErrPerformed,
 		"invalid effects":              ErrInvalidEffects,
 		"invalid reply":                ErrInvalidReply,
 		"has not completed a step yet": ErrNoStep,

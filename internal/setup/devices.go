@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -26,6 +27,22 @@ func (n *Node) DevicesOf(agent string) *Devices {
 		}
 	}
 	return nil
+}
+
+// WantsRest reports whether the state of a device's run commands its rest. A device without a declared rest returns to its
+// previous value once it has no holds.
+func (d *Devices) WantsRest(state []byte) bool {
+	var s struct {
+		Wanted any
+		Holds  []json.RawMessage
+	}
+	if json.Unmarshal(state, &s) != nil {
+		return false
+	}
+
+	var rest any
+	hasRest := json.Unmarshal(d.Rest, &rest) == nil
+	return len(s.Holds) == 0 || hasRest && reflect.DeepEqual(s.Wanted, rest)
 }
 
 // ErrNoLocks is why a lock is refused. Its sender would otherwise rely on a hold that the next one overrides.

@@ -16,7 +16,7 @@ def charge(name: str) -> None:
     print("<0>printed by a tool", file=sys.stderr, flush=True)
     urllib.request.urlopen("http://10.0.2.100/charge", name.encode()).close()
     if name.startswith("slow"):
-        time.sleep(6)  # longer than --stop-timeout allows without the unit's setting
+        time.sleep(6)  # the stop must wait for it
 
 
 @app.workflow

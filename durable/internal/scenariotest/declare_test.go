@@ -60,7 +60,12 @@ func (p *player) tools() (app durable.App) {
 	}
 
 	for name, f := range functions {
-		switch tool := durable.NewTool(name, p.inOrder(f)); name {
+		tool := durable.NewTool(name, p.inOrder(f))
+		if at(declared[name], "concurrency") != nil {
+			tool = tool.Concurrency(1) // no scenario has another
+		}
+
+		switch name {
 		case "charge":
 			app = append(app, tool.Idempotent())
 		case "ship", "held":

@@ -72,8 +72,7 @@ var exceptions = map[string][]string{
 		"downtime: only a new rule gets the retained messages, and only once",
 		"handlers: one handler may have a schedule or overlapping filters for several runs",
 	},
-	"the API lacks the option: a tool's concurrency, an event's subject, a failure's data or a timer's date": {
-		"calls: a failure withdraws only what a node has not started",
+	"the API lacks the option: an event's subject, a failure's data or a timer's date": {
 		"handlers: a timer replaces the one of its name",
 		"handlers: failures keep their code and data",
 		"scenarios: effects beyond their limits are refused",

@@ -76,7 +76,7 @@ func (d *Due) NeedsIdempotence() string {
 	return ""
 }
 
-// Start marks the call as started. For declaredIdempotent, see Call.
+// Start marks the call as started, and sets its NextUS to the start of the attempt. For declaredIdempotent, see Call.
 func (d *Due) Start(ctx context.Context, tx *sqlite.Tx, declaredIdempotent bool) error {
 	mark, err := restored.StartCall(ctx, tx, d.run, d.restoreMark, d.repeatRisk)
 	if err != nil {
@@ -84,9 +84,10 @@ func (d *Due) Start(ctx context.Context, tx *sqlite.Tx, declaredIdempotent bool)
 	}
 
 	n, _, err := tx.Exec(ctx, `UPDATE call SET
-			status = 'started', error = '', attempts = attempts + 1, replay_us = ?, idempotent = NULLIF(?, 0), updated_us = ?
+			status = 'started', error = '', attempts = attempts + 1, replay_us = ?, idempotent = NULLIF(?, 0), next_us = ?,
+			updated_us = ?
 		WHERE id = ? AND status = 'pending' AND first = 1`,
-		mark, declaredIdempotent, tx.NowUS, d.row)
+		mark, declaredIdempotent, tx.SteadyUS, tx.NowUS, d.row)
 	switch {
 	case err != nil:
 		return fmt.Errorf("start call %s: %w", d.Request.Key, err)

@@ -12,7 +12,7 @@ import (
 	"postrider/internal/host/tool"
 )
 
-// appCloseTimeout fits into ShutdownTimeout after the default --stop-timeout.
+// appCloseTimeout fits into the time that a node has to stop after its calls.
 const appCloseTimeout = ShutdownTimeout / 3
 
 // missingSDK matches the errors of Python and Node.js for a program that cannot import the SDK.

@@ -53,7 +53,8 @@ func (s *Settings) stepSettings() []setting {
 		{name: "workers", in: nodes, env: true, value: &s.Steps.Workers, min: 1,
 			help: "keep at most `N` runs in flight at once"},
 		{name: "max-attempts", in: nodes, env: true, value: &s.Steps.MaxAttempts, min: 1,
-			help: "stop retrying a step, or a call of an idempotent tool, after `N` failed attempts"},
+			help: "stop retrying a step after `N` failed attempts; " +
+				"an idempotent call with as many unknown outcomes degrades health"},
 		{name: "on-exhausted", in: nodes, env: true, value: new("pause"), choices: []string{"pause", "dead-letter"},
 			parse: setIf("dead-letter", &s.Steps.DeadLetter),
 			help:  "`ACTION` after the last failed attempt: pause or dead-letter"},
@@ -78,14 +79,15 @@ func (s *Settings) toolSettings() []setting {
 		{name: "idempotent", in: nodes, env: true, value: new([]string), parse: patternParser(&c.Idempotent),
 			help: "retry the calls of tools that match `GLOB` under the same idempotency key if their outcome is unknown"},
 		{name: "tool-timeout", in: nodes, env: true, value: &c.Timeout, min: millisecond,
-			help: "stop a call `DURATION` after it has started; its outcome is then unknown; " +
-				"waiting for its turn, or for an app or an MCP server to start, does not count"},
+			help: "stop a call `DURATION` after it has started, unless its tool declares a timeout; " +
+				"its outcome is then unknown; waiting for its turn, or for an app or an MCP server to start, does not count"},
 		{name: "tool-max-result", in: nodes, env: true, value: &c.MaxResult, min: 1, max: runner.ResultLimit,
 			help: "maximum size of a call's result, in `BYTES`; at most 4 MiB"},
 		{name: "tool-concurrency", in: nodes, env: true, value: &c.Concurrency, min: 1,
 			help: "keep at most `N` calls of each tool in flight at once"},
 		{name: "stop-timeout", in: nodes, env: true, value: &c.StopTimeout, min: millisecond,
-			help: "at shutdown, give the calls in flight `DURATION` to finish; the outcome of a slower call is unknown"},
+			help: "at shutdown, give the calls in flight `DURATION` to finish; the outcome of a slower call is unknown " +
+				"(default: the longest timeout of a tool)"},
 	}
 }
 

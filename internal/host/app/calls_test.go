@@ -255,11 +255,28 @@ func TestCallOfARemovedToolWaits(t *testing.T) {
 
 func TestIdempotentFunctionIsRetried(t *testing.T) {
 	t.Parallel()
-	h := start(t, source("v1", payIdempotent), settings{more: func(o *node.Options) { o.Steps.MaxAttempts = 2 }})
+	h := start(t, source("v1", payIdempotent), settings{})
 
 	h.call("r", "pay", `{"raise":"Timeout"}`)
-	if call := h.await("r", query.CallUncertain, "Timeout"); call.Attempts != 2 {
-		t.Errorf("the call has had %d attempts, want 2", call.Attempts)
+	testkit.Eventually(t, "a retry", func() bool { return h.await("r", query.CallPending, "Timeout").Attempts > 1 })
+}
+
+func TestFunctionDeclaresItsTimeout(t *testing.T) {
+	t.Parallel()
+	h := start(t, source("v1", `{"name":"pay","timeout_ms":50}`), settings{})
+
+	h.call("r", "pay", `{"wait":"release"}`)
+	h.await("r", query.CallUncertain, "did not finish within 50ms")
+	h.write("release", "")
+}
+
+func TestStopWaitsForTheLongestDeclaredTimeout(t *testing.T) {
+	t.Parallel()
+	h := start(t, source("v1", pay, `{"name":"ship","timeout_ms":7200000}`),
+		settings{more: func(o *node.Options) { o.Calls.StopTimeout = 0 }})
+
+	if got := h.StopTimeout(); got != 2*time.Hour {
+		t.Errorf("a stop would wait for %s", got)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"postrider/agent"
 	"postrider/internal/record"
@@ -19,6 +20,9 @@ import (
 
 // protocolVersion is the version of the declarations that this node understands.
 const protocolVersion = 1
+
+// maxTimeout keeps the sums with a tool's timeout from overflowing.
+const maxTimeout = 366 * 24 * time.Hour
 
 var (
 	errPureWorkflow       = errors.New("a workflow cannot be pure, because its steps execute the functions of ctx.run")
@@ -98,8 +102,9 @@ type Tool struct {
 	agent.ToolInfo
 	ResultSchema        json.RawMessage // nil: not declared
 	Approve, Idempotent bool
-	UserApproval        bool // a confirmed call by an agent of the same app needs no operator
-	Concurrency         int  // the limit on calls in flight (see turns.go); 0: no limit
+	UserApproval        bool          // a confirmed call by an agent of the same app needs no operator
+	Concurrency         int           // the limit on calls in flight (see turns.go); 0: no limit
+	Timeout             time.Duration // of one attempt; 0: not declared
 }
 
 // tool returns the declaration of a tool, or nil. SERVER.* stands for each SERVER.TOOL that has no declaration of its own.
@@ -301,10 +306,11 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 			Meta              struct {
 				ResultSchema json.RawMessage `json:"postrider/result_schema"`
 
-				Approve      bool `json:"postrider/approve"`
-				UserApproval bool `json:"postrider/user_approval"`
-				Idempotent   bool `json:"postrider/idempotent"`
-				Concurrency  int  `json:"postrider/concurrency"`
+				Approve      bool  `json:"postrider/approve"`
+				UserApproval bool  `json:"postrider/user_approval"`
+				Idempotent   bool  `json:"postrider/idempotent"`
+				Concurrency  int   `json:"postrider/concurrency"`
+				TimeoutMS    int64 `json:"postrider/timeout_ms"`
 			} `json:"_meta"`
 		}
 		if err := json.Unmarshal(entry, &t); err != nil {
@@ -316,12 +322,23 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 		if t.Meta.Concurrency < 0 {
 			return fmt.Errorf("tool %s: its concurrency must not be negative", t.Name)
 		}
+		if t.Meta.TimeoutMS < 0 || t.Meta.TimeoutMS > maxTimeout.Milliseconds() {
+			return fmt.Errorf("tool %s: its timeout must be positive, and at most a year", t.Name)
+		}
 
 		if !bytes.HasPrefix(t.InputSchema, []byte("{")) {
 			t.InputSchema = nil
 		}
 		info := agent.ToolInfo{Name: t.Name, Description: t.Description, Schema: t.InputSchema}
-		d.Tools = append(d.Tools, Tool{info, t.Meta.ResultSchema, t.Meta.Approve, t.Meta.Idempotent, t.Meta.UserApproval, t.Meta.Concurrency})
+		d.Tools = append(d.Tools, Tool{
+			ToolInfo:     info,
+			ResultSchema: t.Meta.ResultSchema,
+			Approve:      t.Meta.Approve,
+			Idempotent:   t.Meta.Idempotent,
+			UserApproval: t.Meta.UserApproval,
+			Concurrency:  t.Meta.Concurrency,
+			Timeout:      time.Duration(t.Meta.TimeoutMS) * time.Millisecond,
+		})
 	}
 
 	slices.SortFunc(d.Tools, func(a, b Tool) int { return cmp.Compare(a.Name, b.Name) })

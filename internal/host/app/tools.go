@@ -83,6 +83,14 @@ func (s *Set) Concurrency(name string) int {
 	return 0
 }
 
+// Timeout returns the timeout that the last declarations give a tool, or 0.
+func (s *Set) Timeout(name string) time.Duration {
+	if _, t := s.owner(name); t != nil {
+		return t.Timeout
+	}
+	return 0
+}
+
 // Bind waits for the turn of one call, and returns its tool in a process that answers. It returns nil if the current files
 // declare no such tool.
 func (s *Set) Bind(ctx context.Context, name string, unattended func() bool) (agent.Tool, error) {
@@ -255,6 +263,9 @@ func (b *boundTool) StartTime() time.Duration {
 func (b *boundTool) Declared() (needsApproval, idempotent bool) {
 	return b.tool.Approve, b.tool.Idempotent
 }
+
+// DeclaredTimeout returns the timeout that the process has declared for the function, or 0.
+func (b *boundTool) DeclaredTimeout() time.Duration { return b.tool.Timeout }
 
 // ConfirmableBy reports whether the process accepts an agent's confirmation in place of the declared approval.
 func (b *boundTool) ConfirmableBy(agent string) bool {

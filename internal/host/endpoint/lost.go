@@ -8,7 +8,8 @@ import (
 )
 
 // LostAnswer reports whether a response comes from an intermediary that may have forwarded the request, and has no
-// answer to it. The service may then have acted. body is the start of the response's body.
+// answer to it. The service may then have acted. It is for the statuses that otherwise mean a refusal: 4xx and 503. body is
+// the start of the response's body.
 func LostAnswer(resp *http.Response, body []byte) bool {
 	code := resp.StatusCode
 	text := resp.Status + "\n" + string(body) // Varnish and Fastly give the cause in the status line
@@ -26,18 +27,11 @@ func LostAnswer(resp *http.Response, body []byte) bool {
 		return resp.Header.Get("Retry-After") == ""
 	case code == http.StatusServiceUnavailable:
 		return !neverConnected.MatchString(text) && (gaveUp.MatchString(text) || isPlatformError(resp, body))
-	case code == http.StatusInternalServerError:
-		return gaveUpWith500.MatchString(text)
-	case code >= 520:
-		return code != statusOverloaded && !ServiceDown(code)
 	}
-	return code == http.StatusBadGateway || code == http.StatusGatewayTimeout || code == statusClientClosed
+	return code == statusClientClosed
 }
 
-const (
-	statusClientClosed = 499 // a proxy passes it on when the hop in front of the service has given up
-	statusOverloaded   = 529
-)
+const statusClientClosed = 499 // a proxy passes it on when the hop in front of the service has given up
 
 // ServiceDown reports whether a status is one with which Cloudflare says that it could not connect to the service.
 func ServiceDown(code int) bool { return slices.Contains([]int{521, 523, 525, 526, 530}, code) }
@@ -66,11 +60,6 @@ var (
 		`timed? ?out|time-out|deadline exceeded`,
 		`connection (was )?(closed|reset|lost|terminat|abort)|socket hang up`,
 	}, "|"))
-
-	// gaveUpWith500 matches the pages of Azure App Service, Apache and Node's proxies. A service's own 500 may mention a
-	// timeout too.
-	gaveUpWith500 = regexp.MustCompile(
-		`(?i)500 - the request timed out|error reading from remote server|while trying to proxy|socket hang up`)
 
 	squidLost = regexp.MustCompile(`^ERR_(READ_ERROR|READ_TIMEOUT|WRITE_ERROR|ZERO_SIZE_OBJECT)`)
 )

@@ -242,7 +242,7 @@ func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int
 	s, c := p.server, p.session
 	args, err := objectArgs(r.Args)
 	if err != nil {
-		return 0, nil, fmt.Errorf("the arguments of %s must be a JSON object", r.Tool)
+		return 0, nil, failedf("the arguments of %s must be a JSON object", r.Tool)
 	}
 	if err := s.recordFunction(ctx, r.Key, c.child.Group(s.serverMarker)); err != nil {
 		return 0, nil, err
@@ -281,8 +281,8 @@ func (p *AppProcess) logException(r agent.ToolRequest, err error) {
 	}
 }
 
-// result is callResult, except that a function whose result is unusable has not failed. Only a failure has structured
-// content, which describes it to the SDK. The failure of SERVER.TOOL comes from an MCP server, and may be a lost answer.
+// result is callResult for a function. Only a failure has structured content, which describes it to the SDK. The failure
+// of SERVER.TOOL comes from an MCP server, and may be a lost answer.
 func (p *AppProcess) result(tool string, raw []byte) (result, structured json.RawMessage, err error) {
 	if result, err = callResult(raw, p.server.maxResult); err != nil {
 		p.session.noteFailure(raw)
@@ -293,7 +293,7 @@ func (p *AppProcess) result(tool string, raw []byte) (result, structured json.Ra
 				return nil, nil, lost
 			}
 		}
-		return nil, structuredContent(raw), finalIf(failure.final, errors.New(failure.exact))
+		return nil, structuredContent(raw), failed(failure.final, errors.New(failure.exact))
 	}
 	if err != nil {
 		return nil, nil, &agent.UncertainError{Err: err}

@@ -113,7 +113,7 @@ func TestServerNamesAreUniqueAcrossFiles(t *testing.T) {
 		writeFile(t, filepath.Join(dir, "1.json"), `{"mcpServers": {"a_b": {"command": "x"}}}`),
 		writeFile(t, filepath.Join(dir, "2.json"), `{"mcpServers": {"a.b": {"command": "y"}}}`),
 	}})
-	expect(t, outcome(nil, err), "error: mcp-config: ~2.json:1: server a_b is already defined at ~1.json:1")
+	expect(t, fmt.Sprint(err), "mcp-config: ~2.json:1: server a_b is already defined at ~1.json:1")
 }
 
 func FuzzConfig(f *testing.F) {

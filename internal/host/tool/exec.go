@@ -75,13 +75,18 @@ func (t *execTool) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, 
 	}
 
 	return stdout.deferred(func(output []byte) (json.RawMessage, error) {
-		if failure == nil {
-			return textResult(output, t.maxResult)
+		if failure != nil {
+			if text := excerpt(string(output), maxExcerpt); text != "" {
+				return nil, fmt.Errorf("%w: %s", failure, text)
+			}
+			return nil, failure
 		}
-		if text := excerpt(string(output), maxExcerpt); text != "" {
-			return nil, fmt.Errorf("%w: %s", failure, text)
+
+		result, err := textResult(output, t.maxResult)
+		if err != nil && r.Idempotent { // a retry would only print the same again
+			return nil, failed(false, err)
 		}
-		return nil, failure
+		return result, err
 	})
 }
 
@@ -149,20 +154,23 @@ func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Write
 	}
 
 	<-c.Done
-	exit, exited := errors.AsType[*exec.ExitError](c.Err)
-	final := exited && exit.ExitCode() == exitFinal
-	stderr := tailExcerpt(errEnds.String())
-	switch {
-	case c.Err == nil:
+	exit, hasFailed := errors.AsType[*exec.ExitError](c.Err)
+	if !hasFailed {
 		return nil, nil
-	case exited && !final && lostByProgram(t.command, exit.ExitCode(), errEnds.String(), outEnds.String()):
-		output := keepEnds(strings.TrimSpace(errEnds.String() + outEnds.String()))
-		return nil, uncertainf("a timeout or a lost connection ended the program (%s)%s", c.Status(),
-			strings.TrimSuffix("\n"+output, "\n"))
-	case stderr != "":
-		return nil, finalIf(final, fmt.Errorf("%s: %s", c.Status(), stderr))
 	}
-	return finalIf(final, errors.New(c.Status())), nil
+
+	// An idempotent program is often a query, such as grep, whose exit status is its answer.
+	final := exit.ExitCode() == exitFinal
+	certain := final || r.Idempotent && !lostByProgram(t.command, exit.ExitCode(), errEnds.String(), outEnds.String())
+	if !certain {
+		output := keepEnds(strings.TrimSpace(errEnds.String() + outEnds.String()))
+		return nil, uncertainWith(c.Status()+": the program may have acted before it failed", output)
+	}
+
+	if stderr := tailExcerpt(errEnds.String()); stderr != "" {
+		return nil, failed(final, fmt.Errorf("%s: %s", c.Status(), stderr))
+	}
+	return failed(final, errors.New(c.Status())), nil
 }
 
 // signalled reports whether a program ended without choosing its exit status. A shell exits with 128+n if signal n has

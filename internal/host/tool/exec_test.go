@@ -18,7 +18,7 @@ func shell(t *testing.T, command string) (tool agent.Tool, dir string) {
 	return load(t, Options{Specs: []string{"t=exec:cd '" + dir + "'; " + command}}), dir
 }
 
-func TestExecOutcomes(t *testing.T) {
+func TestOutcomesOfAnIdempotentProgram(t *testing.T) {
 	t.Parallel()
 	args := "{\"n\": 12345678901234567890,\n \"s\": \"$(exit 1) <é>\"}"
 	for command, want := range map[string]string{
@@ -36,11 +36,27 @@ func TestExecOutcomes(t *testing.T) {
 		`head -c 3000000 /dev/zero || exit 99`: "error: the tool ran, but its result exceeds the limit of 1MiB (--tool-max-result)~",
 	} {
 		tool, _ := shell(t, command)
-		got := call(t, tool, "t", args)
+		got := callIdempotent(t, tool, "t", args)
 		expect(t, got, want)
 		if len(got) > 2*maxExcerpt {
 			t.Errorf("%s: the outcome has %d bytes", command, len(got))
 		}
+	}
+}
+
+// The first line of an unknown outcome can reach the broker, so the program's output comes after it.
+func TestProgramFailsOnlyWithStatus122(t *testing.T) {
+	t.Parallel()
+	const unknown = ": the program may have acted before it failed"
+	for command, want := range map[string]string{
+		`true; echo no funds >&2; exit 122`: "error: exit status 122: no funds",
+		`true; echo card 4111 >&2; exit 1`:  "uncertain: exit status 1" + unknown + "\ncard 4111",
+		`true; echo card 4111; exit 22`:     "uncertain: exit status 22" + unknown + "\ncard 4111",
+		`true; exit 255`:                    "uncertain: exit status 255" + unknown,
+		`printf '\377'`:                     "uncertain: the tool ran, but its result is not valid UTF-8~",
+		`head -c 3000000 /dev/zero`:         "uncertain: the tool ran, but its result exceeds~",
+	} {
+		expect(t, call(t, load(t, Options{Specs: []string{"t=exec:" + command}}), "t", ""), want)
 	}
 }
 

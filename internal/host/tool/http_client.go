@@ -130,6 +130,16 @@ type retryStatus struct{ *statusError }
 // CallReceived tells the runner that the attempt may have had its effect, although it counts as an outage.
 func (retryStatus) CallReceived() {}
 
+// refuses reports whether the status says that the request was not carried out. A 302 or 303 often follows a request that was.
+func (s *statusError) refuses() bool {
+	switch s.code {
+	case http.StatusMovedPermanently, http.StatusTemporaryRedirect, http.StatusPermanentRedirect,
+		http.StatusServiceUnavailable:
+		return true
+	}
+	return s.code/100 == 4
+}
+
 // outcome returns the error of a call that received this response.
 func (s *statusError) outcome(idempotent bool) error {
 	retryable := s.code == http.StatusRequestTimeout || s.code == http.StatusTooManyRequests ||
@@ -140,11 +150,13 @@ func (s *statusError) outcome(idempotent bool) error {
 	case retryable && idempotent: // a handler can send these after it has done its work, so other calls must not be repeated
 		return &agent.OutageError{Err: retryStatus{s}, RetryAfter: s.retryAfter}
 	case s.lost:
-		return uncertainf("%w: the gateway may have forwarded the call", s)
+		return uncertainWith(s.Error()+": the gateway may have forwarded the call", s.detail)
+	case !s.refuses():
+		return uncertainWith(s.Error()+": the service may have acted before it answered", s.detail)
 	}
 
 	if s.detail == "" {
-		return finalIf(s.final, s)
+		return failed(s.final, s)
 	}
-	return finalIf(s.final, fmt.Errorf("%w: %s", s, s.detail))
+	return failed(s.final, fmt.Errorf("%w: %s", s, s.detail))
 }

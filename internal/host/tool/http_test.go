@@ -77,7 +77,13 @@ func TestHTTPStatuses(t *testing.T) {
 		204: {"ok: null", "ok: null"},
 		307: {"error: status 307~not followed; the target is /other", "error: ~"},
 		400: {"error: status 400 Bad Request: because of xxxxx", "error: ~"},
-		500: {"error: status 500~", "error: ~"},
+		301: {"error: status 301~", "error: ~"},
+		308: {"error: status 308~", "error: ~"},
+		402: {"error: status 402~", "error: ~"},
+		302: {"uncertain: status 302~", "uncertain: ~"},
+		303: {"uncertain: status 303~\nredirects are not followed~", "uncertain: ~"},
+		500: {"uncertain: status 500~answered\nbecause of xxxxx", "uncertain: ~"},
+		501: {"uncertain: status 501~", "uncertain: ~"},
 		408: {"error: status 408~", "outage: ~Timeout"},
 		429: {"error: status 429~", "outage: ~Requests"},
 		503: {"error: status 503~", "outage: ~Unavailable"},
@@ -151,7 +157,7 @@ func TestEndlessHTTPResponseIsReported(t *testing.T) {
 			_, err = w.Write(make([]byte, 64<<10))
 		}
 	})
-	expect(t, call(t, tool, "t", ""), "error: the tool ran, but its result exceeds the limit of 1MiB (--tool-max-result)~")
+	expect(t, call(t, tool, "t", ""), "uncertain: the tool ran, but its result exceeds the limit of 1MiB (--tool-max-result)~")
 }
 
 func TestUnreachableHTTPToolIsProbed(t *testing.T) {

@@ -9,26 +9,14 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 )
 
-// A tool is often reached through an MCP proxy or a program such as curl. When that loses the tool's answer, it reports
-// an ordinary error, and an agent that tried again would act twice. This file recognizes such reports, and
-// endpoint.LostAnswer does so for HTTP.
+// An MCP result with isError, and the exit status of an idempotent program, count as a failure. But such a tool is often
+// reached through a proxy or a program such as curl. When that loses the answer, it reports an ordinary error, and an agent
+// that tried again would act twice. This file recognizes such reports, and endpoint.LostAnswer does so for HTTP.
 //
-// Treating every 503 or MCP error as uncertain would ask an operator about a tool's ordinary failures. A network
-// failure counts unless its report shows that nothing was sent, because a needless question costs less than a repeated
-// action.
+// A network failure counts unless its report shows that nothing was sent, because a needless question costs less than a
+// repeated action.
 
 var (
-	// lostRequest matches a JSON-RPC error. A tool reports its own failures in a result, so general words are enough.
-	lostRequest = regexp.MustCompile(`(?i)` + strings.Join([]string{
-		`timed? ?out|deadline exceeded|request (was )?cancell?ed|no (response|answer|reply)`,
-		`(connection|transport|stream|socket) (was |is )?(closed|reset|lost|terminat|ended|abort|hang up)|disconnected`,
-		`(process|server|child) (failed|exited|died|crashed|terminated)`,
-		`fetch failed|^terminated$|\beof\b|econnreset|broken pipe`,
-	}, "|"))
-
-	// refusedRequest matches the other uses that servers have for codeRequestTimeout.
-	refusedRequest = regexp.MustCompile(`(?i)not found|unauthori[sz]ed|authenticat|forbidden|denied|rate limit`)
-
 	// hiddenException matches all that Python's MCP servers may say about an unexpected exception, which includes a lost
 	// answer. A deliberate ToolError keeps its text.
 	hiddenException = regexp.MustCompile(`^(Error (executing|calling) tool [^\s:]+(:\s*|$))+$`)
@@ -47,44 +35,29 @@ var (
 	}, "|"))
 )
 
-const (
-	// codeRequestTimeout comes from the TypeScript SDK. mcp-remote uses it for every failure of its connection.
-	codeRequestTimeout = -32001
-
-	codePythonRequestTimeout = 408
-)
-
-// lostByProxy reports whether a JSON-RPC error says that the call was forwarded and not answered.
-func lostByProxy(err error) bool {
+// refusedRequest reports whether a JSON-RPC error says that the request was invalid, so that no tool has received it.
+func refusedRequest(err error) bool {
 	e, ok := errors.AsType[*jsonrpc.Error](err)
-	if !ok {
-		return false
-	}
-
-	switch e.Code {
-	case jsonrpc.CodeParseError, jsonrpc.CodeInvalidRequest, jsonrpc.CodeMethodNotFound, jsonrpc.CodeInvalidParams:
-		return false
-	case codePythonRequestTimeout:
-		return true
-	}
-	return lostRequest.MatchString(e.Message) || lostByServer(e.Message) || lostByServer(string(e.Data)) ||
-		e.Code == codeRequestTimeout && !refusedRequest.MatchString(e.Message)
+	return ok && slices.Contains([]int64{
+		jsonrpc.CodeParseError, jsonrpc.CodeInvalidRequest, jsonrpc.CodeMethodNotFound, jsonrpc.CodeInvalidParams,
+	}, e.Code)
 }
 
 // reportedOutcome returns the error of an MCP result, or an uncertain outcome if the tool may have acted all the same.
 func reportedOutcome(err error) error {
 	reported, ok := errors.AsType[*reportedError](err)
 	switch {
-	case !ok || reported.final:
-		return finalIf(ok, err)
+	case !ok:
+		return err
+	case reported.final:
 	case hiddenException.MatchString(reported.text):
-		return uncertainf("the server hides the tool's exception, so the call may have run; see the server's log\n%s", reported.text)
+		return uncertainWith("the server hides the tool's exception, so the call may have run; see the server's log", reported.text)
 	case invalidOutput.MatchString(reported.text):
 		return resultRefused(reported.text)
 	case lostByServer(reported.exact):
-		return answerLost(reported.text)
+		return uncertainWith("the server reports a timeout or a lost connection, so the call may have run", reported.text)
 	}
-	return err
+	return failed(reported.final, err)
 }
 
 // lostByServer reports whether the text of an MCP error comes from a proxy or an HTTP client that has lost the answer.
@@ -95,14 +68,9 @@ func lostByServer(text string) bool {
 	return lost || lostResult.MatchString(strings.TrimSpace(ends.String()))
 }
 
-// answerLost returns an uncertain outcome. Listings show only the first line of its text.
-func answerLost(report string) error {
-	return uncertainf("the server reports a timeout or a lost connection, so the call may have run\n%s", report)
-}
-
 // resultRefused returns the uncertain outcome for a report that matches invalidOutput.
 func resultRefused(report string) error {
-	return uncertainf("the tool has run, but its server has refused the result\n%s", report)
+	return uncertainWith("the tool has run, but its server has refused the result", report)
 }
 
 const (

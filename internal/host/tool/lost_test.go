@@ -22,6 +22,9 @@ var gatewayResponses = []struct {
 	header, body, want string
 }{
 	{520, "", "error code: 520", "uncertain"},
+	{521, "", "error code: 521", "uncertain"},
+	{529, "", "overloaded", "uncertain"},
+	{500, "", `{"error":"the database timed out"}`, "uncertain"},
 	{522, "", "error code: 522", "uncertain"},
 	{524, "", "error code: 524", "uncertain"},
 	{598, "", "", "uncertain"},
@@ -49,10 +52,6 @@ var gatewayResponses = []struct {
 
 	// These have not reached the service, or come from it.
 	{503, "X-Squid-Error: ERR_CONNECT_FAIL 111", "", "error"},
-	{521, "", "error code: 521", "error"},
-	{523, "", "", "error"},
-	{525, "", "", "error"},
-	{529, "", "overloaded", "error"},
 	{408, "Retry-After: 1", "", "error"},
 	{503, "", "", "error"},
 	{503, "", "no healthy upstream", "error"},
@@ -63,7 +62,6 @@ var gatewayResponses = []struct {
 	{503, "", `{"message":"Service Unavailable"}`, "error"},
 	{503, "Proxy-Status: edge; error=destination_unavailable", "", "error"},
 	{503, "Proxy-Status: edge; received-status=503", "closed for stocktaking", "error"},
-	{500, "", `{"error":"the database timed out"}`, "error"},
 	{400, "", "timeout must be positive", "error"},
 }
 
@@ -123,6 +121,8 @@ func TestAnswerLostByAnMCPProxyIsUncertain(t *testing.T) {
 		failure(-32603, "MCP server process failed"):                                         "uncertain",
 		failure(-32603, "Error calling tool pay: MCP error -32001: Request timed out"):       "uncertain",
 		failure(-32603, "transport error: context deadline exceeded"):                        "uncertain",
+		failure(-32603, "the account does not exist"):                                        "uncertain",
+		failure(-32000, "insufficient funds"):                                                "uncertain",
 		failure(408, "waited 5 seconds"):                                                     "uncertain",
 		failure(-32000, "HTTP request failed: RemoteProtocolError"):                          "uncertain",
 		isError("Error calling tool 'pay': SSE stream ended without a response"):             "uncertain",
@@ -150,9 +150,6 @@ func TestAnswerLostByAnMCPProxyIsUncertain(t *testing.T) {
 
 		failure(-32602, "timeout must be positive"):                         "error",
 		failure(-32601, "Method not found"):                                 "error",
-		failure(-32603, "the account does not exist"):                       "error",
-		failure(-32000, "insufficient funds"):                               "error",
-		failure(-32001, "Unauthorized"):                                     "error",
 		isError("Error calling tool 'pay': Request error (ConnectError): "): "error",
 		isError("Error executing tool pay: declined"):                       "error",
 		isError("timeout must be positive"):                                 "error",
@@ -202,7 +199,7 @@ func TestResultThatItsServerRefusesIsUncertain(t *testing.T) {
 	count(t, w.dir, "pay", 1)
 }
 
-func TestAnswerLostByAProgramIsUncertain(t *testing.T) {
+func TestAnswerLostByAnIdempotentProgramIsUncertain(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	script := writeFile(t, filepath.Join(dir, "fail"), `printf '%b' "$2" >&2; exit "$1"`)
@@ -231,7 +228,7 @@ func TestAnswerLostByAProgramIsUncertain(t *testing.T) {
 		`255 'ssh: connect to host robot port 22: No route to host' ssh robot`:               "error",
 	} {
 		tool := load(t, Options{Specs: []string{"t=exec:sh " + script + " " + args}})
-		if got := call(t, tool, "t", ""); !strings.HasPrefix(got, want+": ") {
+		if got := callIdempotent(t, tool, "t", ""); !strings.HasPrefix(got, want+": ") {
 			t.Errorf("%s: got %s, want %s", args, got, want)
 		}
 	}
@@ -246,7 +243,7 @@ func TestLostAnswerIsFoundAnywhereInTheOutput(t *testing.T) {
 		`echo timed out; exit 122`:                         "error: ~timed out",
 		`echo timed out; exit 0`:                           `ok: "timed out"`,
 	} {
-		expect(t, call(t, load(t, Options{Specs: []string{"t=exec:" + command}}), "t", ""), want)
+		expect(t, callIdempotent(t, load(t, Options{Specs: []string{"t=exec:" + command}}), "t", ""), want)
 	}
 }
 

@@ -67,7 +67,10 @@ func outcome(result json.RawMessage, err error) string {
 	if _, ok := errors.AsType[*agent.OutageError](err); ok {
 		return "outage: " + err.Error()
 	}
-	if _, ok := errors.AsType[*agent.UncertainError](err); ok {
+	_, uncertain := errors.AsType[*agent.UncertainError](err)
+	_, final := errors.AsType[*agent.FinalError](err)
+	_, failed := errors.AsType[*errcode.FailedError](err)
+	if uncertain || err != nil && !final && !failed {
 		return "uncertain: " + err.Error()
 	}
 	if err != nil && strings.HasPrefix(err.Error(), "the tool ran") != (errcode.Of(err) == errcode.UnusableResult) {
@@ -87,6 +90,12 @@ func bounded(t *testing.T) context.Context {
 
 func call(t *testing.T, tool agent.Tool, name, args string) string {
 	return outcome(tool.Call(bounded(t), request(name, args)))
+}
+
+func callIdempotent(t *testing.T, tool agent.Tool, name, args string) string {
+	r := request(name, args)
+	r.Idempotent = true
+	return outcome(tool.Call(bounded(t), r))
 }
 
 // start begins a call. Its outcome arrives on the channel.

@@ -236,7 +236,7 @@ func TestCallContinuesWithTheServersState(t *testing.T) {
 	m.requests()
 
 	asks := replyWith(`{"resultType":"input_required","requestState":"a","inputRequests":{"x":{"method":"roots/list"}}}`)
-	expect(t, perform(false, asks), "error: the tool did not finish: it asks for input~")
+	expect(t, perform(false, asks), "uncertain: the tool did not finish: it asks for input~")
 	expect(t, m.requests(), "tools/call")
 	expect(t, perform(false, more("a"), asks), "uncertain: ~has begun the call~asks for input~")
 

@@ -62,7 +62,7 @@ func objectArgs(args json.RawMessage) (json.RawMessage, error) {
 	case len(args) == 0, string(args) == "null":
 		return json.RawMessage("{}"), nil
 	case args[0] != '{' || !json.Valid(args):
-		return nil, errors.New("the arguments of an MCP tool must be a JSON object")
+		return nil, failedf("the arguments of an MCP tool must be a JSON object")
 	}
 	return args, nil
 }
@@ -81,7 +81,7 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 		Meta       any             `json:"_meta"`
 	}
 	if !bytes.HasPrefix(raw, []byte("{")) || json.Unmarshal(raw, &r) != nil {
-		return nil, unusablef("its reply is not an MCP result: %s", excerpt(string(raw), maxExcerpt))
+		return nil, unusablef("its reply is not an MCP result\n%s", excerpt(string(raw), maxExcerpt))
 	}
 
 	var texts []string

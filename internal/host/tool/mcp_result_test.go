@@ -16,12 +16,13 @@ func TestAnyServerMaySendJSONOrAnUnknownOutcome(t *testing.T) {
 		result(`{"n": 12345678901234567890}`, isJSON):       `ok: {"n": 12345678901234567890}`,
 		result("[1]", `"_meta":{"postrider/json":false}`):   `ok: "[1]"`,
 		result("[1]", `"_meta":[]`):                         `ok: "[1]"`,
-		result("NaN", isJSON):                               "error: the tool ran, but its result is not the JSON text~",
+		result("NaN", isJSON):                               "uncertain: the tool ran, but its result is not the JSON text~",
 		result("no", `"isError":true,`+isJSON):              "error: no",
 		result("Timeout\n  in pay", uncertain):              "uncertain: Timeout\n  in pay",
 		result("", uncertain):                               "uncertain: the tool reported an unknown outcome",
 		result("A"+strings.Repeat("x", 1e5)+"Z", uncertain): "uncertain: Ax~x\n…\nx~xZ",
 	} {
-		expect(t, outcome(callResult([]byte(raw), 100)), want)
+		value, err := callResult([]byte(raw), 100)
+		expect(t, outcome(value, reportedOutcome(err)), want)
 	}
 }

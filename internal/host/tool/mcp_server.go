@@ -172,9 +172,9 @@ func (s *server) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, lo
 	case err != nil:
 		return 0, nil, err
 	case list.unusable[r.Tool] != "":
-		return 0, nil, fmt.Errorf("the tool %s cannot be called: %s", r.Tool, list.unusable[r.Tool])
+		return 0, nil, failedf("the tool %s cannot be called: %s", r.Tool, list.unusable[r.Tool])
 	case !list.has(r.Tool): // a server might accept another spelling, which an approval pattern would miss
-		return 0, nil, fmt.Errorf("the MCP server %s has no tool %q", s.name, strings.TrimPrefix(r.Tool, s.name+"."))
+		return 0, nil, failedf("the MCP server %s has no tool %q", s.name, strings.TrimPrefix(r.Tool, s.name+"."))
 	}
 
 	if c.child != nil {

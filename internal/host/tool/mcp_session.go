@@ -264,7 +264,7 @@ func (c *session) send(ctx context.Context, x *exchange, idempotent bool, reques
 		c.answered.Store(true)
 	}
 	status, isStatus := errors.AsType[*statusError](err)
-	if result != nil || reply != nil || !x.sent.Load() || isStatus && !status.lost {
+	if result != nil || reply != nil || !x.sent.Load() || isStatus && status.refuses() && !status.lost {
 		c.unanswered.Add(-1)
 	}
 
@@ -276,10 +276,10 @@ func (c *session) send(ctx context.Context, x *exchange, idempotent bool, reques
 			`set the server's "protocolVersion" to %q`, latestVersion)
 	case reply != nil && invalidOutput.MatchString(reply.Error.Error()):
 		return nil, resultRefused(s.describe(replyError(reply.Error)))
-	case reply != nil && lostByProxy(reply.Error):
-		return nil, answerLost(s.describe(replyError(reply.Error)))
+	case reply != nil && refusedRequest(reply.Error):
+		return nil, failedf("%s", s.describe(replyError(reply.Error)))
 	case reply != nil:
-		return nil, errors.New(s.describe(replyError(reply.Error)))
+		return nil, uncertainWith("the server reports an error, but the call may have run", s.describe(replyError(reply.Error)))
 	}
 
 	if errors.Is(err, errOversized) {

@@ -45,7 +45,7 @@ func TestMCPOutcomes(t *testing.T) {
 			{"s.Echo", "{}", `error: the MCP server s has no tool "Echo"`},
 			{"s.echo ", "{}", "error: ~has no tool~"},
 			{"s.fail", "{}", "error: no funds"},
-			{"s.refuse", "{}", "error: ~not today~"},
+			{"s.refuse", "{}", "uncertain: ~not today~"},
 		} {
 			ready(t, s)
 			expect(t, call(t, s, c[0], c[1]), c[2])
@@ -65,7 +65,7 @@ func TestMCPCallsDoNotDisturbEachOther(t *testing.T) {
 		expect(t, testkit.Receive(t, "the cancelled call", cancelled), "uncertain: ~canceled")
 		for _, n := range []int{s.maxResult, 2 * testFrame} {
 			ready(t, s)
-			expect(t, call(t, s, "s.large", fmt.Sprintf(`{"N":%d}`, n)), "error: the tool ran, but its result exceeds the limit of 32KiB (--tool-max-result)~")
+			expect(t, call(t, s, "s.large", fmt.Sprintf(`{"N":%d}`, n)), "uncertain: the tool ran, but its result exceeds the limit of 32KiB (--tool-max-result)~")
 		}
 		expect(t, call(t, s, "s.echo", ""), "ok: ~")
 		record(dir, "release", "now")
@@ -183,11 +183,11 @@ func TestMCPResultShapes(t *testing.T) {
 		`{"toolResult":5}`: same,
 		`{"content":[],"isError":true,"structuredContent":{"code":7}}`: `error: {"code":7}`,
 		`{"isError":true}`:                                      "error: the tool failed without a message",
-		`{"content":[],"isError":"true"}`:                       "error: the tool ran, but its reply is not an MCP result~",
+		`{"content":[],"isError":"true"}`:                       "uncertain: the tool ran, but its reply is not an MCP result~",
 		`{"resultType":"task"}`:                                 "uncertain: the tool may still be running~",
-		`{"resultType":"input_required"}`:                       "error: the tool did not finish~",
-		"{\"content\":[{\"type\":\"text\",\"text\":\"\xff\"}]}": "error: ~not valid UTF-8~",
-		`{"content":[{"id":1,"text":"` + strings.Repeat("x", testFrame) + `","id":1}]}`: "error: ~exceeds the limit~",
+		`{"resultType":"input_required"}`:                       "uncertain: the tool did not finish~",
+		"{\"content\":[{\"type\":\"text\",\"text\":\"\xff\"}]}": "uncertain: ~not valid UTF-8~",
+		`{"content":[{"id":1,"text":"` + strings.Repeat("x", testFrame) + `","id":1}]}`: "uncertain: ~exceeds the limit~",
 	} {
 		expect(t, call(t, s, "s.reply", reply), strings.Replace(want, same, "ok: "+reply, 1))
 	}

@@ -101,7 +101,7 @@ func TestReferenceMCPServers(t *testing.T) {
 		move := fmt.Sprintf(`{"source":"%s/a.txt","destination":"%[1]s/b.txt"}`, root)
 		expect(t, call(t, s, "s.move_file", move), "ok: ~moved~")
 		expect(t, call(t, s, "s.move_file", move), "error: ~")
-		expect(t, call(t, s, "s.read_text_file", `{"path":"`+root+`/large.txt"}`), "error: the tool ran, but its result exceeds the limit~")
+		expect(t, call(t, s, "s.read_text_file", `{"path":"`+root+`/large.txt"}`), "uncertain: the tool ran, but its result exceeds the limit~")
 		expect(t, call(t, s, "s.read_text_file", `{"path":"`+root+`/b.txt"}`), `ok: {"content":"pump 3\n"}`)
 		if retry.Closed(session.ended) {
 			t.Errorf("the session has ended: %v", session.cause)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"postrider/agent"
 	"postrider/internal/errcode"
 	"postrider/internal/units"
 )
@@ -26,14 +25,6 @@ func unusablef(format string, args ...any) error {
 
 func tooLarge(limit int) error {
 	return unusablef("its result exceeds the limit of %s %s", units.FormatSize(int64(limit)), errcode.ToolMaxResult.Advice())
-}
-
-// finalIf returns err, as a final error if the tool has marked it so.
-func finalIf(marked bool, err error) error {
-	if marked {
-		return &agent.FinalError{Err: err}
-	}
-	return err
 }
 
 // outputLimit returns how much output is read for a result of up to maxResult bytes. It leaves room for a BOM and a final

@@ -52,7 +52,7 @@ func TestSurvivorsOfAKilledNodeAreStopped(t *testing.T) {
 		g := killNodeDuringCall(t, dir, started, setting)
 		g.sweep()
 		wantSurvivors(t, g, true)
-		expect(t, outcome(nil, g.StopSurvivors(bounded(t), "key-1", true)), "error: it may finish~")
+		expect(t, fmt.Sprint(g.StopSurvivors(bounded(t), "key-1", true)), "it may finish~")
 		wantSurvivors(t, g, true)
 
 		expect(t, outcome(nil, g.StopSurvivors(bounded(t), "key-1", false)), "ok: ")
@@ -140,7 +140,7 @@ func TestSurvivingFunctionIsFoundAfterSeveralRestarts(t *testing.T) {
 		wantSurvivors(t, g, true)
 	}
 
-	expect(t, outcome(nil, g.StopSurvivors(bounded(t), "key-1", true)), "error: it may finish~")
+	expect(t, fmt.Sprint(g.StopSurvivors(bounded(t), "key-1", true)), "it may finish~")
 	expect(t, outcome(nil, g.StopSurvivors(bounded(t), "key-1", false)), "ok: ")
 	wantSurvivors(t, g, false)
 }

@@ -1,8 +1,8 @@
 // Package tool provides the tools that the command line configures: programs, web services and MCP servers.
 //
 // No tool repeats a call by itself. Each returns an *agent.OutageError only if the call has certainly not started, or if the
-// call is idempotent, and an *agent.UncertainError whenever the call may have run but its answer is missing. docs/reference/calls.md
-// has the rules.
+// call is idempotent. It returns an *errcode.FailedError or an *agent.FinalError only if the call was refused, or the tool
+// says that it has had no effect. Any other error leaves the outcome unknown. docs/reference/calls.md has the rules.
 package tool
 
 import (
@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"postrider/agent"
+	"postrider/internal/errcode"
 	"postrider/internal/host/endpoint"
 	"postrider/internal/host/kind"
 	"postrider/internal/host/subprocess"
@@ -185,6 +186,22 @@ func parseSpec(s string, o Options) (name string, t agent.Tool, err error) {
 }
 
 func outage(err error) error { return &agent.OutageError{Err: err} }
+
+func failedf(format string, args ...any) error { return failed(false, fmt.Errorf(format, args...)) }
+
+// failed returns err as a certain failure of this attempt. With final, that holds for all attempts of the call.
+func failed(final bool, err error) error {
+	if final {
+		return &agent.FinalError{Err: err}
+	}
+	return &errcode.FailedError{Err: err}
+}
+
+// uncertainWith returns an unknown outcome with the tool's own output, which may be confidential. Only an operator sees more
+// than the first line.
+func uncertainWith(summary, detail string) error {
+	return uncertainf("%s", strings.TrimSpace(summary+"\n"+detail))
+}
 
 func uncertainf(format string, args ...any) error {
 	return &agent.UncertainError{Err: fmt.Errorf(format, args...)}

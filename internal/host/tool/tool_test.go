@@ -2,6 +2,7 @@ package tool
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,7 +26,7 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		"first=exec:true":                "tool first: the name is used twice",
 	} {
 		_, err := Load(Options{Specs: []string{"first=HTTPS://localhost", spec}})
-		expect(t, outcome(nil, err), "error: "+want)
+		expect(t, fmt.Sprint(err), want)
 		noSecret(t, outcome(nil, err))
 	}
 	if _, err := Load(Options{Specs: []string{"pay=exec:./missing"}}); !errors.Is(err, subprocess.ErrNoProgram) {
@@ -39,10 +40,10 @@ func TestOutputBecomesAResult(t *testing.T) {
 		" \n":                              "ok: null",
 		"  a <b>\nc\r\n":                   `ok: "  a <b>\nc"`,
 		"{}\n{}\n":                         `ok: "{}\n{}"`,
-		"\"caf\xe9\"":                      "error: ~not valid UTF-8~",
+		"\"caf\xe9\"":                      "uncertain: ~not valid UTF-8~",
 		"123456789012345678901234567890\n": "ok: 123456789012345678901234567890",
-		"1234567890123456789012345678901":  "error: the tool ran, but its result exceeds the limit~",
-		"\x01\x01\x01\x01\x01":             "error: the tool ran, but its result exceeds the limit~", // only when escaped
+		"1234567890123456789012345678901":  "uncertain: the tool ran, but its result exceeds the limit~",
+		"\x01\x01\x01\x01\x01":             "uncertain: the tool ran, but its result exceeds the limit~", // only when escaped
 	} {
 		expect(t, outcome(textResult([]byte(output), 30)), want)
 	}

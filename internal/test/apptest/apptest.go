@@ -31,6 +31,7 @@ type Tool struct {
 	Approve, Idempotent any
 	UserApproval        bool
 	Concurrency         int
+	TimeoutMS           int `json:"timeout_ms"`
 }
 
 // Args are the arguments of every function. It appends "start TOOL VERSION" and "end TOOL VERSION" to calls.log.
@@ -185,7 +186,8 @@ func (p *program) answer(r request) {
 			tools = append(tools, object{"name": t.Name, "description": "Performs " + t.Name + ".",
 				"inputSchema": object{"type": "object", "properties": object{"wait": object{"type": "string"}}},
 				"_meta": object{"postrider/approve": t.Approve, "postrider/idempotent": t.Idempotent,
-					"postrider/concurrency": t.Concurrency, "postrider/user_approval": t.UserApproval}})
+					"postrider/concurrency": t.Concurrency, "postrider/user_approval": t.UserApproval,
+					"postrider/timeout_ms": t.TimeoutMS}})
 		}
 		result["tools"] = tools
 	case "tools/call":

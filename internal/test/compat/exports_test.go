@@ -21,6 +21,9 @@ var newExports = map[string]string{
 	"admin.Deciding": "A program with its own page for operators decides about the call that this page has shown.",
 	"admin.Deciding: ID Reason ExpectVersion Approve Reject Retry Resolve Fail": "See admin.Deciding.",
 
+	"durable.Tool: Timeout Concurrency": "A tool that needs longer than the others, or that has one connection, declares that.",
+	"node.Node.StopTimeout":             "A program that limits its own shutdown must leave the node the time for its calls.",
+
 	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
 	"query.CallInfo.Version":     "A program needs it for admin.Deciding.ExpectVersion.",
 	"query.CallInfo.Replaceable": "A program that has resolved a call learns that the result did not fit.",

@@ -90,6 +90,8 @@ test("wrong declarations", () => {
   assert.throws(() => app.agent("b").on({ connect: false }, () => {}), /must be true/);
   assert.throws(() => app.agent("c").on([{ connect: true }, { connect: true, run: "c" }], () => {}), /two handlers/);
   assert.throws(() => app.watch("."), /a directory/);
+  assert.throws(() => app.tool("t", { timeout: "0s" }, () => {}), /must be positive/);
+  assert.throws(() => app.tool("t", { timeout: 90 }, () => {}), /needs a unit/);
   for (const concurrency of [0, 1.5, true, "1"]) {
     assert.throws(() => app.tool("t", { concurrency }, () => {}), /at least 1/);
   }

@@ -104,13 +104,14 @@ def test_a_size_error_names_its_limit(size, limit):
         Sim(app_of(flow)).send("flow", "r", "start")
 
 
-def test_a_large_result_names_its_flag():
+def test_a_large_result_is_uncertain_and_names_its_flag(capsys):
     async def flow(ctx):
         await ctx.call("read")
 
     sim = Sim(app_of(flow), read=lambda _: "x" * 11, tool_max_result=10)
     sim.send("flow", "r", "start")
-    assert f"(--tool-max-result); {ADVICE}" in json.dumps(sim._find("r").state)
+    assert sim.uncertain == ["read"]
+    assert f"(--tool-max-result); {ADVICE}" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -150,6 +150,8 @@ def test_watch_reports_the_link_and_not_its_target(app, tmp_path, monkeypatch):
         (lambda app: app.agent(unattended="no"), "True or False"),
         (lambda app: app.tool(concurrency=True), "an integer"),
         (lambda app: app.tool(concurrency=0), "at least 1"),
+        (lambda app: app.tool(timeout=0), "must be positive"),
+        (lambda app: app.tool(timeout="soon"), "not a duration"),
         (lambda app: app.watch("."), "a directory"),
         (lambda app: on("go", connect=True), "needs one"),
     ],

@@ -6,6 +6,7 @@ import { NAME } from "../base/names.js";
 import { callWithin, currentScope, misuse } from "../base/scope.js";
 import { isShort } from "../base/source.js";
 import { runningLine } from "../base/stack.js";
+import { milliseconds } from "../base/time.js";
 import { warn } from "../base/warnings.js";
 import { attach, detach, typeNotes } from "../values/notes.js";
 import { same } from "../values/places.js";
@@ -51,12 +52,13 @@ import { matchByStem, readDefaults, readParameters, signatureOf } from "./parame
  * @property {boolean} [idempotent] The node may retry a call whose outcome is unknown.
  * @property {boolean} [approve] Each call needs an approval.
  * @property {number} [concurrency] Limits the calls in flight. All tools with the limit 1 take turns with each other.
+ * @property {import("../base/time.js").Duration} [timeout] Limits each attempt, in place of the node's --tool-timeout.
  * @property {Validator} [result] Validates the result when a workflow reads it.
  * @property {json.Fields} [inputSchema] The JSON Schema of the arguments, in place of the one from the validators.
  */
 
 /** @typedef {(...args: any[]) => any} AnyFunction */
-/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown, code?: string }} Outcome */
+/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown }} Outcome */
 
 /** Returns the call that the calling tool is performing. */
 export function currentCall() {
@@ -100,7 +102,7 @@ export class Tool {
    * @param {AnyFunction} fn
    */
   constructor(name, options, fn) {
-    const known = ["params", "result", "description", "idempotent", "approve", "concurrency", "inputSchema"];
+    const known = ["params", "result", "description", "idempotent", "approve", "concurrency", "timeout", "inputSchema"];
     this.name = checkName("tool", name);
     /** @type {ToolOptions & { params?: readonly Param[], userApproval?: boolean }} Only adapters set userApproval. */
     this.options = checkOptions(`the tool ${name}`, options, known);
@@ -115,14 +117,17 @@ export class Tool {
     this.signature = this.renamable ? signatureOf(this.fn, names) : { names };
     this.result = optionalValidator(`the result of ${name}`, options.result);
 
-    const { concurrency } = options;
+    const { concurrency, timeout } = options;
     if (concurrency !== undefined && !(Number.isSafeInteger(concurrency) && concurrency >= 1)) {
       throw new TypeError(`the concurrency of ${name} must be an integer of at least 1; omit it for no limit`);
+    }
+    if (timeout !== undefined && milliseconds(timeout) === 0) {
+      throw new TypeError(`the timeout of ${name} must be positive; omit it for the node's --tool-timeout`);
     }
   }
 
   describe() {
-    const { description = "", approve, userApproval, idempotent, concurrency, inputSchema } = this.options;
+    const { description = "", approve, userApproval, idempotent, concurrency, timeout, inputSchema } = this.options;
     const properties = this.parameters.map((p) => [p.name, jsonSchema(p.validator, `#/properties/${p.name}`)]);
     const required = this.parameters.filter(isRequired).map((p) => p.name);
 
@@ -136,6 +141,7 @@ export class Tool {
         ...(this.result && { "postrider/result_schema": jsonSchema(this.result, "#") }),
         ...(userApproval && { "postrider/user_approval": true }),
         ...(concurrency && { "postrider/concurrency": concurrency }),
+        ...(timeout && { "postrider/timeout_ms": Math.ceil(milliseconds(timeout)) }),
       },
     };
   }

@@ -1,7 +1,6 @@
 // The calls of a Sim: approvals, attempts, retries and withdrawals.
 
 import { attempt } from "../agents/tool.js";
-import { UNUSABLE_RESULT } from "../base/codes.js";
 import { Failure, log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import * as time from "../base/time.js";
@@ -12,8 +11,7 @@ import { MAX_ATTEMPTS } from "./run.js";
 /** @import { Outcome, Tool } from "../agents/tool.js" */
 /** @import { Run, SimCall } from "./run.js" */
 
-// For the idempotent calls of an unattended workflow.
-const DEFAULT_DEADLINE = "1h";
+const RETRY_PERIOD = "1h"; // of an idempotent call
 const MIN_BACKOFF_MS = 500;
 const MAX_BACKOFF_MS = 60_000;
 
@@ -89,9 +87,9 @@ export class Calls {
   /**
    * @param {SimCall} call
    * @param {string} status
-   * @param {{ result?: unknown, error?: string, failure?: json.Fields, code?: string }} outcome
+   * @param {{ result?: unknown, error?: string, failure?: json.Fields }} outcome
    */
-  finish(call, status, { result = null, error = "", failure = {}, code }) {
+  finish(call, status, { result = null, error = "", failure = {} }) {
     const { run } = call;
     call.status = "done";
     run.calls.splice(run.calls.indexOf(call), 1);
@@ -99,7 +97,6 @@ export class Calls {
 
     /** @type {json.Fields} */
     const data = { id: call.fields.id, tool: call.fields.tool, status, result, error };
-    if (code) data.error_code = code;
     if (Object.keys(failure).length > 0) data.structured = { [KEY]: failure };
     const fields = { type: "postrider.call.result", data, source: "call" };
     this.#node.arrive({ agent: `${run.agent}@${run.node}`, run: run.name, fields, sender: run });
@@ -178,7 +175,7 @@ export class Calls {
     if (Object(outcome.error).name === "AssertionError") throw outcome.error; // a failed check in a fake
     if (outcome.status === "ok" && Buffer.byteLength(outcome.text) > this.#node.maxResult) {
       const text = `the tool ran, but its result exceeds the limit of ${this.#node.maxResult} bytes ${RESULT_ADVICE}`;
-      return { status: tool ? "uncertain" : "error", text, code: UNUSABLE_RESULT };
+      return { status: "uncertain", text };
     }
     return outcome;
   }
@@ -188,26 +185,38 @@ export class Calls {
    * @param {SimCall} call
    * @param {Outcome} outcome
    */
-  #conclude(call, { status, text, error, code }) {
+  #conclude(call, { status, text, error }) {
     if (status === "ok") return this.finish(call, "ok", { result: json.parse(text) });
 
     const failure = error instanceof Failure ? describe(error) : undefined;
     if (status === "error" && (!call.unknown || failure?.retry === false)) {
-      return this.finish(call, "error", { error: text, failure, code });
+      return this.finish(call, "error", { error: text, failure });
     }
 
     if (status === "uncertain") call.unknown = text;
-    if (!this.#toolOf(call)?.options.idempotent) this.#giveUp(call);
-    else if (this.#node.isWorkflow(call.run) && this.#node.isUnattended(call.run)) this.#backOff(call);
-    else if (call.attempts >= MAX_ATTEMPTS) this.#giveUp(call);
+    if (!this.#toolOf(call)?.options.idempotent) {
+      this.#giveUp(call);
+    } else if (!this.#node.isUnattended(call.run)) {
+      if (call.attempts === 1) this.#expireIn(call, RETRY_PERIOD);
+      // The first retries take no time, so that a test need not advance it.
+      if (call.attempts === MAX_ATTEMPTS) this.#backOff(call, MIN_BACKOFF_MS * (2 ** (MAX_ATTEMPTS - 1) - 1));
+      else if (call.attempts > MAX_ATTEMPTS) this.#backOff(call);
+    } else if (this.#node.isWorkflow(call.run)) {
+      if (call.attempts === 1 && !call.fields.expires_in) this.#expireIn(call, RETRY_PERIOD);
+      this.#backOff(call);
+    } else if (call.attempts >= MAX_ATTEMPTS) {
+      this.#giveUp(call);
+    }
   }
 
-  /** @param {SimCall} call */
-  #backOff(call) {
-    if (call.attempts === 1 && !call.fields.expires_in) this.#expireIn(call, DEFAULT_DEADLINE);
-
+  /**
+   * @param {SimCall} call
+   * @param {number} skipped The milliseconds that the earlier retries have not waited.
+   */
+  #backOff(call, skipped = 0) {
+    const delay = skipped + Math.min(MIN_BACKOFF_MS * 2 ** (call.attempts - 1), MAX_BACKOFF_MS);
     call.status = "backoff";
-    this.#node.at(this.#node.now + Math.min(MIN_BACKOFF_MS * 2 ** (call.attempts - 1), MAX_BACKOFF_MS), () => {
+    this.#node.at(this.#node.now + delay, () => {
       if (call.status !== "backoff") return;
       call.status = "pending";
       this.#node.wake(call.run);

@@ -9,6 +9,7 @@ import copy
 import enum
 import functools
 import inspect
+import math
 import re
 import sys
 import threading
@@ -20,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Callable, NamedTuple, TypeVar
 
 from .._base import aliases as _aliases, debugger as _debugger, errors as _errors, guard as _guard, json as _json
 from .._base.json import Object
+from .._base.time import Duration, seconds
 from .._values import (
     hints as _hints,
     jsonschema as _jsonschema,
@@ -74,7 +76,6 @@ class Outcome(NamedTuple):
     status: str  # ok, error or uncertain
     text: str  # the result as JSON, or the error
     error: BaseException | None = None
-    code: str = ""  # the error_code that a node would add
 
 
 class Tool:
@@ -86,6 +87,7 @@ class Tool:
         self.user_approval = False  # a confirmed call of its own app needs no operator
         self.concurrency = concurrency
         self.exclusive = concurrency == 1  # such tools take turns on the main thread
+        self.timeout: Duration | None = None  # of one attempt
 
         # Only the agents of the tool's app exchange type notes, with which a model could cheat.
         self.agents: Container[str] = ()
@@ -147,6 +149,8 @@ class Tool:
             schema["$defs"] = definitions
 
         limit = {} if self.concurrency is None else {"postrider/concurrency": self.concurrency}
+        if self.timeout is not None:
+            limit["postrider/timeout_ms"] = math.ceil(seconds(self.timeout) * 1000)
         user = {"postrider/user_approval": True} if self.user_approval else {}
         return {
             "name": self.name,

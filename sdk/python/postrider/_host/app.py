@@ -12,7 +12,7 @@ from .._agents.subscription import Texts, read_triggers
 from .._agents.tool import Tool
 from .._base import json as _json
 from .._base.limits import MAX_APP_VERSION
-from .._base.time import Duration
+from .._base.time import Duration, seconds
 from .._devices.devices import DeviceAgent, Devices, read_flag, read_names, read_seconds, read_tolerance
 from .._devices.driver import Driver, Reads, Value, check_value
 from .._devices.state import Group
@@ -51,7 +51,14 @@ class App:
     def tool(self, function: F, /) -> F: ...
     @overload
     def tool(
-        self, /, *, name: str | None = ..., idempotent: bool = ..., approve: bool = ..., concurrency: int | None = ...
+        self,
+        /,
+        *,
+        name: str | None = ...,
+        idempotent: bool = ...,
+        approve: bool = ...,
+        concurrency: int | None = ...,
+        timeout: Duration | None = ...,
     ) -> Callable[[F], F]: ...
     def tool(
         self,
@@ -62,6 +69,7 @@ class App:
         idempotent: bool = False,
         approve: bool = False,
         concurrency: int | None = None,
+        timeout: Duration | None = None,
     ) -> Any:
         """Declares a function as a tool.
 
@@ -71,15 +79,20 @@ class App:
 
         concurrency limits the tool's calls in flight. All tools with concurrency=1 take turns on the main thread, so
         they can share a serial port or a sqlite3 connection.
+
+        timeout limits each attempt, in place of the node's --tool-timeout. Waiting for a turn does not count.
         """
         if concurrency is not None and type(concurrency) is not int:
             raise TypeError(f"concurrency must be an integer, not {concurrency!r}")
         if concurrency is not None and concurrency < 1:
             raise ValueError(f"concurrency must be at least 1, not {concurrency}; omit it for no limit")
+        if timeout is not None and seconds(timeout) <= 0:
+            raise ValueError(f"timeout must be positive, not {timeout!r}; omit it for the node's --tool-timeout")
 
         def declare(function: F) -> F:
             tool = Tool(_decorated(function), name or function.__name__, idempotent, approve, concurrency)
             tool.agents = self._program.agents
+            tool.timeout = timeout
             self._program.tools.add(tool)
             return cast(F, tool.guarded)
 

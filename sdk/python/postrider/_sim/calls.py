@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from .._agents import tool as _tool
-from .._base import codes as _codes, debugger as _debugger, json as _json, time as _time
+from .._base import debugger as _debugger, json as _json, time as _time
 from .._base.json import Object
 from .._values import failure as _failure
 from .refusals import RESULT_ADVICE
@@ -17,8 +17,7 @@ from .run import MAX_ATTEMPTS, Call, Input, Run
 if TYPE_CHECKING:
     from .node import Node
 
-# For the idempotent calls of an unattended workflow.
-_DEFAULT_DEADLINE = "1h"
+_RETRY_PERIOD = "1h"  # of an idempotent call
 _MIN_BACKOFF_MS, _MAX_BACKOFF_MS = 500, 60_000
 
 
@@ -82,7 +81,6 @@ class Calls:
         result: Any = None,
         error: str = "",
         failure: Object | None = None,
-        code: str = "",
     ) -> None:
         run, call.status = call.run, "done"
         run.calls.remove(call)
@@ -91,8 +89,6 @@ class Calls:
 
         id, tool = call.fields["id"], call.fields["tool"]
         data = {"id": id, "tool": tool, "status": status, "result": result, "error": error}
-        if code:
-            data["error_code"] = code
         if failure:
             data["structured"] = {_failure.KEY: failure}
         fields = {"type": "postrider.call.result", "data": data, "source": "call"}
@@ -157,7 +153,7 @@ class Calls:
             BaseException.with_traceback(error, None)  # a Mock raises one instance, whose traceback would keep growing
         if outcome.status == "ok" and len(_json.utf8(outcome.text)) > self._node.max_result:
             problem = f"the tool ran, but its result exceeds the limit of {self._node.max_result} bytes {RESULT_ADVICE}"
-            return _tool.Outcome("uncertain" if tool else "error", problem, code=_codes.UNUSABLE_RESULT)
+            return _tool.Outcome("uncertain", problem)
         return outcome
 
     def _conclude(self, call: Call, outcome: _tool.Outcome) -> None:
@@ -167,28 +163,35 @@ class Calls:
 
         failure = _failure.describe(outcome.error)
         if outcome.status == "error" and (not call.unknown or failure.get("retry") is False):
-            return self.finish(call, "error", error=outcome.text, failure=failure, code=outcome.code)
+            return self.finish(call, "error", error=outcome.text, failure=failure)
 
         if outcome.status == "uncertain":
             call.unknown = outcome.text
         tool = self._tool_of(call)
         if tool is None or not tool.idempotent:
             self._give_up(call)
-        elif self._node.is_workflow(call.run) and self._node.is_unattended(call.run):
+        elif not self._node.is_unattended(call.run):
+            if call.attempts == 1:
+                self._expire_in(call, _RETRY_PERIOD)
+            if call.attempts == MAX_ATTEMPTS:  # the first retries take no time, so that a test need not advance it
+                self._back_off(call, skipped_ms=_MIN_BACKOFF_MS * (2 ** (MAX_ATTEMPTS - 1) - 1))
+            elif call.attempts > MAX_ATTEMPTS:
+                self._back_off(call)
+        elif self._node.is_workflow(call.run):
+            if call.attempts == 1 and "expires_in" not in call.fields:
+                self._expire_in(call, _RETRY_PERIOD)
             self._back_off(call)
         elif call.attempts >= MAX_ATTEMPTS:
             self._give_up(call)
 
-    def _back_off(self, call: Call) -> None:
+    def _back_off(self, call: Call, skipped_ms: int = 0) -> None:
         def retry() -> None:
             if call.status == "backoff":
                 call.status = "pending"
                 self._node.wake(call.run)
 
-        if call.attempts == 1 and "expires_in" not in call.fields:
-            self._expire_in(call, _DEFAULT_DEADLINE)
         call.status = "backoff"
-        delay = min(_MIN_BACKOFF_MS * 2 ** (call.attempts - 1), _MAX_BACKOFF_MS)
+        delay = skipped_ms + min(_MIN_BACKOFF_MS * 2 ** (call.attempts - 1), _MAX_BACKOFF_MS)
         self._node.at(self._node.now + timedelta(milliseconds=delay), retry)
 
     def _give_up(self, call: Call) -> None:

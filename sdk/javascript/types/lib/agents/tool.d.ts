@@ -23,11 +23,12 @@
  * @property {boolean} [idempotent] The node may retry a call whose outcome is unknown.
  * @property {boolean} [approve] Each call needs an approval.
  * @property {number} [concurrency] Limits the calls in flight. All tools with the limit 1 take turns with each other.
+ * @property {import("../base/time.js").Duration} [timeout] Limits each attempt, in place of the node's --tool-timeout.
  * @property {Validator} [result] Validates the result when a workflow reads it.
  * @property {json.Fields} [inputSchema] The JSON Schema of the arguments, in place of the one from the validators.
  */
 /** @typedef {(...args: any[]) => any} AnyFunction */
-/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown, code?: string }} Outcome */
+/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown }} Outcome */
 /** Returns the call that the calling tool is performing. */
 export function currentCall(): Call;
 /**
@@ -81,9 +82,10 @@ export class Tool {
         description: string;
         inputSchema: json.Fields;
         _meta: {
+            "postrider/timeout_ms"?: number | undefined;
             "postrider/concurrency"?: number | undefined;
             "postrider/user_approval"?: boolean | undefined;
-            "postrider/result_schema"?: any;
+            "postrider/result_schema"?: json.Fields | undefined;
             "postrider/approve": boolean;
             "postrider/idempotent": boolean;
         };
@@ -219,6 +221,10 @@ export type ToolOptions = {
      */
     concurrency?: number | undefined;
     /**
+     * Limits each attempt, in place of the node's --tool-timeout.
+     */
+    timeout?: string | undefined;
+    /**
      * Validates the result when a workflow reads it.
      */
     result?: Validator | undefined;
@@ -232,7 +238,6 @@ export type Outcome = {
     status: "ok" | "error" | "uncertain";
     text: string;
     error?: unknown;
-    code?: string;
 };
 import type { Call } from "../base/scope.js";
 import type { Validator } from "../values/validators.js";

@@ -28,13 +28,12 @@ export class Calls {
     /**
      * @param {SimCall} call
      * @param {string} status
-     * @param {{ result?: unknown, error?: string, failure?: json.Fields, code?: string }} outcome
+     * @param {{ result?: unknown, error?: string, failure?: json.Fields }} outcome
      */
-    finish(call: SimCall, status: string, { result, error, failure, code }: {
+    finish(call: SimCall, status: string, { result, error, failure }: {
         result?: unknown;
         error?: string;
         failure?: json.Fields;
-        code?: string;
     }): void;
     #private;
 }
