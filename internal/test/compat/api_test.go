@@ -34,6 +34,8 @@ func isAPI(owner string, o types.Object) bool {
 	return o.Exported() && (!partly || slices.Contains(names, o.Name()))
 }
 
+// The tool apidiff cannot take this test's place. Its baseline is binary, so an intended break could not edit it, and it
+// reports neither a changed JSON tag nor a field that an exposed internal type has lost.
 func TestPinGoAPI(t *testing.T) {
 	t.Parallel()
 	released.CheckPin(t, "api.txt", exportedAPI(compile(t, sourceDir(t), apiPackages)))
