@@ -80,7 +80,7 @@ func TestSmallRoomIsUsedBeforeHistoryIsDeleted(t *testing.T) {
 func TestFirstDeletionForALowDiskKeepsReceiptedCommands(t *testing.T) {
 	withCard(t, 0, func(n *onCard) {
 		n.command("orders", "1", "")
-		n.grow(3)
+		n.feed(150, true, n.emit)
 		n.leave(cardReserve - mib)
 		n.settlePressure()
 		n.wantLogged("because the disk is low", true)
