@@ -76,7 +76,7 @@ func (h hostedTool[In, Out]) ListTools(context.Context) ([]agent.ToolInfo, error
 	return []agent.ToolInfo{h.t.Info()}, nil
 }
 
-// CheckResult refuses an operator's result that the workflow could not read, because nothing can replace it later.
+// CheckResult refuses an operator's result that the workflow could not read.
 func (hostedTool[In, Out]) CheckResult(result []byte) error {
 	_, err := decode[Out](content{Data: result}, true)
 	return err

@@ -366,6 +366,7 @@ func TestRewindFencesAnEarlyStepAndItsCachedState(t *testing.T) {
 
 		n.RewindWith(admin.Rewinding{Tenant: "d", Run: "first", To: 1})
 		n.Rewind("r", 2)
+		n.Must(admin.Resume(t.Context(), n.store, "d", "r", "")) // the rewind has passed a call
 		advance(time.Second)
 
 		n.mustHavePerformed("first", 1)
