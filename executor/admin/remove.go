@@ -44,9 +44,9 @@ func (k *Kept) Error() string {
 func (k *Kept) Unwrap() error { return validate.ErrConflict }
 
 // RemoveRun deletes a done or failed run with all its rows, calls and input IDs, so a later run of the same name
-// accepts the same inputs again. The first transaction removes the run, and later ones delete its rows in batches. If
-// they are interrupted, the node finishes the work. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not
-// ended, or has an unfinished call), *Kept.
+// accepts the same inputs again. The first transaction removes the run, and later ones delete its rows in batches. All
+// overwrite what they delete. If they are interrupted, the node finishes the work. Errors: ErrInvalid, ErrNotFound,
+// ErrConflict (the run has not ended, or has an unfinished call), *Kept.
 //
 // If the node no longer hosts the run's agent, the dead letters for other agents are kept. If a running node
 // declares a device whose run has that name, the device gets a new run.
@@ -64,7 +64,11 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 	// rest.
 	var run int64
 	out, err = idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (out RemovedRun, err error) {
-		if out, run, err = removeRun(ctx, tx, tenant, name, reason); err != nil {
+		err = sqlite.Erasing(ctx, tx, func() (err error) {
+			out, run, err = removeRun(ctx, tx, tenant, name, reason)
+			return err
+		})
+		if err != nil {
 			return out, err
 		}
 		return out, devices.connect(ctx, tx, tenant, name)
@@ -77,6 +81,9 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 		if worked, _, err = retention.Sweep(ctx, store, run, run); err != nil {
 			return out, fmt.Errorf("run %s was removed, and the node will delete its remaining rows: %w", name, err)
 		}
+	}
+	if err := sqlite.Purge(ctx, store); err != nil {
+		return out, fmt.Errorf("run %s was removed, but the files may still have copies of its data: %w", name, err)
 	}
 	return out, nil
 }

@@ -22,6 +22,8 @@ func (a *app) runsRm() *cobra.Command {
 unconsumed inputs, dead-lettered inputs and the input IDs kept for deduplication. It cannot be undone. Consumers keep
 the records that were already shipped. The node may be running.
 
+The command overwrites the data in the database file, and empties the WAL. Backups and other runs keep their copies.
+
 The exit code is 4 if the run has not ended, or if any of its records are still needed: pending records, dead letters,
 or commands that are awaiting a receipt. It is also 4 while one of its calls is started or uncertain. If a relay
 is running, the command waits up to 10 seconds for the pending records.

@@ -54,7 +54,7 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 
 	var buffered string
 	l.walBuffer, buffered = newWALBuffer()
-	l.db = openPool(dsn(w.path, "rw", "&_busy_timeout=5000&_journal_mode=WAL"+durableParams+buffered), 1)
+	l.db = openPool(dsn(w.path, "rw", "&_busy_timeout=5000&_journal_mode=WAL"+durableParams+clearPages+buffered), 1)
 	if l.conn, err = l.db.Conn(ctx); err != nil {
 		return l, err
 	}

@@ -137,15 +137,7 @@ func sweep(
 		}
 	}
 
-	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for _, d := range list {
-			if err := d.remove(ctx, tx); err != nil {
-				return fmt.Errorf("delete queued rows of run %d: %w", d.run, err)
-			}
-		}
-		return nil
-	})
-	return list[0], removed, err
+	return list[0], removed, removeAll(ctx, store, list, true)
 }
 
 var (
@@ -213,6 +205,34 @@ func (d *pendingDelete) read(ctx context.Context, store *sqlite.Store, left *bat
 			}
 			return nil
 		})
+}
+
+// removeAll executes a batch. It overwrites the rows of a run that an operator has removed, unless the disk has no room
+// for those writes.
+func removeAll(ctx context.Context, store *sqlite.Store, list []*pendingDelete, mayErase bool) error {
+	erased := false
+	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		for _, d := range list {
+			var erase bool
+			remove := func() error { return d.remove(ctx, tx) }
+			err := tx.Get(ctx, "SELECT ? AND EXISTS (SELECT 1 FROM tombstone WHERE run = ?)", []any{mayErase, d.run}, &erase)
+			if err == nil && erase {
+				erased = true
+				err = sqlite.Erasing(ctx, tx, remove)
+			} else if err == nil {
+				err = remove()
+			}
+			if err != nil {
+				return fmt.Errorf("delete queued rows of run %d: %w", d.run, err)
+			}
+		}
+		return nil
+	})
+
+	if erased && errors.Is(err, sqlite.ErrFull) {
+		return removeAll(ctx, store, list, false)
+	}
+	return err
 }
 
 func (d *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
