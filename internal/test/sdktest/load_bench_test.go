@@ -42,6 +42,7 @@ func (c *client) post(url, body string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	request.Header.Set("Authorization", "Bearer "+adminToken)
 	if body != "" {
 		request.Header.Set("Content-Type", "application/json")
 	}
