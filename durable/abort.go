@@ -10,7 +10,9 @@ import (
 	"postrider/agent"
 	"postrider/internal/delta"
 	"postrider/internal/errcode"
+	"postrider/internal/record"
 	"postrider/internal/record/journal"
+	"postrider/internal/secret"
 )
 
 // A run that is unattended or cancelled must not wait for new code. If its code cannot continue, the run aborts: it gives
@@ -118,7 +120,7 @@ func (h *hostedWorkflow) abort(
 
 	if x.silent = failed.silent; !x.silent {
 		h.log.Warn("workflow cannot continue; its undo list is performed", "tenant", x.request.Tenant, "run", x.request.Run,
-			"agent", x.request.Agent, "err", a.problem.Message, "stack", a.problem.Detail)
+			"agent", x.request.Agent, "err", a.problem.Message, "stack", secret.Private{Summary: "omitted", Text: a.problem.Detail})
 	}
 	if failed.idle {
 		x.state.Progress = failed.state.Progress
@@ -134,6 +136,8 @@ func (h *hostedWorkflow) abort(
 func (x *execution) abort(a abortion, singly bool) {
 	reason, _, _ := strings.Cut(a.problem.Message, "; ") // the advice is for a paused run
 	e := &entry{Kind: journal.Abort, Cause: "bug", Error: reason, Singly: singly, leftover: a.leftover}
+	firstLine, _, _ := strings.Cut(a.problem.Detail, "\n")
+	e.Exception = record.Shorten(firstLine, maxErrorText)
 	if text := x.cancellationText(); text != "" {
 		e.Cause, e.Error = ErrCancelled.Error(), text
 	}

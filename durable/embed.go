@@ -12,6 +12,7 @@ import (
 	"postrider/internal/builtin"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
+	"postrider/internal/secret"
 	"postrider/internal/wiring"
 	"postrider/node"
 )
@@ -25,7 +26,11 @@ func (app App) Open(ctx context.Context, path string, o node.Options) (*node.Nod
 		return nil, err
 	}
 
-	declared, err := app.build(cmp.Or(o.Logger, node.Defaults().Logger))
+	log := cmp.Or(o.Logger, node.Defaults().Logger)
+	if o.Dev != nil {
+		log = secret.Revealing(log)
+	}
+	declared, err := app.build(log)
 	if err != nil {
 		return nil, err
 	}

@@ -111,7 +111,7 @@ func TestResultReportsTheCauseOfAFailure(t *testing.T) {
 		t.Errorf("got %#v", f)
 	}
 	f, _ = errors.AsType[*durable.Failure](outcome("leak"))
-	if f == nil || f.Code != "" || strings.Contains(f.Text, "secret") || log.Count("key=secret") != 1 {
+	if f == nil || f.Code != "" || strings.Contains(f.Text, "secret") || log.Count("key=secret") > 0 {
 		t.Errorf("got %#v, and the log:\n%s", f, &log)
 	}
 	wantEmbedError(t, outcome("time out"), durable.ErrTimeout, "go")

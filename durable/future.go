@@ -84,13 +84,14 @@ func All(w *Workflow, branches ...func() error) (failure error) {
 	return failure
 }
 
-// maxPendingFailure is the length of its description, in bytes.
-const maxPendingFailure = 500
+// maxErrorText limits the text of a pending failure or of an exception in the state, in bytes.
+const maxErrorText = 500
 
-// pendingFailure describes an error that the code has not seen: All keeps it back, or no Wait has taken it yet.
-func (x *execution) pendingFailure() string {
+// pendingFailure describes an error that the code has not seen: All keeps it back, or no Wait has taken it yet. Only the
+// summary is published.
+func (x *execution) pendingFailure() (text, summary string) {
 	if x.stopped != nil {
-		return ""
+		return "", ""
 	}
 
 	for _, b := range slices.Concat(x.failedInAll, x.futures) {
@@ -98,11 +99,14 @@ func (x *execution) pendingFailure() string {
 			continue
 		}
 
-		a, _ := publicForm(b.err)
+		a, isWhole := publicForm(b.err)
+		if !isWhole {
+			a.Error = privateText(b.err)
+		}
 		if !strings.Contains(a.Error, b.latest) {
 			a.Error = b.latest + ": " + a.Error
 		}
-		return record.Shorten(a.Error, maxPendingFailure)
+		return record.Shorten(a.Error, maxErrorText), strings.TrimPrefix(b.latest+": "+typeOf(b.err)+" at "+lineOf(b.site[:]), ": ")
 	}
-	return ""
+	return "", ""
 }

@@ -161,7 +161,7 @@ func (h hostedAgent[S]) handle(state *S, s *Step) (out agent.Effects, _ error) {
 		asker.answer(&out, typeFailedAnswer, value.MustEncode(answerOf(failure)))
 		return out, nil
 	case failed:
-		return out, refusal("%v", failure)
+		return out, &agent.Error{Code: agent.Terminal, Message: failure.Error(), Detail: "the handler has returned a Failure"}
 	case err != nil:
 		return out, retryable(err)
 	case s.out.Next == agent.Done && len(s.out.Calls) > 0:

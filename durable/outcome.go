@@ -7,7 +7,9 @@ import (
 
 	"postrider/agent"
 	"postrider/durable/internal/value"
+	"postrider/internal/record"
 	"postrider/internal/record/journal"
+	"postrider/internal/secret"
 )
 
 // This file starts a workflow's function, and ends the run when that has returned.
@@ -49,7 +51,7 @@ func (x *execution) end(result any, err error) {
 	}
 
 	x.record("fail")
-	x.logPrivate(err)
+	x.reportPlainError(x.running.Load(), err)
 	x.compensate(err, "", nil)
 }
 
@@ -120,10 +122,17 @@ func (x *execution) conclude(last agent.Event) {
 	}
 }
 
-// logPrivate logs an error whose text is not published.
-func (x *execution) logPrivate(err error) {
-	if _, isWhole := publicForm(err); !isWhole && x.live && !x.silent {
+// reportPlainError follows when a branch has returned err. The text of a plain error is neither published nor logged, so
+// the journal keeps it.
+func (x *execution) reportPlainError(b *branch, err error) {
+	if _, isWhole := publicForm(err); isWhole || !x.live {
+		return
+	}
+
+	x.entry.Exception = record.Shorten(privateText(err), maxErrorText)
+	if !x.silent {
 		x.host.log.Warn("workflow has returned a plain error",
-			"tenant", x.request.Tenant, "run", x.request.Run, "agent", x.host.name, "err", privateText(err))
+			"tenant", x.request.Tenant, "run", x.request.Run, "agent", x.host.name, "operation", b.latest,
+			"line", lineOf(b.site[:]), "err", secret.Private{Summary: typeOf(err), Text: privateText(err)})
 	}
 }

@@ -174,7 +174,7 @@ func (x *execution) drain() {
 	for _, b := range x.futures {
 		if a, _ := publicForm(b.err); !b.waited && kindOf(b.err) != ErrCancelled { //nolint:errorlint // a sentinel
 			x.emit("workflow.unawaited_failure", map[string]string{"operation": b.latest, "error": a.Error})
-			x.logPrivate(b.err)
+			x.reportPlainError(b, b.err)
 		}
 	}
 	x.futures = nil

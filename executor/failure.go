@@ -14,6 +14,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/retry"
+	"postrider/internal/secret"
 	"postrider/internal/sqlite"
 )
 
@@ -114,7 +115,7 @@ func (e *Executor) storeFailure(ctx context.Context, tx *sqlite.Tx, c *claim, f 
 // announceFailure follows storeFailure. It logs the attempt, and wakes the relay for its event. If the run is paused, the
 // line has the size and age of its queue.
 func (e *Executor) announceFailure(ctx context.Context, c *claim, stepErr error, f failure) {
-	attrs, level := []any{"err", stepErr, "then", string(f.status)}, slog.LevelWarn
+	attrs, level := []any{"err", forLog(stepErr, f), "then", string(f.status)}, slog.LevelWarn
 	if f.unattended {
 		level = slog.LevelDebug
 	}
@@ -135,6 +136,20 @@ func (e *Executor) announceFailure(ctx context.Context, c *claim, stepErr error,
 		}
 	}
 	e.stepLog(c).Log(ctx, level, "step failed", attrs...)
+}
+
+// forLog keeps the text of an exception out of the log. The message of an app's error names only the type and the line,
+// unless the exception has refused the input of an attended agent, whose dead letter has the text as its reason.
+func forLog(stepErr error, f failure) any {
+	if p, ok := errors.AsType[*panicError](stepErr); ok {
+		return secret.Private{Summary: "the agent has panicked", Text: p.message}
+	}
+
+	reported, ok := errors.AsType[*agent.Error](stepErr)
+	if ok && reported.Code == agent.Terminal && reported.Detail != "" && !f.unattended {
+		return secret.Private{Summary: "the agent has refused the input; inbox dead has the reason", Text: stepErr.Error()}
+	}
+	return stepErr
 }
 
 // outageFailure makes a run wait for the next probe of its agent's outage, without counting the attempt.

@@ -9,6 +9,7 @@ import (
 	"postrider/executor/internal/waits"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/secret"
 	"postrider/internal/sqlite"
 )
 
@@ -69,6 +70,7 @@ func (e *Executor) announceChange(ctx context.Context, tx *sqlite.Tx, c *claim, 
 		level = slog.LevelInfo
 	}
 	tx.AfterCommit(func() {
-		log.Log(ctx, level, "a failure is pending, but the workflow still waits", "err", change.Reason)
+		log.Log(ctx, level, "a failure is pending, but the workflow still waits",
+			"err", secret.Private{Summary: change.Reason, Text: change.Text})
 	})
 }

@@ -27,7 +27,7 @@ func workflowAndPeer() map[string]agent.Agent {
 
 const (
 	awaitsAddress = `"waiting":["receive address"]`
-	declined      = `"pending_failure":"call charge: declined",` + awaitsAddress
+	declined      = `"pending_failure":"call charge: declined",` + awaitsAddress + `,"pending_summary":"call charge: Failure"`
 	asks          = `"waiting":["ask b quote","ask b tax"],` +
 		`"open":[{"id":"1","kind":"ask","name":"b quote"},{"id":"2","kind":"ask","name":"b tax"}]`
 	asksForQuote = `"waiting":["ask b quote"],"open":[{"id":"1","kind":"ask","name":"b quote"}]`
@@ -70,6 +70,22 @@ func (n *node) wantPending(want string) {
 	}
 }
 
+func TestTextOfAPendingFailureIsNotPublished(t *testing.T) {
+	t.Parallel()
+	for members, want := range map[string]string{
+		declined: "call charge: Failure",
+		`"pending_failure":"call charge: declined",` + awaitsAddress: "a part of the workflow has failed", // the SDK of 0.6.0
+		asks: "ask b quote: the answer was refused",
+	} {
+		n := newNode(t, workflowAndPeer(), noBackoff)
+		n.workflowSteps(members)
+		if members == asks {
+			n.answerBadly("1")
+		}
+		n.WantValue("SELECT CAST(data AS TEXT) FROM outbox WHERE type = 'postrider.run.failure_pending'", `{"reason":"`+want+`"}`)
+	}
+}
+
 func TestPendingFailureIsReportedOnceAndEndsWithItsWait(t *testing.T) {
 	t.Parallel()
 	var log testkit.Log
@@ -77,7 +93,7 @@ func TestPendingFailureIsReportedOnceAndEndsWithItsWait(t *testing.T) {
 	n.workflowSteps(declined)
 	n.workflowSteps(declined + `,"unread":{"note":1}`)
 	n.wantPending("call charge: declined")
-	if got := strings.Count(log.String(), "call charge: declined"); got != 1 {
+	if got := strings.Count(log.String(), "call charge: Failure"); got != 1 || log.Count("declined") > 0 {
 		t.Errorf("the log names the failure %d times:\n%s", got, log.String())
 	}
 

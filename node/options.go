@@ -11,6 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/secret"
 	"postrider/internal/wiring"
 )
 
@@ -201,6 +202,9 @@ func (o Options) withDefaults() Options {
 	o.Limits.MaxWAL = cmp.Or(o.Limits.MaxWAL, 256<<20)
 
 	o.Logger = cmp.Or(o.Logger, slog.Default()) //nolint:forbidigo // failures must be visible without configuration
+	if o.Dev != nil {
+		o.Logger = secret.Revealing(o.Logger)
+	}
 	return o
 }
 

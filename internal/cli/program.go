@@ -17,6 +17,7 @@ import (
 	"postrider/internal/builtin"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
+	"postrider/internal/secret"
 )
 
 // Program is a user's program with its app built in. Package durable/cli documents the fields.
@@ -95,8 +96,12 @@ func addFlags(c *cobra.Command, flags *flag.FlagSet) (err error) {
 // loadBuiltin gives the settings the program's app, whose agents use the command's logger.
 func (a *app) loadBuiltin(ctx context.Context, s *config.Settings) (err error) {
 	if a.program != nil {
+		log := a.Log
+		if s.Dev != nil {
+			log = secret.Revealing(log)
+		}
 		s.Program = a.name()
-		s.Builtin, err = builtin.Of(ctx, a.program.App, a.Log)
+		s.Builtin, err = builtin.Of(ctx, a.program.App, log)
 	}
 	return err
 }

@@ -42,7 +42,18 @@ func workflowFields(state []byte, ended bool) (pairs []string) {
 	add("unread", strings.Join(unread, ", "))
 	add("result", string(j.Outcome.Result))
 	add("failure", j.Outcome.Error)
+	add("last exception", lastException(state))
 	return pairs
+}
+
+// lastException returns the text of the latest exception that the journal keeps because it is neither published nor logged.
+func lastException(state []byte) (text string) {
+	var s struct{ Journal []struct{ Exception string } }
+	_ = json.Unmarshal(state, &s) // Summarize has accepted the JSON
+	for _, e := range s.Journal {
+		text = cmp.Or(e.Exception, text)
+	}
+	return text
 }
 
 // undoSteps is the number of a workflow's newest steps that undoFields reads. The undo list is performed last.

@@ -1,5 +1,6 @@
 // Package secret reads passwords, tokens, private keys and certificates from files, as editors and shells save them: with or
 // without a byte order mark (BOM), in UTF-8 or UTF-16, and with any line ending. Errors never include a file's contents.
+// Private keeps a user's data out of logs.
 package secret
 
 import (

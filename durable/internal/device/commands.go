@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/secret"
 )
 
 const (
@@ -178,7 +179,8 @@ func (s *step) send(left time.Duration) {
 
 	switch payload, err := s.group.encode(s.device, s.Wanted, seconds); {
 	case err != nil: // a failed step would lose its timer, and with it the return to rest
-		s.group.Log.Error("cannot command a device", "agent", s.group.Name, "run", s.request.Run, "err", err)
+		s.group.Log.Error("cannot command a device", "agent", s.group.Name, "run", s.request.Run,
+			"err", secret.Private{Summary: fmt.Sprintf("Payload has failed with %T", err), Text: err.Error()})
 	case s.group.Tool == "":
 		topic := TopicOf(s.group.Command, s.device)
 		s.out.Messages = append(s.out.Messages, agent.Message{Topic: topic, Payload: payload, ExpiresIn: milliseconds(life)})

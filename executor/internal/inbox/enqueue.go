@@ -13,6 +13,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
+	"postrider/internal/secret"
 	"postrider/internal/sqlite"
 )
 
@@ -193,11 +194,15 @@ func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, f runstate.Failure, p
 		return err
 	}
 
-	reportDeadLetter(tx, row, Arrival{Tenant: d.Tenant, Run: d.Run, Agent: d.Agent, Source: d.Source}, f.Reason)
+	var reason any = f.Reason
+	if f.Detail != "" { // the reason may be the text of an exception
+		reason = secret.Private{Summary: "its step has failed; see inbox dead", Text: f.Reason}
+	}
+	reportDeadLetter(tx, row, Arrival{Tenant: d.Tenant, Run: d.Run, Agent: d.Agent, Source: d.Source}, reason)
 	return answerDead(ctx, tx, row, public, unattended)
 }
 
-func reportDeadLetter(tx *sqlite.Tx, row int64, a Arrival, reason string) {
+func reportDeadLetter(tx *sqlite.Tx, row int64, a Arrival, reason any) {
 	tx.Warn("input stored as a dead letter", "n", row, "tenant", a.Tenant, "run", a.Run, "agent", a.Agent,
 		"source", record.Truncate(a.Source, 256), "reason", reason)
 }

@@ -48,15 +48,20 @@ const (
 
 // failure is the report in a row.
 type failure struct {
-	// Text is published.
-	Text string
-	Ask  string // the ID of the ask whose answer was refused; "": the state declares the failure
+	Text    string // may quote a user's data, so it stays on the node
+	Summary string // is published; "" if the SDK gives none
+	Ask     string // the ID of the ask whose answer was refused; "": the state declares the failure
+}
+
+func declared(w journal.Waits) failure {
+	return failure{Text: record.Shorten(w.PendingFailure, maxText), Summary: record.Shorten(w.PendingSummary, maxText)}
 }
 
 // Change is the event that the caller must append. The zero value means none.
 type Change struct {
 	Type, Reason string
-	Brief        bool // only calls and functions delay the failure
+	Text         string // the whole failure, which must not be published
+	Brief        bool   // only calls and functions delay the failure
 }
 
 // AfterStep follows a step of a workflow that has not ended.
@@ -84,8 +89,8 @@ func AfterStep(ctx context.Context, tx *sqlite.Tx, run int64, previous, state []
 		}
 	}
 
-	now := cmp.Or(refused, failure{Text: record.Shorten(w.PendingFailure, maxText)})
-	if now == old {
+	now := cmp.Or(refused, declared(w))
+	if now.Text == old.Text && now.Ask == old.Ask { // the line in the summary may change while a failure stays pending
 		return Change{}, nil
 	}
 	change, err := storeFailure(ctx, tx, run, now)
@@ -93,7 +98,7 @@ func AfterStep(ctx context.Context, tx *sqlite.Tx, run int64, previous, state []
 	return change, err
 }
 
-// AfterRefusal follows when an input with this reply_to has become a dead letter. The reason is published.
+// AfterRefusal follows when an input with this reply_to has become a dead letter.
 func AfterRefusal(ctx context.Context, tx *sqlite.Tx, run int64, state []byte, replyTo, reason string) (Change, error) {
 	for _, ask := range journal.OpenAsks(state) {
 		if "ask:"+ask.ID == replyTo {
@@ -130,7 +135,7 @@ func AfterRewind(ctx context.Context, tx *sqlite.Tx, run int64) (Change, error) 
 		return Change{}, err
 	}
 
-	now := cmp.Or(refused, failure{Text: record.Shorten(w.PendingFailure, maxText)})
+	now := cmp.Or(refused, declared(w))
 	change, err := storeFailure(ctx, tx, run, now)
 	if now.Text == "" && len(asks) == 0 { // the event of a declared failure is undone together with its step
 		change = Change{}
@@ -147,7 +152,8 @@ func Delete(ctx context.Context, tx *sqlite.Tx, run int64) error {
 }
 
 func refusal(ask journal.Leftover, reason string) failure {
-	return failure{record.Shorten("ask "+ask.Name+": the answer was refused: "+reason, maxText), ask.ID}
+	summary := record.Shorten("ask "+ask.Name+": the answer was refused", maxText)
+	return failure{Text: record.Shorten(summary+": "+reason, maxText), Summary: summary, Ask: ask.ID}
 }
 
 // findRefusal returns the failure of an open ask whose answer was refused, if any. known outlasts its dead letter.
@@ -189,7 +195,8 @@ func storeFailure(ctx context.Context, tx *sqlite.Tx, run int64, f failure) (Cha
 	if f.Text == "" {
 		return Change{Type: record.TypeFailureCleared}, store(ctx, tx, "failure", run, nil)
 	}
-	return Change{Type: record.TypeFailurePending, Reason: f.Text}, store(ctx, tx, "failure", run, f)
+	reason := cmp.Or(f.Summary, "a part of the workflow has failed")
+	return Change{Type: record.TypeFailurePending, Reason: reason, Text: f.Text}, store(ctx, tx, "failure", run, f)
 }
 
 func storeWaits(ctx context.Context, tx *sqlite.Tx, run int64, w journal.Waits, stateSize int) error {

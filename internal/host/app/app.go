@@ -111,6 +111,7 @@ func newApp(set *Set, name, command string) *App {
 	launch := subprocess.WithDefault(command, "PYTHONHASHSEED", "0") // a replay must see sets in the same order
 	if set.o.Exec.Reload {
 		launch = subprocess.WithDefault(launch, subprocess.SDKCacheVariable, subprocess.SDKCacheInDev)
+		launch = subprocess.WithDefault(launch, "POSTRIDER_LOG_EXCEPTIONS", "1")
 	}
 
 	a := &App{

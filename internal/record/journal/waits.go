@@ -17,11 +17,12 @@ const maxWaits = 20
 // Waits is the part of a Summary that a list of runs shows.
 type Waits struct {
 	PendingFailure string   // a failure that the workflow's code gets only after a wait
+	PendingSummary string   // its operation, type and line, without its text
 	Waiting        []string // the oldest open operations, such as "receive address"
 }
 
 // ReadWaits reads only the start of a state, so its cost does not grow with the journal. The SDKs write pending_failure
-// before waiting. It returns the zero value for any other state.
+// before waiting, and pending_summary after it. It returns the zero value for any other state.
 //
 // The writer calls it twice for each step of a workflow, so it avoids a json.Decoder.
 func ReadWaits(state []byte) (w Waits) {
@@ -40,7 +41,11 @@ func ReadWaits(state []byte) (w Waits) {
 		case "pending_failure":
 			w.PendingFailure, _, _ = textAt(state, start)
 		case "waiting":
-			w.Waiting = firstStrings(state, start, maxWaits)
+			if w.Waiting = firstStrings(state, start, maxWaits); w.PendingFailure == "" {
+				return w
+			}
+		case "pending_summary":
+			w.PendingSummary, _, _ = textAt(state, start)
 			return w
 		default:
 			return w

@@ -20,6 +20,9 @@ func TestReadWaits(t *testing.T) {
 		head + `"waiting":["\ud800","` + "\xff" + `"]}`:             {Waiting: []string{"\ufffd", "\ufffd"}},
 		head + `"waiting":[` + strings.Repeat(`"a",`, 30) + `"b"]}`: {Waiting: slices.Repeat([]string{"a"}, maxWaits)},
 
+		head + `"pending_failure":"no","waiting":["a"],"pending_summary":"Failure", is not read`: {
+			PendingFailure: "no", PendingSummary: "Failure", Waiting: []string{"a"},
+		},
 		head + `"pending_failure":null,"waiting":["a",7,"b"]}`: {Waiting: []string{"a"}},
 		head + `"waiting":["a","b`:                             {Waiting: []string{"a"}},
 		head + `"waiting":[]}`:                                 {},

@@ -61,7 +61,9 @@ func sources(t *testing.T) map[string]*source {
 }
 
 // basics are small packages that every package may import.
-var basics = []string{"internal/errcode", "internal/operator", "internal/rawjson", "internal/retry", "internal/units"}
+var basics = []string{
+	"internal/errcode", "internal/operator", "internal/rawjson", "internal/retry", "internal/secret", "internal/units",
+}
 
 // arrows lists the packages of this module that each package may import, besides the basics. A package that is
 // missing here fails the test, so every new package needs an explicit entry.

@@ -179,7 +179,8 @@ test("an exception is repeated five times, or as retry says", async () => {
   const { sim: retried } = await start((ctx) => ctx.with({ retry: 2 }).run(lookup));
   await retried.advance("1m");
   assert.deepEqual([count, retried.state("r").outcome.code], [18, "RangeError"]);
-  assert.doesNotMatch(JSON.stringify(retried.state("r")), /secret/);
+  const last = retried.state("r").journal.at(-1);
+  assert.equal(last.exception, `${last.error}: secret`);
 });
 
 test("a misuse of ctx and an unstorable result pause without repeats", async () => {

@@ -125,7 +125,8 @@ def test_retry_covers_any_exception_and_then_raises_a_failure(error):
     sim = start(flow)
     sim.advance("1m")
     assert len(attempts) == 3 and sim.result("r") in (error.__name__, "RuntimeError")
-    assert "secret" not in str(sim.state("r"))
+    last = sim.state("r")["journal"][-1]
+    assert last["exception"].startswith(last["error"]) and "secret" not in last["error"]
 
 
 def test_five_exceptions_pause_the_run_with_the_traceback():

@@ -1,7 +1,7 @@
 // Reads a provider's stream inside a function of ctx.run, and passes its parts to onStream meanwhile.
 
 import { generateId } from "ai";
-import { detail, log } from "../base/errors.js";
+import { logError } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { currentScope, within } from "../base/scope.js";
 import { BrokenStream, checkReason } from "./requests.js";
@@ -84,7 +84,7 @@ export function notifier(onStream, source) {
       await withTimeout(() => within(scope, () => onStream?.(chunk)));
     } catch (error) {
       onStream = undefined;
-      log(`onStream has failed, and gets no more chunks of this attempt: ${detail(error)}`.trimEnd());
+      logError("onStream has failed, and gets no more chunks of this attempt: ", error);
     }
   };
 }

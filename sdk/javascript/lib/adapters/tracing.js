@@ -4,7 +4,7 @@
 // function. A call has its span in the step that gets the result.
 
 import { createRequire } from "node:module";
-import { detail, log } from "../base/errors.js";
+import { logError } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { within } from "../base/scope.js";
 import { warn } from "../base/warnings.js";
@@ -229,6 +229,6 @@ function safely(action) {
   try {
     return within({}, action);
   } catch (error) {
-    return log(`a span was not exported: ${detail(error)}`.trimEnd());
+    return logError("a span was not exported: ", error);
   }
 }

@@ -234,6 +234,20 @@ export function readable(error) {
   }
 }
 
+/** The number of characters of an error's text in a workflow's state. */
+export const MAX_TEXT = 500;
+
+/**
+ * Prints an error. Its text may quote a user's data, so the log of a node has that only in development.
+ * @param {string} prefix
+ * @param {unknown} error
+ * @param {(error: unknown) => string} describe
+ */
+export function logError(prefix, error, describe = detail) {
+  const isPrivate = process.env.POSTRIDER_HOSTED && !process.env.POSTRIDER_LOG_EXCEPTIONS;
+  log(prefix + (isPrivate ? summary(error) : describe(error).trimEnd()));
+}
+
 /** @param {string} line */
 export function log(line) {
   process.stderr.write(`${line}\n`);

@@ -1,6 +1,6 @@
 // Sends a device its wanted value until it confirms.
 
-import { lastLine, log } from "../base/errors.js";
+import { lastLine, logError } from "../base/errors.js";
 import { distance, same, topicOf } from "./driver.js";
 import { durationOf } from "./step.js";
 
@@ -192,7 +192,7 @@ export class Commands {
       }
     } catch (error) {
       // A failed step would lose its timer, and with it the return to rest.
-      log(`cannot command ${ctx.originalName}: ${lastLine(error)}`);
+      logError(`cannot command ${ctx.originalName}: `, error, lastLine);
     }
 
     this.#timer("repeat", state.call ? MAX_DELAY : delay);

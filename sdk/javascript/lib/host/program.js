@@ -5,6 +5,7 @@ import { Tools, checkName } from "../agents/tool.js";
 import {
   Broken,
   Exhausted,
+  Failure,
   Refused,
   RunFailed,
   StepError,
@@ -13,7 +14,7 @@ import {
   isExhaustion,
   isTransient,
   lastLine,
-  log,
+  logError,
   readable,
   summary,
 } from "../base/errors.js";
@@ -201,6 +202,10 @@ function unattendedError(error) {
  * @param {AnyAgent} [agent]
  */
 function attendedError(error, agent) {
+  if (error instanceof Refused && error.cause instanceof Failure) {
+    logError("", error.cause, lastLine);
+    return { code: "terminal", message: error.message, detail: detail(error.cause) };
+  }
   if (error instanceof Refused) return { code: "terminal", message: error.message };
   if (error instanceof Exhausted) return { code: "pause", message: error.message, detail: detail(error.cause) };
   if (error instanceof Stuck) return { code: "pause", message: error.message };
@@ -208,6 +213,6 @@ function attendedError(error, agent) {
   // A workflow is deterministic, so a retry could not help it.
   const code = agent?.kind === "workflow" && !(error instanceof RunFailed) ? "pause" : "retryable";
   const bug = error instanceof RunFailed ? error.cause : error;
-  log(lastLine(bug));
+  logError("", bug, lastLine);
   return { code, message: summary(bug), detail: detail(bug) };
 }

@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 import { relative } from "node:path";
 import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
-import { Failure, detail, isExhaustion, lastLine, log, readable, summary } from "../base/errors.js";
+import { Failure, isExhaustion, lastLine, log, logError, readable, summary } from "../base/errors.js";
 import { replace } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { currentScope, within } from "../base/scope.js";
@@ -37,7 +37,7 @@ export function serve(program) {
   }
 
   // By default the process would end, which would make the outcomes of all its calls unknown.
-  process.on("unhandledRejection", (error) => log(`unhandled rejection: ${detail(readable(error))}`.trimEnd()));
+  process.on("unhandledRejection", (error) => logError("unhandled rejection: ", readable(error)));
   replace(process, "emit", (emit, self, args) => {
     return emit.apply(self, args) || (args[0] === "uncaughtException" && failFunction(args[1]));
   });

@@ -518,7 +518,7 @@ export class SimNode {
       return false;
     }
     if (input !== null && (code === "terminal" || this.isUnattended(run))) {
-      this.sim.deadLetters.push({ run: run.label, type: input.type, error: text });
+      this.sim.deadLetters.push({ run: run.label, type: input.type, error: this.isUnattended(run) ? text : message });
       this.#questions.refuse(run, input, message);
       return true;
     }

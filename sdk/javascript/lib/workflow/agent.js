@@ -3,7 +3,19 @@
 import { askerOf } from "../agents/effects.js";
 import { readTriggers } from "../agents/subscription.js";
 import { wasRefused } from "../base/codes.js";
-import { Diverged, Misled, Refused, RunFailed, StepError, Stuck, detail, log, readable, summary } from "../base/errors.js";
+import {
+  Diverged,
+  MAX_TEXT,
+  Misled,
+  Refused,
+  RunFailed,
+  StepError,
+  Stuck,
+  lastLine,
+  logError,
+  readable,
+  summary,
+} from "../base/errors.js";
 import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { MAX_STATE } from "../base/limits.js";
@@ -187,12 +199,14 @@ async function stepOrAbort(step, heartbeat) {
 function abort(failed, thrown, leftover, { effects = {}, singly = false, inputApplied = false }) {
   const { request, cancellation } = failed;
   const error = readable(thrown);
-  if (!(error instanceof StepError)) log(detail(error).trimEnd());
+  const cause = error instanceof StepError || error instanceof RunFailed ? error.cause : error;
+  if (!(error instanceof StepError)) logError("", cause);
 
   const entry = json.withoutEmpty({
     kind: "abort",
     cause: cancellation ? "cancelled" : "bug",
     error: cancellation ?? reason(error),
+    exception: cause === undefined ? undefined : lastLine(cause).slice(0, MAX_TEXT),
     asker: failed.starts ? askerOf(request.input) : failed.journal.asker,
     singly,
     ...leftover,

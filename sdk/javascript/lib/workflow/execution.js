@@ -2,9 +2,20 @@
 
 import { ASK_PREFIX } from "../agents/effects.js";
 import { saysUnusableResult } from "../base/codes.js";
-import { Cancelled, Failure, Misled, Stuck, Timeout, Uncertain, failureText, isFailed, log } from "../base/errors.js";
+import {
+  Cancelled,
+  Failure,
+  MAX_TEXT,
+  Misled,
+  Stuck,
+  Timeout,
+  Uncertain,
+  failureText,
+  isFailed,
+  log,
+} from "../base/errors.js";
 import { withoutEmpty } from "../base/json.js";
-import { stableFrames } from "../base/stack.js";
+import { stableFrames, synchronousLocation } from "../base/stack.js";
 import { restore } from "../values/failure.js";
 import { notesIn } from "../values/notes.js";
 import { readPayload } from "../values/payload.js";
@@ -31,7 +42,6 @@ const MAX_REFUSALS = 10_000;
 const MAX_NOT_CALLED = 1000;
 
 const MAX_BACKOFF = 300; // in seconds
-const MAX_PENDING_FAILURE = 500; // characters
 const LONG_SLEEP_MS = 60_000;
 
 /**
@@ -516,7 +526,10 @@ export class Execution {
     if (kind === "ask" && !(detach && error instanceof Cancelled)) this.reply.cancel(ASK_PREFIX + id);
   }
 
-  /** Describes a failure that the code has not seen: a gather keeps it back, or nothing has awaited it yet. */
+  /**
+   * Describes a failure that the code has not seen: a gather keeps it back, or nothing has awaited it yet. Only the
+   * summary is published.
+   */
   pendingFailure() {
     const { failures, unawaited } = this.scheduler;
     if (failures.size + unawaited.length === 0 || this.stopped !== undefined) return undefined;
@@ -527,7 +540,12 @@ export class Execution {
     if (!error) return undefined;
 
     const [text, source] = [failureText(error), this.#raisedBy.get(error)];
-    return (source && !text.includes(source) ? `${source}: ${text}` : text).slice(0, MAX_PENDING_FAILURE);
+    const line = synchronousLocation(error);
+    const where = line ? ` at ${line}` : `, while waiting at ${this.scheduler.waitingAt()}`;
+    return {
+      text: (source && !text.includes(source) ? `${source}: ${text}` : text).slice(0, MAX_TEXT),
+      summary: `${source ? `${source}: ` : ""}${error.constructor.name || error.name}${where}`,
+    };
   }
 
   /** @param {string} id */

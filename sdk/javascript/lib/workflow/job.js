@@ -1,6 +1,16 @@
 // Executes one function of ctx.run: within a step, or as a job that continues between steps.
 
-import { Exhausted, Failure, RunFailed, Stuck, detail, failureText, log, summary } from "../base/errors.js";
+import {
+  Exhausted,
+  Failure,
+  MAX_TEXT,
+  RunFailed,
+  Stuck,
+  failureText,
+  lastLine,
+  logError,
+  summary,
+} from "../base/errors.js";
 import * as json from "../base/json.js";
 import { callWithin, within } from "../base/scope.js";
 import * as failure from "../values/failure.js";
@@ -97,11 +107,12 @@ export class Job {
       if (!(outcome.error instanceof RunFailed)) return outcome;
 
       const { cause } = outcome.error;
-      within(task.scope, () => log(`ctx.${task.label} has failed: ${detail(cause)}`.trimEnd()));
+      within(task.scope, () => logError(`ctx.${task.label} has failed: `, cause));
       if (task.retried) {
         const kind = cause instanceof Error ? cause.constructor.name || cause.name : "Error";
         const code = cause instanceof DOMException ? cause.name : kind;
-        return { entry: resultEntry(task.id, "error", null, summary(cause), { code }) };
+        const exception = lastLine(cause).slice(0, MAX_TEXT);
+        return { entry: { ...resultEntry(task.id, "error", null, summary(cause), { code }), exception } };
       }
       if (attempt === MAX_EXCEPTIONS) {
         return { error: new Exhausted(`ctx.${task.label} has failed ${attempt} times: ${summary(cause)}`, { cause }) };

@@ -1,6 +1,6 @@
 // Runs a workflow's code until all of it waits, and halts it after a bug.
 
-import { Cancelled, Misled, Restart, Stuck, detail, isExpected, isFailed, log } from "../base/errors.js";
+import { Cancelled, Misled, Restart, Stuck, isExpected, isFailed, logError } from "../base/errors.js";
 import { ensureLocation, location, runningLine, synchronousLocation } from "../base/stack.js";
 import { Flow } from "./runtime/causes.js";
 import { microtasks, watchMissingMembers } from "./runtime/patches.js";
@@ -303,7 +303,7 @@ export class Scheduler {
   /** @param {unknown} error */
   uncaught(error) {
     this.flow.needsReplay = true; // only a replay tells whether a later step has handled the rejection
-    if (this.#reported) log(`code that a workflow has left behind threw ${detail(error)}`.trimEnd());
+    if (this.#reported) logError("code that a workflow has left behind threw ", error);
     else if (isFailed(error)) this.unawaited.push(error);
     else if (!isExpected(error)) this.halt(error);
   }

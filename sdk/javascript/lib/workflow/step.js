@@ -454,8 +454,9 @@ export class Step {
     }
 
     const leftover = journal.aborted ? {} : execution.leftover(); // an abort entry needs no code to replay
-    const pending_failure = execution.pendingFailure();
-    const state = journal.state({ pending_failure, waiting: this.#waiting(), unread, starts, ...leftover });
+    const { text: pending_failure, summary: pending_summary } = execution.pendingFailure() ?? {};
+    const waiting = this.#waiting();
+    const state = journal.state({ pending_failure, waiting, pending_summary, unread, starts, ...leftover });
     const failed = execution.open.get(execution.find("resume") ?? "");
     if (failed)
       return {

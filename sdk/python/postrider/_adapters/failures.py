@@ -169,7 +169,7 @@ def restored(failure: Failure, source: Any) -> Exception:
 
 def tool_failure(error: Exception) -> Failure:
     """Describes the exception of a read-only tool."""
-    print(_errors.detail(error), end="", file=sys.stderr)
+    _errors.log(error)
 
     classes = [class_name(kind) for kind in type(error).__mro__ if issubclass(kind, Exception)]
     raised = {"classes": classes, "text": str(error)[:_MAX_TEXT]}

@@ -8,7 +8,6 @@ import functools
 import inspect
 import itertools
 import json
-import sys
 from collections.abc import Awaitable
 from dataclasses import dataclass
 from typing import Any, Callable
@@ -81,7 +80,7 @@ async def handled(handler: Awaitable[Any]) -> bool:
             raise TimeoutError(f"no return within {HANDLER_SECONDS} seconds")
         task.result()
     except Exception as error:
-        print(f"a stream handler failed, and the run continues\n{_errors.detail(error)}", end="", file=sys.stderr)
+        _errors.log(error, "a stream handler failed, and the run continues: ")
         return False
     finally:
         task.cancel()

@@ -120,7 +120,7 @@ def _export(function: Callable[[], Any]) -> Any:
     try:
         return contextvars.Context().run(function)
     except Exception as error:
-        print(f"a span was not exported\n{_errors.detail(error)}", end="", file=sys.stderr)
+        _errors.log(error, "a span was not exported: ")
         return None
 
 

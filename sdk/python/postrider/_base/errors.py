@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import os
 import re
+import sys
 import traceback
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
@@ -39,6 +41,8 @@ _BROKEN_RESPONSE = {
 _GATEWAY_STATUSES = (408, 499, 502, 504, 520, 522, 524)
 _EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 _NO_THREAD = "can't start new thread"  # no memory for its stack; CPython gives this error no class or code
+
+MAX_TEXT = 500  # characters of an exception in a workflow's state
 
 
 class Failure(Exception):
@@ -181,6 +185,20 @@ def text(error: BaseException) -> str:
 def last_line(error: BaseException) -> str:
     line = text(error).partition("\n")[0]
     return f"{summary(error)}: {line}" if line else summary(error)
+
+
+def for_journal(error: BaseException) -> str:
+    """Returns the text that runs show prints for an exception that fails no step."""
+    return last_line(error)[:MAX_TEXT]
+
+
+def log(error: BaseException, prefix: str = "", *, brief: bool = False) -> None:
+    """Prints an exception. Its text may quote a user's data, so the log of a node has that only in development."""
+    if os.environ.get("POSTRIDER_HOSTED") and not os.environ.get("POSTRIDER_LOG_EXCEPTIONS"):
+        description = summary(error)
+    else:
+        description = last_line(error) if brief else detail(error).rstrip("\n")
+    print(prefix + description, file=sys.stderr)
 
 
 def detail(error: BaseException) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import sys
 from typing import Any
 
 from .._base import errors as _errors
@@ -159,7 +158,7 @@ class Commands:
                 ctx.tool(command, timeout=min(MAX_DELAY, left))(self._step.device, payload)
                 state.call = ctx._reply.fields["calls"][-1]["id"] = f"command-{ctx._step}"
         except Exception as error:  # a failed step would lose its timer, and with it the return to rest
-            print(f"cannot command {ctx.original_name}: {_errors.last_line(error)}", file=sys.stderr)
+            _errors.log(error, f"cannot command {ctx.original_name}: ", brief=True)
 
         ctx.timer("repeat", MAX_DELAY if state.call else delay)
 

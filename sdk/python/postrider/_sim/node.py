@@ -464,7 +464,8 @@ class Node:
             self._failures.append(f"the run {run.label} waits for other code: {text}")
             return False
         if input is not None and (error["code"] == "terminal" or self.is_unattended(run)):
-            self.record.dead_letters.append(DeadLetter(run.label, input["type"], text))
+            reason = text if self.is_unattended(run) else error["message"]
+            self.record.dead_letters.append(DeadLetter(run.label, input["type"], reason))
             self._questions.refuse(run, input, error["message"])
             return True
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import inspect
 import re
-import sys
 from collections.abc import Coroutine
 from typing import Any, Callable
 
@@ -174,8 +173,9 @@ class WorkflowAgent:
         """Replaces a failed step with one that keeps the given effects, and begins to finish the leftover."""
         request, cancellation = {**failed.request, "state": failed.stored_state()}, failed.cancellation()
         failed.abandoned = True
-        if not isinstance(error, StepError):
-            print(_errors.detail(error), end="", file=sys.stderr)
+        cause = error.__cause__ if isinstance(error, (StepError, RunFailed)) else error
+        if cause is not None and not isinstance(error, StepError):
+            _errors.log(cause)
 
         for call in _undo.calls(leftover["undo"]):
             if (tool := self.tools.by_name.get(call["tool"])) is not None and isinstance(call["args"], dict):
@@ -188,6 +188,7 @@ class WorkflowAgent:
             "kind": "abort",
             "cause": "bug" if cancellation is None else "cancelled",
             "error": cancellation or _reason(error),
+            "exception": None if cause is None else _errors.for_journal(cause),
             "asker": _effects.asker(request["input"]) if failed.starts() else failed.journal.asker,
             "singly": singly,
             **leftover,

@@ -50,7 +50,6 @@ _MAX_REFUSALS = 10_000
 _MAX_NOT_CALLED = 1000
 
 _MAX_BACKOFF = 300
-_MAX_PENDING_FAILURE = 500  # characters
 _MAX_TIMED_OUT = 100
 _LONG_SLEEP_SECONDS = 60
 _CHILD_DEADLINE = "5m"  # how long an unattended workflow waits for a child that it has cancelled
@@ -168,7 +167,7 @@ class Execution:
         self._kinds: dict[str, int] = {}  # the number of open operations of each kind
         self._entered = False
         self._refusals = self._not_called = 0
-        self._raised: weakref.WeakValueDictionary[tuple[str, str], Failure] | None = None  # by operation ID and name
+        self._raised: weakref.WeakValueDictionary[tuple[str, str], Exception] | None = None  # by ID and name
         self._actions = 0
         self._forgotten: Stuck | None = None
         self.timed_out: deque[tuple[str, Open]] = deque(maxlen=_MAX_TIMED_OUT)  # asks whose children may be running
@@ -349,23 +348,32 @@ class Execution:
         if self.loop is not None:
             self.loop.report_unawaited()
 
-    def pending_failure(self) -> str | None:
-        """Describes a failure that the code has not seen: a gather keeps it back, or nothing has awaited it yet."""
+    def pending_failure(self) -> tuple[str, str]:
+        """Describes a failure that the code has not seen: a gather keeps it back, or nothing has awaited it yet.
+
+        Returns its text, and a summary to publish. Both are empty if there is none.
+        """
         if not self.scheduler.failures or self.stopped is not None:
-            return None
+            return "", ""
         if self.journal.next and self.journal.next["kind"] == WILL_FAIL:  # the next step may interrupt the gather
-            return None
+            return "", ""
 
         errors: list[BaseException | None] = [error for gather in self.gathers.failing() for error in gather.failures]
         errors += [operation._error for _, operation in self.work if not operation._observed]
         errors += self.loop.unawaited_errors() if self.loop is not None else []
         error = next((error for error in errors if isinstance(error, (Failure, Uncertain))), None)
         if error is None:
-            return None
+            return "", ""
 
         text = _errors.text(error) or type(error).__name__
         source = next((name for (_, name), raised in (self._raised or {}).items() if raised is error), "")
-        return (f"{source}: {text}" if source and source not in text else text)[:_MAX_PENDING_FAILURE]
+        text = f"{source}: {text}" if source and source not in text else text
+
+        summary = _errors.summary(error)
+        lines = (source_line(branch.frames()[::-1], branch) for branch in self.scheduler.branches)
+        if _stack.raised_at(error) is None and (line := next(filter(None, lines), None)):
+            summary += f", while waiting at {line}"
+        return text[: _errors.MAX_TEXT], f"{source}: {summary}" if source else summary
 
     def unawaited(self) -> list[Operation[Any]]:
         operations = [*(operation for _, operation in self.work), *(w.operation() for w in self.open.values())]
@@ -647,7 +655,7 @@ class Execution:
         waiting = self.open.pop(id)
         self._kinds[waiting.kind] -= 1
         self.listing.remove(id)
-        if isinstance(error, Failure):
+        if isinstance(error, (Failure, Uncertain)):
             self._raised = self._raised or weakref.WeakValueDictionary()
             self._raised[id, str(waiting)] = error
         if waiting.timer:

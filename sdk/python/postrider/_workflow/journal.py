@@ -11,7 +11,8 @@
 #   original_name   the value of ctx.original_name, if that is not the run's name
 #
 # In an unattended workflow, an item of undo has after: the action that it follows. No SDK reads pending_failure,
-# waiting or unread. The node finds the first two only in this order, with nothing but progress and usage before them.
+# waiting, pending_summary or unread. The node finds the first three only in this order, with nothing but progress and
+# usage before them.
 #
 # An entry's kind is start, input, message, result, timer, cancel, withdraw (see gathers.py), doomed (see
 # _guesses/gathers.py) or abort. An abort has its own undo and open, and a replay begins there. Entries of earlier
@@ -22,6 +23,7 @@
 #   tag             a hash of the step's ID. TAG.INDEX is the ID of an operation in ops, so a rewind never reuses one.
 #   op, status      the ID of the operation that a result ends, and its outcome
 #   failure         the class, code, data, retry and other fields of a result's Failure
+#   exception       for runs show, the text of the exception behind an abort or a failed function
 #   not_undone      marks a result that the code has not seen, because of an abort. An abort copies it from the state.
 #   notified        the asks whose children the step has told of a failed gather
 #   no_approvals    marks the entry from which such a child withdraws its calls that need approval

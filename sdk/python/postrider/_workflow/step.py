@@ -547,8 +547,10 @@ class Step:
         leftover = {} if journal.aborted else execution.leftover()  # an abort entry needs no code to replay
         waiting = execution.listing.waiting() if self.started else b'["start"]'
         starts = _journal.member(self.jobs and journal.starts)
-        failure = _journal.member(execution.pending_failure())
-        state = journal.state(pending_failure=failure, waiting=waiting, unread=unread, starts=starts, **leftover)
+        text, summary = map(_journal.member, execution.pending_failure())
+        state = journal.state(
+            pending_failure=text, waiting=waiting, pending_summary=summary, unread=unread, starts=starts, **leftover
+        )
         fields = {"state": state, "next": "wait"}
         if (failed := execution.find("resume")) is not None:
             fields["pause"] = f"the compensation {execution.open[failed].name} has failed; resume the run to retry it"

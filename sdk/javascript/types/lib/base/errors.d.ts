@@ -38,6 +38,13 @@ export function failureText(error: Error): string;
  * @param {unknown} error
  */
 export function readable(error: unknown): unknown;
+/**
+ * Prints an error. Its text may quote a user's data, so the log of a node has that only in development.
+ * @param {string} prefix
+ * @param {unknown} error
+ * @param {(error: unknown) => string} describe
+ */
+export function logError(prefix: string, error: unknown, describe?: (error: unknown) => string): void;
 /** @param {string} line */
 export function log(line: string): void;
 /**
@@ -135,4 +142,6 @@ export class Diverged extends Error {
 /** A function in ctx.run has thrown the cause. Unlike the workflow's own code, it may succeed in a retry. */
 export class RunFailed extends Error {
 }
+/** The number of characters of an error's text in a workflow's state. */
+export const MAX_TEXT: 500;
 export {};

@@ -198,8 +198,14 @@ export class Execution {
         value: any;
         take: () => any;
     };
-    /** Describes a failure that the code has not seen: a gather keeps it back, or nothing has awaited it yet. */
-    pendingFailure(): string | undefined;
+    /**
+     * Describes a failure that the code has not seen: a gather keeps it back, or nothing has awaited it yet. Only the
+     * summary is published.
+     */
+    pendingFailure(): {
+        text: string;
+        summary: string;
+    } | undefined;
     /** @param {string} id */
     close(id: string): Operation;
     /** @param {string} id */

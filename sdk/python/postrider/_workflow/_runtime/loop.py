@@ -391,8 +391,10 @@ class Loop(_Base):  # type: ignore[misc]
         # Otherwise later steps would be committed before the bug pauses the run, and the fixed code would not replay.
         if any(part is task for other in self.scheduler.branches for part in gathered(other.awaited)):
             return error
-        print(_errors.detail(error), end="", file=sys.stderr)
-        self.scheduler.halt(Stuck(f"{_errors.summary(error)}: {_UNCAUGHT}"))
+        _errors.log(error)
+        stuck = Stuck(f"{_errors.summary(error)}: {_UNCAUGHT}")
+        stuck.__cause__ = error
+        self.scheduler.halt(stuck)
         return None
 
     def protect(self) -> None:
