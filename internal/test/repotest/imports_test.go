@@ -103,6 +103,7 @@ var arrows = map[string][]string{
 	"executor/internal/callorder": {"internal/sqlite"},
 	"executor/internal/calls": {
 		"executor/internal/callorder", "executor/internal/restored",
+		"executor/internal/inputstate", "executor/internal/runstate", "internal/sqlite/chain",
 		"agent", "executor/internal/history", "executor/internal/inbox", "executor/internal/validate",
 		"internal/record", "internal/sqlite", "outbox",
 	},
@@ -202,7 +203,7 @@ var arrows = map[string][]string{
 		"internal/mqtt/devbroker", "internal/record", "internal/sqlite", "outbox", "relay",
 	},
 	"internal/cli/doctor": {
-		"internal/replay",
+		"internal/record/journal", "internal/replay",
 		"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/cli/config", "internal/glob",
 		"internal/host/app", "internal/host/kind", "internal/host/llm", "internal/host/tool", "internal/mqtt",
 		"internal/mqtt/presence", "internal/ops", "internal/record", "internal/record/control", "internal/setup",
