@@ -44,9 +44,10 @@ type batch struct {
 	regrouped map[int64]string  // names of the nodes whose databases may have changed
 	nodes     map[string]nodeRow
 	conflicts []conflict
-	suspects  map[int64]bool // runs to search for losses
-	lost      []Finding      // losses that this batch has found
-	returned  []string       // nodes whose retirement has ended
+	missing   map[int64][]int64 // by run, the LSNs of events that were found missing
+	suspects  map[int64]bool    // runs to search for losses
+	lost      []Finding         // losses that this batch has found
+	returned  []string          // nodes whose retirement has ended
 
 	// The log names only the first malformed message of a batch, with this topic and reason.
 	topic  string
@@ -179,9 +180,7 @@ func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *bra
 		return nil
 	}
 
-	if err := b.suspectLoss(ctx, tx, branch.run, r.PrevLSN); err != nil {
-		return err
-	}
+	b.suspectLoss(branch.run, r.PrevLSN)
 	return queueGapCheck(ctx, tx, branch.run)
 }
 
@@ -217,6 +216,7 @@ func (f *Fold) beginBatch(ctx context.Context, tx *sqlite.Tx) (*batch, error) {
 		epochs:    map[epochKey]bool{},
 		regrouped: map[int64]string{},
 		nodes:     map[string]nodeRow{},
+		missing:   map[int64][]int64{},
 		suspects:  map[int64]bool{},
 	}, err
 }

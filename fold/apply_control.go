@@ -118,9 +118,7 @@ func (b *batch) applyListedBranch(
 
 	// Runs that a restore had ended were not checked for gaps.
 	if !stored && head.EventLSN > 0 || head.Epoch < h.Epoch {
-		if err := b.suspectLoss(ctx, tx, run, head.EventLSN); err != nil {
-			return false, err
-		}
+		b.suspectLoss(run, head.EventLSN)
 		return stored, queueGapCheck(ctx, tx, run)
 	}
 	return stored, nil
@@ -208,9 +206,7 @@ func (b *batch) applyLastEvents(ctx context.Context, tx *sqlite.Tx, m *control.B
 		if _, _, err := tx.Exec(ctx, "UPDATE branch SET heads_lsn = ? WHERE id = ?", e.LSN, branch); err != nil {
 			return err
 		}
-		if err := b.suspectLoss(ctx, tx, run, e.LSN); err != nil {
-			return err
-		}
+		b.suspectLoss(run, e.LSN)
 		if err := queueGapCheck(ctx, tx, run); err != nil {
 			return err
 		}

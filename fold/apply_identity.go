@@ -86,15 +86,15 @@ func (b *batch) addRestore(ctx context.Context, tx *sqlite.Tx, node, epoch, back
 
 // addForkRestores records the restores that the parent and the children of a branch prove: only a restore can open a
 // branch in a later epoch than its parent's.
-func (b *batch) addForkRestores(ctx context.Context, tx *sqlite.Tx, node, run, branch int64) error {
+func (b *batch) addForkRestores(ctx context.Context, tx *sqlite.Tx, node, branch int64) error {
 	return b.regroupAfter(ctx, tx, node, `
 		INSERT INTO restore (node, epoch, backup_epoch)
 		SELECT ?1, c.epoch, p.epoch
 		FROM branch c
 		JOIN branch p ON p.id = c.parent
-		WHERE c.run = ?2 AND ?3 IN (c.id, c.parent) AND p.epoch > 0 AND p.epoch < c.epoch
+		WHERE (c.id = ?2 OR c.parent = ?2) AND p.epoch > 0 AND p.epoch < c.epoch
 		ON CONFLICT DO NOTHING`,
-		run, branch)
+		branch)
 }
 
 // regroupAfter runs an insert whose first parameter is node, and regroups the node's epochs if it added a row.

@@ -74,7 +74,7 @@ func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow,
 	}
 
 	b.feed.touch(row.run)
-	return b.addForkRestores(ctx, tx, row.node, row.run, row.id)
+	return b.addForkRestores(ctx, tx, row.node, row.id)
 }
 
 // upsertParent finds or creates the row of a branch that is only named as a parent.
@@ -135,13 +135,20 @@ func (b *batch) linkBranchFromEvent(
 		return err
 	}
 
+	var listed bool // heads have said the same, so the run's lineages stay as they are
+	err = tx.Get(ctx, "SELECT known AND parent IS ? AND fork_lsn = ? FROM branch WHERE id = ?",
+		[]any{parent, o.ForkLSN, row.id}, &listed)
+	if err != nil {
+		return err
+	}
+
 	hash := record.ContentHash(r)
 	_, _, err = tx.Exec(ctx, `
 		UPDATE branch
 		SET known = 1, parent = ?, fork_step = ?, fork_lsn = ?, opened_lsn = ?, opened_hash = ?
 		WHERE id = ? AND (opened_lsn IS NULL OR (opened_lsn, opened_hash) > (?, ?))`,
 		parent, o.ForkStep, o.ForkLSN, r.LSN, hash[:], row.id, r.LSN, hash[:])
-	if err != nil {
+	if err != nil || listed {
 		return err
 	}
 
@@ -164,7 +171,7 @@ func (b *batch) placed(ctx context.Context, tx *sqlite.Tx, row *branchRow) error
 	}
 
 	b.feed.touch(row.run)
-	if err := b.addForkRestores(ctx, tx, row.node, row.run, row.id); err != nil {
+	if err := b.addForkRestores(ctx, tx, row.node, row.id); err != nil {
 		return err
 	}
 	return queueGapCheck(ctx, tx, row.run)

@@ -184,11 +184,31 @@ func (w *feedWriter) stored(
 		return err
 	case r.LSN > s.lo && r.LSN <= s.hi:
 		return w.append(ctx, tx, id)
-	case !behindParked:
+	case behindParked || w.touched[branch.run]:
+		return nil
+	}
+
+	// updateVisibility reads all branches of the run, which a repair must not cause for each of them.
+	var parked bool
+	if r.Type == record.TypeBranchOpened {
+		err = tx.Get(ctx, parentLacksSQL, []any{branch.id, r.PrevLSN}, &parked)
+	}
+	if !parked {
 		w.touch(branch.run)
 	}
-	return nil
+	return err
 }
+
+// parentLacksSQL reports whether LSN ?2 is missing from the part of its parent that branch ?1 inherits.
+const parentLacksSQL = `
+	SELECT EXISTS (
+		SELECT 1
+		FROM branch b
+		CROSS JOIN branch p ON p.id = b.parent
+		WHERE b.id = ?1 AND p.known AND p.gen < b.gen AND ?2 > p.fork_lsn AND ?2 <= b.fork_lsn
+			AND NOT EXISTS (SELECT 1 FROM record WHERE branch = p.id AND lsn = ?2 AND shown = 1)
+			AND NOT EXISTS (SELECT 1 FROM waived WHERE branch = p.id AND lo <= ?2 AND hi >= ?2)
+	)`
 
 // openRoot makes the only branch of a new run visible. It is a shortcut: updateVisibility has the same result.
 func openRoot(ctx context.Context, tx *sqlite.Tx, branch int64, s *span) error {

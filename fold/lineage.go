@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"math"
 	"slices"
+	"sort"
 
 	"postrider/internal/sqlite"
 )
@@ -72,7 +73,8 @@ func lineages(ctx context.Context, tx sqlite.Querier, run int64) ([]lineage, err
 	return list, nil
 }
 
-// listHeads returns the lineages of a run with only their last segments.
+// listHeads returns the lineages of a run with only their last segments. It repeats the view head, but with a + that lets
+// SQLite seek to the next branch. The view scans the run's earlier branches for each one.
 func listHeads(ctx context.Context, tx sqlite.Querier, run int64) (list []lineage, err error) {
 	err = sqlite.EachRow(ctx, tx, "list heads", `
 		SELECT
@@ -87,9 +89,16 @@ func listHeads(ctx context.Context, tx sqlite.Querier, run int64) (list []lineag
 			coalesce(b.parent, 0),
 			b.fork_lsn,
 			`+lastPrunedSQL+`
-		FROM head h
+		FROM surviving h
 		CROSS JOIN branch b ON b.id = h.branch
-		WHERE h.run = ?`,
+		WHERE h.run = ? AND coalesce((
+			SELECT n.parent IS NULL
+			FROM surviving n
+			WHERE n.run = h.run AND n.known = 1 AND n.owner = h.owner
+				AND (n.epoch, n.gen, n.ulid) > (+h.epoch, +h.gen, +h.ulid)
+			ORDER BY n.epoch, n.gen, n.ulid
+			LIMIT 1
+		), 1)`,
 		[]any{run}, func(rows *sql.Rows) error {
 			l := lineage{segments: []segment{{hi: math.MaxInt64}}}
 			p := &l.segments[0]
@@ -127,13 +136,23 @@ func (l *lineage) addAncestors(ctx context.Context, tx sqlite.Querier) error {
 	return nil
 }
 
+// overlapping returns the segments of a lineage that have an LSN in (after, upto].
+func overlapping(segments []segment, after, upto int64) (list []segment) {
+	first := sort.Search(len(segments), func(i int) bool { return segments[i].hi > after }) // hi never decreases
+	for _, p := range segments[first:] {
+		if max(p.lo, after) < min(p.hi, upto) {
+			list = append(list, p)
+		}
+		if p.hi >= upto { // later segments start at hi or above, or are empty
+			break
+		}
+	}
+	return list
+}
+
 // isWaived reports whether an LSN of a lineage is in a hole or has been pruned.
 func isWaived(ctx context.Context, tx sqlite.Querier, segments []segment, lsn int64) (in bool, err error) {
-	for _, p := range segments {
-		if lsn <= p.lo || lsn > p.hi {
-			continue
-		}
-
+	for _, p := range overlapping(segments, lsn-1, lsn) {
 		err = sqlite.GetRow(ctx, tx, "SELECT EXISTS (SELECT 1 FROM waived WHERE branch = ?1 AND lo <= ?2 AND hi >= ?2)",
 			[]any{p.branch, lsn}, &in)
 		if err != nil || in {

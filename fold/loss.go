@@ -3,6 +3,7 @@ package fold
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"math"
 
 	"postrider/internal/sqlite"
@@ -12,28 +13,42 @@ import (
 // that the fold holds. An event is lost if it is in a hole, is not excused (loss_joined.go), and has not arrived although
 // a later event or a head names it. The hole and that evidence may arrive in either order.
 
-// suspectLoss has a run searched for losses at the end of the batch if a missing event may be in one of its holes.
-func (b *batch) suspectLoss(ctx context.Context, tx *sqlite.Tx, run, lsn int64) error {
-	var inHole bool
-	err := tx.Get(ctx, `
-		SELECT EXISTS (
-			SELECT 1
-			FROM branch b
-			CROSS JOIN hole h ON h.branch = b.id
-			WHERE b.run = ?1
-				AND ?2 BETWEEN h.lo AND h.hi
-				AND NOT EXISTS (SELECT 1 FROM excused x WHERE x.branch = b.id AND x.lsn >= ?2)
-				AND NOT EXISTS (SELECT 1 FROM loss l WHERE l.branch = b.id AND l.hi = ?2)
-		)`,
-		[]any{run, lsn}, &inHole)
-	if inHole {
-		b.suspects[run] = true
+// suspectLoss notes a missing event, which may be in one of its run's holes.
+func (b *batch) suspectLoss(run, lsn int64) { b.missing[run] = append(b.missing[run], lsn) }
+
+// selectSuspects has the runs searched for losses that miss an event in a hole. It reads a run's branches once for all its
+// missing events.
+func (b *batch) selectSuspects(ctx context.Context, tx *sqlite.Tx) error {
+	for run, lsns := range b.missing {
+		list, _ := json.Marshal(lsns) // numbers always marshal
+		var inHole bool
+		err := tx.Get(ctx, `
+			SELECT EXISTS (
+				SELECT 1
+				FROM branch b
+				CROSS JOIN hole h ON h.branch = b.id
+				CROSS JOIN json_each(?2) m
+				WHERE b.run = ?1
+					AND m.value BETWEEN h.lo AND h.hi
+					AND NOT EXISTS (SELECT 1 FROM excused x WHERE x.branch = b.id AND x.lsn >= m.value)
+					AND NOT EXISTS (SELECT 1 FROM loss l WHERE l.branch = b.id AND l.hi = m.value)
+			)`,
+			[]any{run, string(list)}, &inHole)
+		if err != nil {
+			return err
+		}
+		if inHole {
+			b.suspects[run] = true
+		}
 	}
-	return err
+	return nil
 }
 
 // updateLosses brings table loss up to date at the end of a batch.
 func (b *batch) updateLosses(ctx context.Context, tx *sqlite.Tx) error {
+	if err := b.selectSuspects(ctx, tx); err != nil {
+		return err
+	}
 	if err := b.withdrawLosses(ctx, tx); err != nil {
 		return err
 	}
@@ -85,9 +100,9 @@ func (b *batch) findLosses(ctx context.Context, tx *sqlite.Tx, l *lineage) error
 	}
 
 	for _, g := range absent {
-		for _, p := range l.segments {
+		for _, p := range overlapping(l.segments, g.missing-1, g.missing) {
 			from := p.firstWanted(max(g.after, p.lo)+1, g.missing)
-			if g.missing < from || g.missing > p.hi {
+			if g.missing < from {
 				continue
 			}
 			if err := b.storeLoss(ctx, tx, p.branch, from, g.missing); err != nil {

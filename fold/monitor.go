@@ -337,13 +337,18 @@ func (m *monitor) report(alarms alarmTable) {
 	for _, s := range alarms.silent() {
 		silent[s.Node] = 1
 	}
+	cause := "resends arrive, but the link or the fold is too slow for the backlog"
 	for _, r := range m.open.runs {
-		if r.overdue {
-			incomplete[r.node]++
+		if !r.overdue || m.isRetired(r.node) {
+			continue
+		}
+		incomplete[r.node]++
+		if r.failed || !r.resending {
+			cause = "the node is offline, or the broker drops the resends"
 		}
 	}
 
-	for _, counts := range []nodeCounts{silent, incomplete, m.open.undelivered, m.open.lost} {
+	for _, counts := range []nodeCounts{silent, m.open.undelivered, m.open.lost} {
 		maps.DeleteFunc(counts, func(node string, _ int) bool { return m.isRetired(node) })
 	}
 
@@ -353,8 +358,7 @@ func (m *monitor) report(alarms alarmTable) {
 	}
 	if len(incomplete) > 0 {
 		problems = append(problems, fmt.Sprintf(
-			"events stay missing from %s (runs: %d): the node is offline, or the broker drops the resends",
-			incomplete, incomplete.total()))
+			"events stay missing from %s (runs: %d): %s", incomplete, incomplete.total(), cause))
 	}
 	if marked := m.open.undelivered; len(marked) > 0 {
 		problems = append(problems, fmt.Sprintf(

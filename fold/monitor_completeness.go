@@ -29,6 +29,8 @@ type incompleteRun struct {
 	times        int64          // doubt.times when the run was last examined
 	waited       overdueTicks   // time since the run was opened or last examined
 	overdue      bool           // the last examination found missing events
+	resending    bool           // its node has resent events recently
+	failed       bool           // resends of the run have kept failing
 	completeTo   control.Cursor // the run is complete up to this position in its node's shipments
 	seen         int            // the last check that found it open
 	sinceConfirm int            // checks since confirmQueued last examined it
@@ -53,11 +55,13 @@ type completeness struct {
 func (o *completeness) tick(seen *activity, failed []int64) {
 	for _, r := range o.runs {
 		r.waited.tick(seen.catchingUp || seen.resent[r.node])
+		r.resending = seen.resent[r.node]
 	}
 
 	for _, id := range failed {
 		if r := o.runs[id]; r != nil {
 			r.waited = overdueAfter * busyFactor
+			r.failed = true
 		}
 	}
 }

@@ -136,7 +136,7 @@ func (q *RunFilter) summaryQuery(runs string, after *RunInfo, limit int) (query 
 			u.name,
 			` + originalNameSQL + `,
 			EXISTS (SELECT 1 FROM doubt d WHERE d.run = u.id),
-			EXISTS (SELECT 1 FROM head h WHERE h.run = u.id),
+			EXISTS (SELECT 1 FROM surviving s WHERE s.run = u.id), -- it has a head; that view would cost more for each branch
 			coalesce(v.hi > v.lo, 0),
 			(SELECT count(*) ` + visibleRecordsSQL + `),
 			(SELECT r.occurred_us ` + visibleRecordsSQL + ` ORDER BY r.lsn DESC LIMIT 1),

@@ -53,12 +53,13 @@ const openWaitsSQL = `wait w
 		AND ` + onNodeSQL
 
 // onNodeSQL is true if node n still has the run of branch b, which matters if it has lost that run's last events. Otherwise
-// the run has expired, its name was used again, or the node has another database now.
+// the run has expired, its name was used again, or the node has another database now. Naming the wait w keeps SQLite
+// from searching the run for branches that have no wait.
 const onNodeSQL = `b.gone_us IS NULL
 		AND NOT EXISTS (
 			SELECT 1
 			FROM branch k
-			WHERE k.run = b.run AND k.known = 1 AND k.parent IS NULL AND k.db = b.db AND k.gen > b.gen
+			WHERE k.run = b.run AND k.id <> w.branch AND k.known = 1 AND k.parent IS NULL AND k.db = b.db AND k.gen > b.gen
 				AND EXISTS (SELECT 1 FROM surviving s WHERE s.branch = k.id)
 		)
 		AND NOT EXISTS (

@@ -1,9 +1,11 @@
 package fold
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 
 	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
@@ -120,6 +122,9 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 			return nil, err
 		}
 	}
+
+	// Newer branches go first. Their events then stay parked, and the run's visibility is updated once instead of in each batch.
+	slices.SortStableFunc(list, func(a, b missingRange) int { return cmp.Compare(b.Branch, a.Branch) })
 	return list, nil
 }
 
@@ -147,11 +152,8 @@ func (l *lineage) findMissing(
 			if g.missing < g.after && skipped == 0 {
 				skipped = g.after
 			}
-			for _, q := range l.segments {
-				from := q.firstWanted(max(g.after, q.lo)+1, g.missing)
-				if g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
-					add(q, from, g.missing)
-				}
+			if err := l.findRanges(ctx, tx, g, add); err != nil {
+				return 0, err
 			}
 		}
 	}
@@ -173,6 +175,32 @@ func (l *lineage) findMissing(
 	}
 	addTail(live, from, end)
 	return skipped, nil
+}
+
+// findRanges calls add for the end of a gap, and for the first event of each earlier branch in the gap. Where the events of
+// such a branch end is not known yet, and a request for more would pass for a failed resend. But the first events reveal
+// those ends, so a gap takes two rounds however many branches it spans.
+func (l *lineage) findRanges(ctx context.Context, tx sqlite.ReadTx, g gap, add func(p segment, from, to int64)) error {
+	for _, p := range overlapping(l.segments, min(g.after, g.missing-1), g.missing) {
+		if g.missing <= p.hi {
+			if from := p.firstWanted(max(g.after, p.lo)+1, g.missing); from <= g.missing {
+				add(p, from, g.missing)
+			}
+			continue
+		}
+		if p.parent == 0 || p.lo < g.after { // it has no event branch.opened, or that is stored
+			continue
+		}
+
+		waived, err := isWaived(ctx, tx, []segment{p}, p.lo+1)
+		if err != nil {
+			return err
+		}
+		if !waived {
+			add(p, p.lo+1, p.lo+1)
+		}
+	}
+	return nil
 }
 
 // findMissingStart calls add for the events before the first stored event of an unplaced branch.

@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -47,9 +48,11 @@ type repairSim struct {
 	log testkit.Log
 
 	heads   [record.Partitions][]control.Head
+	events  map[string][]record.Record // by branch; any other branch has an event at each LSN
 	shipped int64
 	queue   []Arrived           // at the broker
 	drop    func(*Arrived) bool // nil: the broker drops nothing
+	batch   int                 // the most messages that the fold stores at once; 0: all
 	stalled bool                // the broker delivers nothing
 
 	rangeRequests, headsRequests, longestQueue int
@@ -57,7 +60,12 @@ type repairSim struct {
 
 func newRepairSim(t *testing.T) *repairSim {
 	t.Helper()
-	m := &repairSim{t: t, f: openNew(t, Options{})}
+	return newRepairSimOf(t, openNew(t, Options{}))
+}
+
+func newRepairSimOf(t *testing.T, f *Fold) *repairSim {
+	t.Helper()
+	m := &repairSim{t: t, f: f}
 	s, err := NewSubscriber(m.f, SubscriberOptions{Logger: m.log.Logger()})
 	if err != nil {
 		t.Fatal(err)
@@ -125,6 +133,13 @@ func (m *repairSim) serve(topic string, payload []byte) error {
 		for lsn := g.From; lsn <= g.To; lsn++ {
 			e := record.Record{Kind: record.Event, Node: "n", DB: simDB, Key: record.BranchKey{Tenant: simTenant, Run: g.Run, Branch: g.Branch},
 				Gen: 1, Epoch: 1, LSN: lsn, PrevLSN: lsn - 1, Type: "e"}
+			if listed := m.events[g.Branch]; listed != nil {
+				i := slices.IndexFunc(listed, func(e record.Record) bool { return e.LSN == lsn })
+				if i < 0 {
+					continue
+				}
+				e = listed[i]
+			}
 			if g.Mark {
 				e = e.Mark(record.Dead{Reason: record.Undelivered})
 			}
@@ -164,7 +179,8 @@ func (m *repairSim) tick(seconds int) {
 		must(m.r.s.monitor.tick(m.t.Context(), m.serve))
 		for len(m.queue) > 0 && !m.stalled || len(m.r.wake) > 0 {
 			if batch := m.queue; !m.stalled {
-				m.queue = nil
+				batch = batch[:min(len(batch), cmp.Or(m.batch, len(batch)))]
+				m.queue = m.queue[len(batch):]
 				must(m.r.s.store(m.t.Context(), batch, m.r))
 			}
 			select {

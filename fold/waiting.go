@@ -51,11 +51,8 @@ const ancestorsSQL = `(
 // waitEndSQL returns an expression for the LSN at which wait w ends, if it lasts beyond the LSN after. Pruned events
 // count as its end, because they may have ended it. Only an event that arrives very late has pruned ones after it.
 func waitEndSQL(after string) string {
-	return `(
-		WITH RECURSIVE line (id) AS (
-			SELECT w.branch UNION SELECT c.id FROM line CROSS JOIN branch c ON c.parent = line.id
-		)
-		SELECT coalesce(min(min(
+	const ofBranch = ` FROM branch eb CROSS JOIN visible v ON v.branch = eb.id WHERE eb.id = `
+	end := `coalesce(min(min(
 			coalesce((
 				SELECT e.lsn
 				FROM record e
@@ -71,10 +68,18 @@ func waitEndSQL(after string) string {
 				ORDER BY p.hi
 				LIMIT 1
 			), ` + openEndSQL + `)
-		)), ` + openEndSQL + `)
-		FROM line
-		CROSS JOIN branch eb ON eb.id = line.id
-		CROSS JOIN visible v ON v.branch = eb.id)`
+		)), ` + openEndSQL + `)`
+
+	// Branches that fork after an end are not read.
+	return `(
+		WITH RECURSIVE line (id, lsn) AS (
+			SELECT w.branch, (SELECT ` + end + ofBranch + `w.branch)
+			UNION
+			SELECT c.id, min(line.lsn, (SELECT ` + end + ofBranch + `c.id))
+			FROM line
+			CROSS JOIN branch c ON c.parent = line.id AND c.fork_lsn < line.lsn
+		)
+		SELECT min(lsn) FROM line)`
 }
 
 // selectWaitsSQL returns a query for the rows of table wait that the records r after FROM start.
@@ -127,36 +132,49 @@ var (
 )
 
 // waitEntriesSQL selects the entries of the current transaction that may start or end a wait. An event that ends a wait
-// of the same transaction need not be among them, because startWaitSQL finds it.
+// of the same transaction need not be among them, because startWaitSQL finds it. A run's branches are read once for all
+// its entries.
 const waitEntriesSQL = `
-	SELECT coalesce(c.branch, r.branch), coalesce(r.id, 0), coalesce(c.lo, 0), coalesce(c.hi, 0)
-	FROM change c
-	LEFT JOIN record r ON r.id BETWEEN c.record AND c.record + c.entries - 1
-	WHERE c.seq > (SELECT last_seq FROM feed WHERE id = 1)
-		AND (c.hi IS NOT NULL OR r.type > '` + record.ReservedPrefix + `' AND r.type < '` + record.TypeRunStarted + `' AND (
-			` + startsWaitSQL + ` OR EXISTS (
-				SELECT 1
-				FROM branch b
-				CROSS JOIN branch o ON o.run = b.run
-				CROSS JOIN wait w ON w.branch = o.id AND w.end_lsn > r.lsn
-				WHERE b.id = r.branch
-			)
-		))
-	ORDER BY c.seq, r.id`
+	WITH entry AS MATERIALIZED (
+		SELECT
+			c.seq, coalesce(c.branch, r.branch) AS branch, r.id, c.lo, c.hi, r.lsn,
+			(SELECT run FROM branch WHERE id = r.branch) AS run,
+			c.hi IS NOT NULL OR ` + startsWaitSQL + ` AS certain
+		FROM change c
+		LEFT JOIN record r ON r.id BETWEEN c.record AND c.record + c.entries - 1
+		WHERE c.seq > (SELECT last_seq FROM feed WHERE id = 1)
+			AND (c.hi IS NOT NULL OR r.type > '` + record.ReservedPrefix + `' AND r.type < '` + record.TypeRunStarted + `')
+	), waiting AS MATERIALIZED (
+		SELECT b.run, max(w.end_lsn) AS end_lsn
+		FROM branch b
+		CROSS JOIN wait w ON w.branch = b.id
+		WHERE b.run IN (SELECT run FROM entry)
+		GROUP BY b.run
+	)
+	SELECT e.branch, coalesce(e.id, 0), coalesce(e.lo, 0), coalesce(e.hi, 0), coalesce(w.end_lsn > e.lsn, 0)
+	FROM entry e
+	LEFT JOIN waiting w ON w.run = e.run
+	WHERE e.certain OR w.end_lsn > e.lsn
+	ORDER BY e.seq, e.id`
 
 // updateWaits applies the entries after feed.last_seq to table wait. Table visible must be up to date.
 func updateWaits(ctx context.Context, tx *sqlite.Tx) error {
-	type entry struct{ branch, record, lo, hi int64 } // record is 0 for a retraction
+	type entry struct {
+		branch, record, lo, hi int64 // record is 0 for a retraction
+		mayEnd                 bool  // a wait of an earlier transaction lasts beyond the record
+	}
 	entries, err := sqlite.All(ctx, tx, "find the events that start or end waits", waitEntriesSQL, nil,
-		func(e *entry) []any { return []any{&e.branch, &e.record, &e.lo, &e.hi} })
+		func(e *entry) []any { return []any{&e.branch, &e.record, &e.lo, &e.hi, &e.mayEnd} })
 	if err != nil {
 		return err
 	}
 
 	for _, e := range entries {
-		statements, args := [...]string{endWaitsSQL, startWaitSQL}, []any{e.branch, e.record}
+		statements, args := []string{endWaitsSQL, startWaitSQL}, []any{e.branch, e.record}
 		if e.record == 0 {
-			statements, args = [...]string{deleteWaitsSQL, reopenWaitsSQL}, []any{e.branch, e.lo, e.hi}
+			statements, args = []string{deleteWaitsSQL, reopenWaitsSQL}, []any{e.branch, e.lo, e.hi}
+		} else if !e.mayEnd {
+			statements = []string{startWaitSQL}
 		}
 
 		for _, statement := range statements {

@@ -392,7 +392,9 @@ func TestWaitStatementsUseIndexes(t *testing.T) {
 				err := rows.Scan(&ignored, &ignored, &ignored, &step)
 				scansTable := strings.HasPrefix(step, "SCAN") &&
 					!slices.Contains([]string{"SCAN line", "SCAN CONSTANT ROW", "SCAN w USING INDEX wait_open"}, step)
-				if scansTable || strings.Contains(step, "AUTOMATIC") {
+				ofBatch := statement == waitEntriesSQL && // its two materialized subqueries
+					(step == "SCAN entry" || step == "SCAN e" || strings.Contains(step, "w USING AUTOMATIC COVERING INDEX (run=?)"))
+				if !ofBatch && (scansTable || strings.Contains(step, "AUTOMATIC")) {
 					t.Errorf("%s in %s", step, statement)
 				}
 				return err
