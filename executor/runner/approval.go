@@ -2,6 +2,8 @@ package runner
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"postrider/agent"
 	"postrider/internal/glob"
@@ -17,21 +19,19 @@ func (r *Runner) knownToNeedApproval(name string) bool {
 
 // needsApproval reports whether the calls of a tool need approval. A pattern with the wrong case or with quotes applies
 // too, because an unapproved action cannot be taken back.
-func (r *Runner) needsApproval(ctx context.Context, tool agent.Tool, name string) bool {
+func (r *Runner) needsApproval(ctx context.Context, name string) bool {
 	if r.knownToNeedApproval(name) {
 		return true
 	}
-	if len(r.mistypedPatterns(name, nil)) == 0 {
-		return false
+
+	// The server's list may have changed, which also concerns holdOf.
+	_, key := r.find(name)
+	concernsServer := func(pattern string) bool { return glob.Applies(pattern, key) }
+	if key != name && slices.ContainsFunc(r.o.Approve, concernsServer) {
+		r.updateListing(ctx, key)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, minReadyTimeout)
-	defer cancel()
-	listed, err := listTools(ctx, tool)
-	if err != nil && r.throttle.Allow("list") {
-		r.log.Warn("cannot compare the approval patterns with a server's tools", "tool", name, "err", err)
-	}
-
+	listed, _ := r.listing(key)
 	mistyped := r.mistypedPatterns(name, listed)
 	for _, pattern := range mistyped {
 		if r.throttle.Allow("pattern " + pattern) {
@@ -47,23 +47,58 @@ func (r *Runner) mistypedPatterns(name string, listed []string) []string {
 	if len(r.o.Approve) == 0 {
 		return nil
 	}
-	return glob.Mistyped(r.o.Approve, append(listed, r.keys()...), name)
+	return glob.Mistyped(r.o.Approve, slices.Concat(listed, r.keys()), name)
 }
 
-// listTools returns the names of a server's tools, or none if it cannot list them.
-func listTools(ctx context.Context, tool agent.Tool) (names []string, err error) {
+// lister is a server that can list its tools.
+type lister interface {
+	ListTools(context.Context) ([]agent.ToolInfo, error)
+}
+
+// listing returns the tools that the server with a key has last listed, or nil, and whether it can be asked for them.
+func (r *Runner) listing(key string) (names []string, canList bool) {
+	if !strings.HasSuffix(key, ".*") {
+		return nil, false
+	}
+	if r.tools[key] == nil && r.apps != nil {
+		return r.apps.DescribeListing(key), r.apps.CanList(key)
+	}
+
+	stored, _ := r.listings.Load(key)
+	names, _ = stored.([]string)
+	_, canList = r.tools[key].(lister)
+	return names, canList
+}
+
+// updateListing asks a server for its tools. After a failure, the last list stands.
+func (r *Runner) updateListing(running context.Context, key string) {
+	if _, canList := r.listing(key); !canList {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(running, minReadyTimeout)
+	defer cancel()
+	if err := r.listTools(ctx, key); err != nil && running.Err() == nil && r.throttle.Allow("list "+key) {
+		r.log.Warn("cannot compare the approval patterns with a server's tools", "tool", key, "err", err)
+	}
+}
+
+func (r *Runner) listTools(ctx context.Context, key string) (err error) {
 	defer retry.Recover(&err)
 
-	server, ok := tool.(interface {
-		ListTools(context.Context) ([]agent.ToolInfo, error)
-	})
+	server, ok := r.tools[key].(lister)
 	if !ok {
-		return nil, nil
+		return r.apps.UpdateListing(ctx, key)
+	}
+	list, err := server.ListTools(ctx)
+	if err != nil {
+		return err
 	}
 
-	list, err := server.ListTools(ctx)
-	for _, info := range list {
-		names = append(names, info.Name)
+	names := make([]string, len(list))
+	for i, info := range list {
+		names[i] = info.Name
 	}
-	return names, err
+	r.listings.Store(key, names)
+	return nil
 }

@@ -35,6 +35,11 @@ type apps interface {
 	// next attempt returns that process's result if it succeeds.
 	RunningFunction(key string, keepResult bool) (pid int)
 
+	// UpdateListing asks the MCP server with the key SERVER.* for its tools, if CanList. DescribeListing has the last list.
+	CanList(key string) bool
+	UpdateListing(ctx context.Context, key string) error
+	DescribeListing(key string) []string
+
 	// Degraded says which declarations cannot be read.
 	Degraded() string
 }

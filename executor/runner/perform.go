@@ -126,7 +126,7 @@ func (r *Runner) begin(
 		return nil, nil, err
 	}
 
-	if request, err = r.start(ctx, s, r.needsApproval(ctx, tool, s.q.tool)); err != nil {
+	if request, err = r.start(ctx, s, r.needsApproval(ctx, s.q.tool)); err != nil {
 		return nil, nil, fmt.Errorf("store the start of the call: %w", err)
 	}
 	return tool, request, nil
@@ -176,6 +176,8 @@ func (r *Runner) start(ctx context.Context, s *slot, matched bool) (request *age
 		declaredApproval, declaredIdempotent = s.function.Declared()
 	}
 
+	held, early := r.holdOf(s.q.tool)
+
 	var diverted *calls.Call
 	err = r.store.WriteAfter(ctx, s.early, func(ctx context.Context, tx *sqlite.Tx) error {
 		request, diverted = nil, nil
@@ -191,7 +193,9 @@ func (r *Runner) start(ctx context.Context, s *slot, matched bool) (request *age
 		// whether approved or not.
 		confirmable := !matched && declaredApproval && s.function.ConfirmableBy(due.Request.Agent)
 		unapproved := due.AwaitsOperator(matched || declaredApproval, confirmable)
-		if !unsafe && !unapproved {
+		// The approval of an operator ends a hold, and a device must be able to reach its rest.
+		stopped := held && !due.NeedsApproval && r.o.Devices()[due.Request.Agent] == nil
+		if !unsafe && !unapproved && !stopped {
 			request = &due.Request
 			return due.Start(ctx, tx, declaredIdempotent)
 		}
@@ -203,9 +207,16 @@ func (r *Runner) start(ctx context.Context, s *slot, matched bool) (request *age
 			diverted.DeclaredIdempotent = false
 			return diverted.MarkUncertain(ctx, tx, due.NeedsIdempotence())
 		}
-		return diverted.RequireApproval(ctx, tx)
+		switch {
+		case unapproved:
+			return diverted.RequireApproval(ctx, tx)
+		case early:
+			return diverted.Postpone(ctx, tx, diverted.Error, matchBackoff.Min)
+		}
+		return diverted.Hold(ctx, tx)
 	})
 	if diverted != nil {
+		r.held.Signal()
 		if err == nil && diverted.Status == calls.Uncertain {
 			r.logChange(diverted)
 		}

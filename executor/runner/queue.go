@@ -184,14 +184,19 @@ func (r *Runner) Outages() map[string]string {
 	return all
 }
 
-// Degraded describes why pending calls cannot be performed: tools are unreachable, or the database is an older copy or
-// unreadable. It returns "" if nothing holds them up.
+// Degraded describes why pending calls cannot be performed: tools are unreachable, an approval pattern matches no tool, or
+// the database is an older copy or unreadable. It returns "" if nothing holds them up.
 func (r *Runner) Degraded() string {
 	var all []string
 	for name, reason := range r.Outages() {
 		all = append(all, "tool "+name+": "+reason)
 	}
 	slices.Sort(all)
+	for _, u := range r.unmatchedPatterns() {
+		if !u.early {
+			all = append(all, u.String())
+		}
+	}
 	if r.apps != nil {
 		// The outage of a function has the same text.
 		if reason := r.apps.Degraded(); reason != "" && !strings.Contains(strings.Join(all, "; "), reason) {

@@ -10,6 +10,7 @@
 // retries.go repeats idempotent calls, expiry.go ends the calls that are too late, stop.go waits for the attempts at
 // shutdown, apps.go binds a call to a process of an app, early.go begins an attempt before its call is committed,
 // unattended.go ends the uncertain calls that no operator will decide, and stuck.go names the calls that make no progress.
+// unmatched.go holds calls while an approval pattern matches no tool.
 package runner
 
 import (
@@ -20,6 +21,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -65,6 +67,9 @@ type Options struct {
 	// Devices returns the declaration of each agent of devices; nil: there are none.
 	Devices func() map[string]*setup.Devices
 
+	// AgentTools returns the tools that agents perform by themselves, which an approval pattern may be meant for; nil: none.
+	AgentTools func() []string
+
 	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteOutcome saves a commit.
 	WriteOutcome func(context.Context, sqlite.Unit) error
 }
@@ -89,6 +94,10 @@ type Runner struct {
 	assumed sync.Map
 	// slow has the keys of the tools that take too long to get ready for a transaction to wait for them.
 	slow sync.Map
+
+	listings     sync.Map    // SERVER.* → []string, the last list of its tools
+	serversAsked atomic.Bool // the servers have had the time to list their tools
+	held         retry.Wake  // a call has been held for an unmatched pattern
 
 	mu sync.Mutex
 	// queues has an entry by name for each tool with calls that are ready or in flight.
@@ -119,6 +128,9 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 	if o.Devices == nil {
 		o.Devices = func() map[string]*setup.Devices { return nil }
 	}
+	if o.AgentTools == nil {
+		o.AgentTools = func() []string { return nil }
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -133,6 +145,7 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 		log:    o.Logger.With("component", "runner"),
 		m:      m,
 		wake:   retry.NewWake(),
+		held:   retry.NewWake(),
 		budget: semaphore.NewWeighted(resultBudget),
 		queues: map[string]*queue{},
 	}
@@ -177,6 +190,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer r.awaitCalls(ctx, inFlight, &wg, cancel)
 	wg.Go(func() { r.watchUncertain(ctx, node.Older) })
+	wg.Go(func() { r.watchPatterns(ctx) })
 
 	launch := func(s *slot) { wg.Go(func() { r.perform(ctx, inFlight, s) }) }
 	if node.Older == "" {

@@ -70,7 +70,7 @@ func cancel(
 			id,
 			call_id,
 			status IN ('pending', 'awaiting_approval') AND attempts = 0 AND repeat_risk = 0,
-			needs_approval AND NOT approved,
+			needs_approval AND NOT approved OR status = 'awaiting_approval',
 			?2 OR (SELECT outdated <> '' FROM meta WHERE id = 1)
 		FROM call INDEXED BY call_unfinished
 		WHERE run = ?1 AND finished = 0

@@ -18,6 +18,7 @@
 // call.go loads and stores a call, create.go adds those of a step, start.go starts one, cancel.go cancels and expires
 // them, decide.go guards an operator's decision and replaces a resolved result, and status.go has the other transitions.
 // Package callorder decides which calls may start.
+// held.go holds and releases calls while an approval pattern matches no tool.
 //
 // Its tests are in packages executor and runner.
 package calls

@@ -20,6 +20,7 @@ func (c *Call) RequireApproval(ctx context.Context, tx *sqlite.Tx) error {
 
 // Approve lets a call that awaits approval start.
 func (c *Call) Approve(ctx context.Context, tx *sqlite.Tx) error {
+	c.NeedsApproval = true // a held call lacks it, and would pass for one that a user has confirmed
 	c.Approved = true
 	c.NextUS = tx.SteadyUS
 	return c.change(ctx, tx, Pending)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"postrider/executor/query"
 	"postrider/internal/ops"
 	"postrider/internal/test/testkit"
 	"postrider/node"
@@ -47,4 +48,16 @@ func TestApprovalNamesFollowListingsAndReloads(t *testing.T) {
 			t.Errorf("%s was logged %d times, want %d", name, got, want)
 		}
 	}
+}
+
+func TestCallsOfAServerAreHeldUntilItHasListedTheToolOfAPattern(t *testing.T) {
+	t.Parallel()
+	const server = `{"name":"bank.*"},{"name":"bank-tools","idempotent":true}`
+	h := start(t, source("v1", server), settings{calls: node.Calls{Approve: []string{"bank.refund"}}})
+	h.call("held", "bank.balance", `{"result":7}`)
+	h.await("held", query.CallAwaitingApproval, "")
+	testkit.Eventually(t, "the node has asked for the tools", func() bool { return strings.Contains(h.read("calls.log"), "bank-tools") })
+
+	h.call("listed", "bank-tools", `{"result":{"tools":{"balance":{},"refund":{}}}}`)
+	h.awaitResult("held", "7")
 }

@@ -192,10 +192,10 @@ func TestNameThatMatchesNoToolNeedsAttention(t *testing.T) {
 			return nil, nil
 		})}
 		o.Calls.Approve = []string{"refnud", "Refund", "other_*"}
-		o.Calls.Idempotent = []string{"refund", "lokup"}
+		o.Calls.Idempotent = []string{"refund", "lokup", "far_*"}
 	})
-	s.await("/", "2 items need your attention").
-		wantText("--approve refnud matches no tool", "--idempotent lokup matches no tool").
-		wantNoText("--approve Refund").wantNoText("other_*").wantNoText("there is a problem").
-		follow("Show the tools").wantText("--approve other_* matches no tool")
+	s.await("/", "3 items need your attention").
+		wantText("--approve refnud matches no tool", "--approve other_* matches no tool", "--idempotent lokup matches no tool").
+		wantNoText("--approve Refund").wantNoText("--idempotent far_*").
+		follow("Show the tools").wantText("--idempotent far_* matches no tool")
 }
