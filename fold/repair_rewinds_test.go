@@ -69,9 +69,13 @@ func TestCatchUpIsAboutLinearInRewinds(t *testing.T) {
 		return steps
 	}
 
+	// Linear is a factor of 4, and quadratic one of 16. Each page of heads reads the branches so far, which adds a little.
 	few, many := catchUp(100), catchUp(400)
+	if sum(many) > 6*sum(few) {
+		t.Errorf("%d SQL steps for 100 rewinds, but %d for 400", sum(few), sum(many))
+	}
 	for query, steps := range many {
-		if steps > 7*few[query] && steps > sum(many)/50 {
+		if steps > 10*few[query] && steps > sum(many)/50 {
 			t.Errorf("%d steps for 100 rewinds, but %d for 400: %s", few[query], steps, query)
 		}
 	}
