@@ -19,7 +19,9 @@ func (appWithAServer) ListTools(context.Context) ([]agent.ToolInfo, error) { ret
 
 func TestPatternMayMatchAToolOfAnAppsServer(t *testing.T) {
 	calls := node.Calls{Approve: []string{"bank.pay_*", "shop.pay"}}
-	found := checkPatterns(t.Context(), calls, agent.Tools{glob.Apps: appWithAServer{}})
+	d := &Options{tools: agent.Tools{glob.Apps: appWithAServer{}}}
+	d.Calls = calls
+	found := checkPatterns(t.Context(), d)
 	if len(found) != 1 || !strings.Contains(fmt.Sprint(found), "shop.pay matches no tool") {
 		t.Errorf("got %v", found)
 	}

@@ -35,7 +35,7 @@ func withMarkupInSetup(o *node.Options) {
 		{Filter: "noise/#", Agent: "clerk"},
 	}
 	o.Messaging.Ignore = []string{markup("ignored"), "noise/#"}
-	o.Calls.Approve = append(o.Calls.Approve, markup("pattern"))
+	o.Calls.Idempotent = append(o.Calls.Idempotent, markup("pattern"))
 	o.Schedules = []node.Schedule{{Spec: "@every 1000h", Agent: "clerk", Run: "ticking"}}
 }
 
