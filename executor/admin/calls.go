@@ -76,8 +76,9 @@ func RetryCall(ctx context.Context, store *sqlite.Store, id, reason string) (Dec
 	return Deciding{ID: id, Reason: reason}.Retry(ctx, store)
 }
 
-// ResolveCall ends an uncertain call as a success with the given JSON as its result, without performing it. It also
-// replaces the result of a call with query.CallInfo.Replaceable, whose run then continues.
+// ResolveCall ends an uncertain call as a success with the given JSON as its result, without performing it. So it does
+// with a call that waits for a retry. It also replaces the result of a call with query.CallInfo.Replaceable, whose run then
+// continues.
 func ResolveCall(ctx context.Context, store *sqlite.Store, id string, result []byte, reason string) (Decided, error) {
 	return Deciding{ID: id, Reason: reason}.Resolve(ctx, store, result)
 }
@@ -150,7 +151,8 @@ func (d decision) check(ctx context.Context, tx *sqlite.Tx, c *calls.Call) error
 		return err
 	}
 
-	applies := slices.Contains(d.from, c.Status) || replaceable && d.action == resolve
+	awaitsRetry := c.Status == calls.Pending && c.MaybePerformed()
+	applies := slices.Contains(d.from, c.Status) || d.action == resolve && (replaceable || awaitsRetry)
 	if !applies {
 		return &CallConflict{c.ID, c.Status, c.Approved, d.from}
 	}

@@ -55,6 +55,16 @@ func TestIdempotentCallOutlastsAFailingProvider(t *testing.T) {
 	})
 }
 
+func TestOperatorNeedNotWaitForTheEndOfTheRetries(t *testing.T) {
+	testRetries(t, func(w *world) {
+		w.pay()
+		w.stop()
+		w.resolve("c1", `"receipt"`)
+		w.restart()
+		w.want("c1:done", "c1", "c1:ok")
+	})
+}
+
 func TestRetriesEndAnHourAfterTheFirstAttempt(t *testing.T) {
 	testRetries(t, func(w *world) {
 		w.pay()

@@ -157,9 +157,8 @@ var arrows = map[string][]string{
 		"internal/sqlite/chain",
 	},
 	"executor/runner": {
-		"executor/internal/runstate",
-		"agent", "executor/internal/calls", "executor/internal/validate", "internal/glob", "internal/record",
-		"internal/sqlite",
+		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/runstate",
+		"executor/internal/validate", "internal/glob", "internal/record", "internal/setup", "internal/sqlite",
 	},
 	"fold": {
 		"internal/mqtt", "internal/record", "internal/record/control", "internal/runsearch", "internal/series",
