@@ -308,7 +308,7 @@ test("what a batched step prints precedes its reply", async (t) => {
   );
 
   const [bug] = lines.splice(7, 1);
-  assert.match(json.stringify(bug), /^{"output":"TypeError.*missing[^"]*"}$/);
+  assert.match(json.stringify(bug), /^{"output":"TypeError at residentapp.js:\d+"}$/);
   assert.deepEqual(
     lines.map((line) => line.id ?? line),
     [

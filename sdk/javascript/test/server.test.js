@@ -169,7 +169,7 @@ test("a stray rejection is logged, and an uncaught exception ends the process on
 
   app.write({ jsonrpc: "2.0", id: 2, method: "tools/call", params: { name: "block" } });
   await app.call("fail", { how: "late" });
-  assert.match(await app.end(), /unhandled rejection: Failure: stray[^]*Failure: uncaught/);
+  assert.match(await app.end(), /unhandled rejection: Failure at app.mjs:\d+\n[^]*Failure: uncaught/);
   assert.equal(await app.read(), null);
 });
 

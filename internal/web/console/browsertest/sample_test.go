@@ -162,7 +162,7 @@ func postCloudEvent(n *testNode, agentName, run string) query.InputInfo {
 	event := fmt.Sprintf(`{"specversion":"1.0","id":%s,"type":%s,"source":%s,"subject":%s,"data":%s}`,
 		quoted("id"), quoted("type"), quoted("source"), quoted("input-subject"), object("data"))
 	code, body, err := testkit.Fetch(n.t.Context(), n.origin+"/v1/tenants/default/agents/"+agentName+"/runs/"+run+"/inputs", event,
-		"Content-Type: application/cloudevents+json", "Idempotency-Key: "+markup("id"))
+		"Content-Type: application/cloudevents+json", "Idempotency-Key: "+markup("id"), "Authorization: Bearer "+adminToken)
 	if err != nil || code != http.StatusAccepted {
 		n.t.Fatalf("post an input: %d %s %v", code, body, err)
 	}
