@@ -72,10 +72,10 @@ func parseFlags(help string) (f facts) {
 		if placeholder != "" {
 			flag += " VALUE"
 		}
-		if d := helpDefault.FindStringSubmatch(usage); d != nil {
-			flag += " default " + plainValue(placeholder, d[1])
-		}
 		f.add("%s", flag)
+		if d := helpDefault.FindStringSubmatch(usage); d != nil { // on a line of its own, which an intended break can remove
+			f.add("%s default %s", flag, plainValue(placeholder, d[1]))
+		}
 	}
 	return f
 }

@@ -122,7 +122,7 @@ func TestPinDeferredSteps(t *testing.T) {
 // The SDKs branch on these codes.
 func TestPinErrorCodes(t *testing.T) {
 	t.Parallel()
-	c := newNodeClient(t, "--max-attempts 2 --tool-max-result 1KB --tool large=exec:cat")
+	c := newNodeClient(t, "--max-attempts 2 --tool-max-result 1KB --tool large=exec:cat --idempotent large")
 	var f facts
 
 	c.b.run(`send a refused --data {"unknown":1}`)
