@@ -101,7 +101,9 @@ func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 	t.Parallel()
 	r, old := released.Last, releasedStack(t)
 	tree := r.Extract(t, "examples", templates, "testdata/sdk")
-	must(t, os.CopyFS(filepath.Join(tree, "testdata", "sdk"), os.DirFS(r.Path("sdk"))))
+	for _, l := range languages {
+		must(t, os.CopyFS(filepath.Join(tree, "testdata", "sdk", l.name), os.DirFS(r.Path("sdk/"+l.name))))
+	}
 	must(t, os.CopyFS(filepath.Join(tree, "sdk"), os.DirFS(currentStack().sdk)))
 	must(t, os.Rename(filepath.Join(filepath.Dir(old.sdk), inference), filepath.Join(tree, inference)))
 	must(t, os.Symlink(filepath.Join(repository, ".ci"), filepath.Join(tree, ".ci")))
