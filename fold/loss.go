@@ -27,11 +27,11 @@ func (b *batch) selectSuspects(ctx context.Context, tx *sqlite.Tx) error {
 				SELECT 1
 				FROM branch b
 				CROSS JOIN hole h ON h.branch = b.id
-				CROSS JOIN json_each(?2) m
+				CROSS JOIN json_each(?2)
 				WHERE b.run = ?1
-					AND m.value BETWEEN h.lo AND h.hi
-					AND NOT EXISTS (SELECT 1 FROM excused x WHERE x.branch = b.id AND x.lsn >= m.value)
-					AND NOT EXISTS (SELECT 1 FROM loss l WHERE l.branch = b.id AND l.hi = m.value)
+					AND json_each.value BETWEEN h.lo AND h.hi
+					AND NOT EXISTS (SELECT 1 FROM excused x WHERE x.branch = b.id AND x.lsn >= json_each.value)
+					AND NOT EXISTS (SELECT 1 FROM loss l WHERE l.branch = b.id AND l.hi = json_each.value)
 			)`,
 			[]any{run, string(list)}, &inHole)
 		if err != nil {

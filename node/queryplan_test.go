@@ -113,6 +113,10 @@ func checkPlans(t *testing.T, db *sql.DB, queries []string) {
 		if strings.HasSuffix(q, "WHERE b.id = run.live) = 'continue'") { // likewise, over the runs that have a wake time
 			continue
 		}
+		// These steps read only the entries of one transaction. The query's other steps are still checked.
+		intermediate := regexp.MustCompile(`^(SCAN (entry|e)|USE TEMP B-TREE FOR ORDER BY|SEARCH w USING AUTOMATIC .*)$`)
+		ofOneTransaction := strings.Contains(q, "WITH entry AS MATERIALIZED (")
+
 		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
 		benchtest.Must(t, err)
 		for rows.Next() {
@@ -120,6 +124,9 @@ func checkPlans(t *testing.T, db *sql.DB, queries []string) {
 			benchtest.Must(t, rows.Scan(new(int), new(int), new(int), &step))
 			if strings.HasPrefix(q, "WITH RECURSIVE base ") && (step == "SCAN b" || step == "SCAN base") {
 				continue // the query's intermediate rows: the checkpoints that one state is built from
+			}
+			if ofOneTransaction && intermediate.MatchString(step) {
+				continue
 			}
 			if strings.HasPrefix(step, "SCAN ") && !harmless.MatchString(step) || strings.Contains(step, "TEMP B-TREE") || strings.Contains(step, "AUTOMATIC") {
 				t.Errorf("query plan has %s for:\n%s", step, q)

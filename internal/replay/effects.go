@@ -125,13 +125,15 @@ type call struct {
 	finished                bool
 	outcome, stopped        string
 	reportedStep, updatedUS int64
+
+	retried bool // the node may have stored the end of its retries as the expiry
 }
 
 func (s *step) readCalls(ctx context.Context, tx *sqlite.Snapshot, r *run) error {
 	n := s.request.Number
 	return sqlite.EachRow(ctx, tx, "list calls", `SELECT
 			call_id, tool, args, parallel IS 1, expires_us IS NOT NULL, finished, outcome, COALESCE(stopped, ''),
-			reported_step, updated_us
+			reported_step, updated_us, attempts > finished OR failures > 0 OR repeat_risk <> 0
 		FROM call
 		WHERE run = ? AND step = ? AND branch = ?
 		ORDER BY id`,
@@ -139,7 +141,7 @@ func (s *step) readCalls(ctx context.Context, tx *sqlite.Snapshot, r *run) error
 		func(rows *sql.Rows) error {
 			var c call
 			err := rows.Scan(&c.ID, &c.Tool, (*[]byte)(&c.Args), &c.Parallel, &c.ExpiresIn, &c.finished, &c.outcome,
-				&c.stopped, &c.reportedStep, &c.updatedUS)
+				&c.stopped, &c.reportedStep, &c.updatedUS, &c.retried)
 			s.calls = append(s.calls, c)
 			return err
 		})
@@ -152,11 +154,16 @@ func (c *comparison) compareCalls(replayed []agent.Call) {
 	}
 
 	for i, call := range replayed {
-		if call.ExpiresIn == 0 {
+		if call.ExpiresIn != 0 {
+			c.gap(NoExpiry)
+		}
+		if i >= len(recorded) {
 			continue
 		}
-		c.gap(NoExpiry)
-		if i < len(recorded) && c.node.retriedUS >= c.step.committedUS {
+
+		mayBeCleared := call.ExpiresIn != 0 && c.node.retriedUS >= c.step.committedUS
+		mayBeAdded := call.ExpiresIn == 0 && c.step.calls[i].retried
+		if mayBeCleared || mayBeAdded {
 			recorded[i].ExpiresIn = call.ExpiresIn
 		}
 	}
