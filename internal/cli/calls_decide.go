@@ -67,8 +67,9 @@ func (a *app) callsResolve() *cobra.Command {
 		Use:   "resolve ID {--result JSON | --error TEXT}",
 		Short: "End an uncertain call with a result or an error, without performing it",
 		Long: `End an uncertain call without performing it. With --result, the agent receives the status "ok" and that JSON. With
---error, it receives the status "error" and that text. --error also fails a pending call, for example if its tool
-stays unreachable. The decision is recorded in the audit table. The node does not have to be running.
+--error, it receives the status "error" and that text. Both also end a call that waits for a retry, and --error any
+pending call, for example if its tool stays unreachable. The decision is recorded in the audit table. The node does
+not have to be running.
 
 If the run pauses because the result does not fit, resolve the call again. The run then continues with the new result.
 

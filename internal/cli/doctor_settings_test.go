@@ -114,7 +114,8 @@ var refusedSettings = []string{
 	"LOCAL POSTRIDER_LISTEN=0.0.0.0:0",
 	"LOCAL POSTRIDER_ADMIN_TOKEN_FILE=short",
 	"LINKED POSTRIDER_NO_RELAY=true",
-	"LOCAL NOTIFY_SOCKET=missing POSTRIDER_APROVE=t",
+	"LOCAL POSTRIDER_APROVE=t",
+	"LOCAL NOTIFY_SOCKET=missing POSTRIDER_IDEMPOTNT=t",
 }
 
 // refusedBrokerSettings follow --broker and --device-broker.
@@ -126,7 +127,7 @@ var refusedBrokerSettings = []string{
 
 var acceptedSettings = []string{
 	"LOCAL --batch=0 --broker= --keep-shipped=0 --max-wal=0 --min-free-disk=0 --pure=a --tool=t=exec:cat --latest=s",
-	"LOCAL --listen=127.0.0.1:0 --token-file=token --public-url=https://edge-1.example POSTRIDER_APROVE=t",
+	"LOCAL --listen=127.0.0.1:0 --token-file=token --public-url=https://edge-1.example POSTRIDER_IDEMPOTNT=t",
 	"LINKED --route=b=n3 --public=b --subscribe=s=b --schedule=@daily=a/r --batch=1m --device-broker=CLOSED",
 }
 

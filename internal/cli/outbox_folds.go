@@ -56,8 +56,9 @@ func (a *app) outboxForget() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "forget FOLD",
 		Short: "Stop waiting for a fold that was permanently removed",
-		Long: `Remove a fold from the node's known folds, so that the node no longer keeps the records that it has not confirmed beyond
---keep-shipped, or warns about them. The fold becomes known again if it sends another sync request. The node may be running.`,
+		Long: `Remove a fold from the node's known folds, so that the node no longer keeps the records that it has not confirmed
+beyond --keep-shipped, or warns about them. The fold becomes known again if it sends another sync request. The node
+may be running.`,
 		Example: "  postrider outbox forget east",
 		Args:    a.rejectFlags(a.args(1, "FOLD"), "tenant"),
 	}
