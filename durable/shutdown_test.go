@@ -160,6 +160,9 @@ func TestHoldsEndButNothingStartsWhileTheNodeStops(t *testing.T) {
 		p.after(7 * time.Second)
 		p.after(2*time.Second, "1 OFF")
 		p.after(2 * time.Minute)
+		if run, err := query.Show(t.Context(), p.node.Store(), "default", "order-2"); err != nil || run.Step != 0 {
+			t.Errorf("the new order has taken %d steps: %v", run.Step, err)
+		}
 		p.finish()
 		p.after(time.Minute)
 
