@@ -247,6 +247,10 @@ func continueJournals(p *project, r *released.Release) {
 	waits := readWaits(p, r)
 	ends := s.describeDevices(waits, "after the upgrade")
 
+	// The node repeats an idempotent call for only an hour, so after two it is uncertain. 0.6.0 itself has no such limit.
+	if runsV060 := *released.Pin && r == released.V060; !runsV060 {
+		s.perform(wait{Run: "call-idempotent-in-flight"}, "retry")
+	}
 	s.performInRounds(waits, func(w wait) []string { return w.After })
 	for _, w := range waits {
 		name := s.nameOf(w)

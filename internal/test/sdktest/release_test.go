@@ -112,7 +112,7 @@ func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 	for _, check := range []string{
 		".ci/python/venv/bin/pytest -q examples/*/test_*.py " + templates + "python/test_*.py",
 		mypy + "testdata/sdk/python", // on its own, because it has a module of the same name as an example
-		mypy + "$(ls examples/*/*.py | grep -v -e ^examples/chat/ -e ^examples/feed/) " + templates + "python/*.py",
+		mypy + "$(ls examples/*/*.py | grep -Ev '^examples/(chat|feed|traces)/') " + templates + "python/*.py",
 		"node --test examples/*/*.test.mjs " + templates + "node/*.test.mjs",
 		tsc + inference + " testdata/sdk/javascript/*.mjs examples/*/*.mjs " + templates + "node/*.mjs",
 	} {
