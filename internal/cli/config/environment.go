@@ -167,8 +167,13 @@ func misspelled(name, similar string) error {
 	return cmdkit.WithHint(cmdkit.Usagef("environment variable %s matches no flag", name), "did you mean %s?", similar)
 }
 
-// resemblesApprove reports whether name is within two edits of POSTRIDER_APPROVE or POSTRIDER_APPROVAL, in any case.
+// resemblesApprove reports whether name is within two edits of POSTRIDER_APPROVE or POSTRIDER_APPROVAL, in any case, or
+// merely continues the former, as POSTRIDER_APPROVE_TOOLS does.
 func resemblesApprove(name string) bool {
+	if strings.HasPrefix(strings.ToUpper(name), envPrefix+"APPROVE_") {
+		return true
+	}
+
 	candidates := &cobra.Command{SuggestionsMinimumDistance: 2}
 	for _, word := range []string{"APPROVE", "APPROVAL"} {
 		candidates.AddCommand(&cobra.Command{Use: envPrefix + word, Run: func(*cobra.Command, []string) {}})

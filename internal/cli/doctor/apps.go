@@ -64,6 +64,9 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 		if t.Concurrency > 0 {
 			detail += fmt.Sprintf("; concurrency %d", t.Concurrency)
 		}
+		if t.Timeout > 0 {
+			detail += "; timeout " + t.Timeout.String()
+		}
 		found = append(found, Finding{"tool " + t.Name, StateOK, detail, ""})
 	}
 

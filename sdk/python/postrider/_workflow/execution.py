@@ -624,8 +624,9 @@ class Execution:
             if may_be_requeued and (has_other_wait or not self.gathers.strict):
                 self._reject(error)
             declaration = "answer=" if waiting.kind == "ask" else "the return annotation"
+            resolve = "if it is from calls resolve, resolve the call again; else " if waiting.kind == "call" else ""
             raise Stuck(
-                f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}; "
+                f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}; {resolve}"
                 f"change {declaration} so that it accepts this result, then resume the run"
             ) from None
 
