@@ -86,7 +86,7 @@ func TestPythonMCPSDK(t *testing.T) {
 				}
 			}
 
-			expect(t, callStructured(t, older, "s.count_up", ""), `error: the tool ran, but ~set the server's "protocolVersion"~`)
+			expect(t, callStructured(t, older, "s.count_up", ""), `uncertain: the tool ran, but ~set the server's "protocolVersion"~`)
 			expect(t, callStructured(t, latest, "s.count_up", ""), `ok: ~ | {"result":"xxx"}`)
 
 			if mode == "stateful" {

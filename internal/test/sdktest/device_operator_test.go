@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -146,8 +145,6 @@ func (y *yard) pump() device {
 }
 
 func (y *yard) devices() []device { return []device{y.valve(), y.pump()} }
-
-func (y *yard) hasOlderSDK() bool { return y.sdk != currentStack().sdk }
 
 // operate runs a command on the node's database.
 func (y *yard) operate(code int, args ...string) string {
@@ -474,26 +471,10 @@ func TestTimersOfAHoldCannotBeDropped(t *testing.T) {
 	})
 }
 
-func TestLockNeedsAnSDKThatKnowsIt(t *testing.T) {
+func TestOperatorLocksADevice(t *testing.T) {
 	inYard(t, func(t *testing.T, y *yard) {
-		const lock = `{"value": "CLOSE", "duration": "1h", "lock": true}`
-		send := []string{"send", "valve", "valve-2", "--type", "hold", "--data", lock}
-		if !y.hasOlderSDK() {
-			y.operate(0, send...)
-			testkit.Eventually(t, "the lock", func() bool { return strings.Contains(fmt.Sprint(y.state("valve-2")), "lock:true") })
-			return
-		}
-
-		wantText(t, "the error", y.operate(2, send...), "upgrade the SDK")
-		code, response := y.request(runPath("valve", "valve-2")+"/inputs?type=hold", json.RawMessage(lock))
-		if code != http.StatusBadRequest {
-			t.Fatalf("status %d: %s", code, response)
-		}
-
-		// An injected input passes no check.
-		y.operate(0, "rewind", "valve-2", "--to", "1", "--inject", "hold="+lock)
-		testkit.Eventually(t, "a dead letter", func() bool { return len(y.deadLetters()) == 1 })
-		wantText(t, "its reason", y.deadLetters()[0].Reason, "upgrade the SDK")
+		y.operate(0, "send", "valve", "valve-2", "--type", "hold", "--data", `{"value": "CLOSE", "duration": "1h", "lock": true}`)
+		testkit.Eventually(t, "the lock", func() bool { return strings.Contains(fmt.Sprint(y.state("valve-2")), "lock:true") })
 	})
 }
 

@@ -134,7 +134,7 @@ type brokenTool struct{ agent.Tool }
 
 func (brokenTool) CallDeferred(context.Context, agent.ToolRequest) (int, func() (_, _ json.RawMessage, _ error), error) {
 	return 0, func() (_, _ json.RawMessage, _ error) {
-		return nil, object("structured"), errors.New(markup("tool-error"))
+		return nil, object("structured"), &agent.FinalError{Err: errors.New(markup("tool-error"))}
 	}, nil
 }
 
