@@ -125,9 +125,9 @@ func (c *container) awaitResult(text string) {
 func TestNodeAsPID1WithoutAShellRunsProgramsAndReapsOrphans(t *testing.T) {
 	t.Parallel()
 	c := newContainer(t)
-	node, log := c.serve("--tool", `orphans=exec:./orphans.py "7"`, "--app", "./app.py", "--mcp-config", "mcp.json")
+	node, log := c.serve("--tool", `orphans=exec:./orphans.py "122"`, "--app", "./app.py", "--mcp-config", "mcp.json")
 
-	for tool, result := range map[string]string{"orphans": "exit status 7", "seed": "seed 0", "server.hello": "from MCP"} {
+	for tool, result := range map[string]string{"orphans": "exit status 122", "seed": "seed 0", "server.hello": "from MCP"} {
 		c.call(tool)
 		c.awaitResult(result)
 	}

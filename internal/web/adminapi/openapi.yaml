@@ -687,7 +687,7 @@ paths:
       operationId: resolveCall
       tags: [calls]
       summary: End an uncertain call with a result or an error, without performing it
-      description: An error also gives up on a pending call. A call that is replaceable can be resolved again.
+      description: It also ends a call that waits for a retry, and an error ends any pending call. A call that is replaceable can be resolved again.
       parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Resolution"}}}}
       responses:
