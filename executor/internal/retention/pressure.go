@@ -102,7 +102,7 @@ var historyQueries = [2]string{
 func (c *Cleaner) deletingHelps(ctx context.Context) (bool, error) {
 	s, h := &c.space, c.budget.Horizon
 	needed := -int64(min(s.headroom, unlimited))
-	if !c.pass.continues { // deleting disturbs the measurement, and half of the work would be in vain
+	if !c.pass.continues { // deleting disturbs the trend, and stopping now would waste the deletions so far
 		needed += c.pressure.expectedLoss(s)
 	}
 	needed = max(0, needed) + minGain
