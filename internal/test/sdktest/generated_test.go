@@ -54,7 +54,9 @@ var generatedFaults = []struct {
 // The workflows of the strict app are also concurrent, and only they have functions.
 func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
 	p.write("strict", fmt.Sprint(strict))
-	n := p.newNode(p.hosting("generated", "serve", "--no-relay", "--agent-procs", "2", "--tool-timeout", "10m")...)
+	// Some calls last until the operator acts, so a stop must interrupt them.
+	n := p.newNode(p.hosting("generated", "serve", "--no-relay", "--agent-procs", "2", "--tool-timeout", "10m",
+		"--stop-timeout", "1s")...)
 	n.env = []string{"PROBE=record"}
 	n.start()
 	counts := map[string]int{}
