@@ -22,7 +22,7 @@ var withAll = []string{
 	"strict: a gather that is itself a branch fails with its first branch",
 	"strict: a withdrawal does not wait for another branch's function",
 	"strict: a withdrawal reaches a grandchild, and outlasts a restart",
-	"strict: nobody can approve a branch of a strict gather that has failed",
+	"strict: nobody can approve a branch of a gather that has failed",
 }
 
 // exceptions lists the scenarios that Go does not pass, by reason. An entry is "FILE: NAME", and then "#" and the numbers
@@ -87,18 +87,11 @@ var exceptions = map[string][]string{
 		"scenarios: a union keeps its member, and a validator converts once",
 		"workflow: a misuse of message or status pauses the run #4-6",
 	},
-	"an app is always strict, and is compiled into its node: no other version, reload or unknown agent": {
+	"an app is compiled into its node: no other version, reload or unknown agent": {
 		"calls: a tool that ran without a usable result is not retried",
-		"declarations: an older node is refused for the features of a handler",
-		"declarations: an older node is refused for the triggers of a workflow",
 		"downtime: only a state is repeated after a connection",
 		"handlers: a missing unattended agent is a broken deployment",
 		"journal: a foreign state or an unknown agent pauses the run #2-3",
-		"questions: a dead question to a handler is answered unless an operator may requeue it #1",
-		"strict: a node of 0.4.0 withdraws all approvals of the run",
-		"strict: a run continues when its app becomes strict",
-		"strict: an invalid question fails at once only in a strict asker #2 4",
-		"strict: reload refuses to make an interrupted run strict",
 	},
 	"it needs a Sim: a second node, QoS 0, or the Sim's own errors": {
 		"downtime: messages follow an earlier tick and precede the first timer",

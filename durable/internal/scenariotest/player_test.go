@@ -123,7 +123,7 @@ func (p *player) perform(key string, value any) {
 		p.parts[key] = p.expand(value)
 	case key == "save":
 		maps.Copy(p.variables, p.expand(value).(object))
-	case key == "strict" || key == "only" || key == "settle": // a Go app is always strict
+	case key == "only" || key == "settle":
 	case key == "request":
 		args := p.expand(value).(list)
 		p.variables["$reply"] = request(p.app, text(args[0]), args[1].(object))
