@@ -3,7 +3,7 @@ import { readFileSync, readdirSync } from "node:fs";
 import { posix } from "node:path";
 import { test } from "node:test";
 
-const FOLDERS = ["base", "values", "agents", "workflow", "devices", "guesses", "host", "client", "sim", "adapters"];
+const FOLDERS = ["base", "values", "agents", "workflow", "devices", "host", "client", "sim", "adapters"];
 const SDK = new URL("../", import.meta.url);
 
 /** Matches import, export, import() and their forms in JSDoc, with a relative path or the package's own name. */

@@ -49,7 +49,7 @@ export class Scenario {
   keys = [];
   times = [];
   variables = { $bug_location: script.BUG_LOCATION };
-  parts = { strict: false, child: null, parent: null, home: null, options: {}, handlers: {}, fields: {}, tools: {}, fakes: {} };
+  parts = { strict: true, child: null, parent: null, home: null, options: {}, handlers: {}, fields: {}, tools: {}, fakes: {} };
   build = build;
   log = (line) => {
     this.lines.push(line);

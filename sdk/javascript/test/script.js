@@ -163,7 +163,7 @@ export class Chaining extends Awaiting {
 }
 
 export function build(parts, log, Scope) {
-  const [app, data] = [shopWith(log, parts.strict), z.number().nullish()];
+  const [app, data] = [shopWith(log), z.number().nullish()];
   const scope = (ctx, data, state) => new Scope(ctx, new Map(Object.entries({ data, state, log, fakes: parts.fakes })));
   for (const [name, options] of Object.entries({ ...TOOLS, ...parts.tools })) app.tool(name, options, () => null);
 

@@ -105,7 +105,7 @@ test("declarations", async (t) => {
   assert.equal(result.protocolVersion, "v");
   assert.deepEqual(result._meta["postrider/app"], {
     version: 1,
-    strict: false,
+    strict: true,
     agents: [
       { name: "light", kind: "handler", pure: true, inputs: [], results: [] },
       { name: "chatty", kind: "workflow", pure: false, inputs: [{ type: "start", needs_data: false }], journal: 4 },

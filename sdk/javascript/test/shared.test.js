@@ -5,7 +5,7 @@ import { appendFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 import { build } from "../../../testdata/sdk/javascript/shop.mjs";
 import * as json from "../lib/base/json.js";
-import { programs } from "../lib/host/program.js";
+import { FEATURES, programs } from "../lib/host/program.js";
 import { SimNode } from "../lib/sim/node.js";
 import { assertSameReplies } from "./pool.js";
 import { Scenario, casesOf } from "./scenario.js";
@@ -52,7 +52,7 @@ function asVersion(version, reply) {
 for (const file of readdirSync(new URL("../stored/journals", TESTDATA))) {
   for (const [name, { app, request, reply }] of Object.entries(read(`../stored/journals/${file}`))) {
     test(`journal ${file}: ${name}`, async () => {
-      const got = json.parse(await programs.get(build(app, () => 1)).step(request));
+      const got = json.parse(await programs.get(build(app, () => 1)).step({ ...request, features: FEATURES }));
       assert.deepEqual(asVersion(parseInt(file), got), reply);
     });
   }

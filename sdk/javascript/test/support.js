@@ -34,14 +34,13 @@ export function warningsOf(t) {
 export function request(agent, fields) {
   const now = "2030-01-01T00:00:00.000000Z";
   const identity = { id: "default/r/b/1/i", tenant: "default", run: "r", agent, step: 1 };
-  return { ...identity, now, state: null, input: null, features: [...FEATURES, "types"], ...fields };
+  return { ...identity, now, state: null, input: null, features: FEATURES, ...fields };
 }
 
 /** Returns the app's reply to one request. */
 export async function step(app, agent, fields) {
   const program = programs.get(app);
-  const needs = program.tools.strict && { features: [...FEATURES, "topics", "types", "unattended", "withdraw"] };
-  return json.parse(await program.step(json.copy(request(agent, { ...needs, ...fields }))));
+  return json.parse(await program.step(json.copy(request(agent, fields))));
 }
 
 /** Returns an app with the workflow w, which gets these tools as its third argument. */
@@ -64,8 +63,8 @@ export async function start(workflow, { data, fakes, validator } = {}) {
 }
 
 /** Returns an app whose tools act and held log their argument, which may tell them to refuse or lose the call. */
-export function shopWith(log, strict = false) {
-  const app = new App({ strict });
+export function shopWith(log) {
+  const app = new App();
   for (const name of ["act", "held"]) {
     app.tool(name, { approve: name === "held" }, (what) => {
       log(what);

@@ -1,7 +1,6 @@
 // Carries the result of a tool of Vercel's AI SDK to the workflow with its types, and to the model as JSON.
 
 import * as json from "../base/json.js";
-import { warn } from "../base/warnings.js";
 import { apply } from "../values/notes.js";
 import { get, put } from "../values/places.js";
 import { contentOf, withUrls } from "./attachments.js";
@@ -10,14 +9,6 @@ import { contentOf, withUrls } from "./attachments.js";
 /** @import { Note } from "../values/notes.js" */
 
 const BINARY = /^(ArrayBuffer|DataView|(Big)?(Int|Uint|Float)\d+(Clamped)?Array)$/;
-
-/** @type {Record<string, { form: string, remedy: string } | undefined>} */
-const FORMS_IN_0_4 = {
-  Buffer: { form: "base64 text", remedy: 'toString("base64")' },
-  Uint8Array: { form: "base64 text", remedy: 'Buffer.from(bytes).toString("base64")' },
-  URL: { form: "text", remedy: "its href" },
-  bigint: { form: "a number", remedy: "Number(value)" }, // only a safe integer
-};
 
 /** @param {unknown} value */
 const tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
@@ -58,23 +49,6 @@ export function packResult(result) {
     return Object.fromEntries(Object.entries(stored).map(([key, item]) => [key, pack(item, [...at, key])]));
   };
   return { result: json.encode(pack(result, [])), types };
-}
-
-/**
- * Warns of each type in a result that the SDK of 0.4.0 silently turned into another. It refused the remaining types.
- * @param {string} tool
- * @param {Fields} packed
- */
-export function warnOfKeptTypes(tool, { result, types }) {
-  for (const { at, type } of types) {
-    const earlier = FORMS_IN_0_4[type];
-    if (earlier === undefined || (type === "bigint" && typeof get(result, at) !== "number")) continue;
-
-    warn(
-      `toModelOutput and the workflow get the ${type} in a result of ${tool} as it is, which the SDK of 0.4.0 passed as ` +
-        `${earlier.form}; if your code needs that, use ${earlier.remedy}. new App({ strict: true }) has no such warning`,
-    );
-  }
 }
 
 /**

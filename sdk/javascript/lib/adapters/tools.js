@@ -15,7 +15,7 @@ import { isPlain } from "../values/verbatim.js";
 import { INTERNAL } from "../workflow/context.js";
 import { saveFiles } from "./attachments.js";
 import { applyChanges, contextOf, partsOf, watch } from "./deps.js";
-import { packResult, unpackResult, warnOfKeptTypes } from "./results.js";
+import { packResult, unpackResult } from "./results.js";
 
 /** @import { Fields } from "../base/json.js" */
 /** @import { InternalOptions, Workflow } from "../workflow/context.js" */
@@ -340,11 +340,7 @@ class FrameworkTool extends Tool {
         return this.files ? saveFiles(result, this.files) : result;
       };
       if (!own) return await attempt(call, invoke);
-      return await attempt(call, invoke, (result) => {
-        const packed = withChanges(result, changes());
-        if (packed?.[CONTEXT] && !this.owner?.strict) warnOfKeptTypes(this.name, packed);
-        return attach(json.encode(packed), []);
-      });
+      return await attempt(call, invoke, (result) => attach(json.encode(withChanges(result, changes())), []));
     } catch (error) {
       return { status: "error", text: `invalid arguments: ${lastLine(error)}` };
     }

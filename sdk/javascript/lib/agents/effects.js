@@ -2,15 +2,10 @@
 
 import * as json from "../base/json.js";
 import * as time from "../base/time.js";
-import { notesIn } from "../values/notes.js";
 import { checkOptions, checkText } from "../values/validators.js";
-import { Reading } from "../values/values.js";
 import { ValueRules } from "./rules.js";
 
-/**
- * A command has a type. An answer has local instead, which says that the asker is on this node and validates it.
- * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
- */
+/** @typedef {{ agent: string, type?: string }} Receiver An answer has no type. */
 
 // A command whose ID has this prefix expects an answer, which is a command of one of these types.
 export const ASK_PREFIX = "ask:";
@@ -26,45 +21,21 @@ export class Reply {
   /** @type {json.Fields} */
   fields = {};
   enabled = true;
-  #typed;
 
-  /** @param {json.Fields} request */
-  constructor(request = {}, rules = new ValueRules(new Map())) {
+  constructor(rules = new ValueRules(new Map())) {
     this.rules = rules;
-    this.#typed = Boolean(request.features?.includes("types"));
   }
 
   /**
    * Returns the data and the types of a command.
    * @param {unknown} value
    * @param {Receiver} receiver
-   * @param {boolean} typed The types will arrive.
    * @returns {{ data: unknown, types?: json.Fields }}
    */
-  pack(value, receiver, typed = this.#typed) {
-    const data = json.encode(value, typed ? "typed" : undefined);
+  pack(value, receiver) {
+    const data = json.encode(value, "typed");
     const notes = this.rules.commandNotes({ data, notes: this.rules.notes(value) }, receiver, this.enabled);
-    if (!typed && notes?.length) new Reading(undefined, { data, notes }, "data").audit(receiver.agent);
-    return typed && notes ? { data, types: { js: notes } } : { data };
-  }
-
-  /**
-   * Returns the data and the types of an answer.
-   * @param {unknown} value
-   * @param {json.Fields} asker
-   */
-  packAnswer(value, { agent, originals = false }) {
-    return this.pack(value, { agent, local: originals });
-  }
-
-  /**
-   * Says that the answer to a question will be validated on this node. The receiver cannot tell which askers are local.
-   * @param {json.Fields} question
-   */
-  askForOriginals(question) {
-    if (!this.#typed || question.agent.includes("@")) return;
-    if (this.rules.strict && !this.rules.agents.has(question.agent)) return;
-    question.types = { js: [...(question.types?.js ?? []), { at: [], originals: true }] };
+    return notes ? { data, types: { js: notes } } : { data };
   }
 
   /**
@@ -125,8 +96,7 @@ export class Reply {
  * @returns {json.Fields | undefined}
  */
 export function askerOf(input) {
-  if (!input.from?.id?.startsWith(ASK_PREFIX)) return undefined;
-  return notesIn(input.types)?.some((note) => note.originals) ? { ...input.from, originals: true } : input.from;
+  return input.from?.id?.startsWith(ASK_PREFIX) ? input.from : undefined;
 }
 
 /**

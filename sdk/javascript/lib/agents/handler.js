@@ -9,7 +9,7 @@ import { FilterIndex, checkFilter, overlap } from "../base/topics.js";
 import { warn } from "../base/warnings.js";
 import * as failure from "../values/failure.js";
 import { detach, notesIn } from "../values/notes.js";
-import { readPayload, readPayloadAndWarn } from "../values/payload.js";
+import { readPayload } from "../values/payload.js";
 import { Changed, Invalid, checkOptions, checkText, isValidator, optionalValidator } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
@@ -146,7 +146,7 @@ export class Context extends Effects {
         const request = this.#tools.request(target, positional);
         const call = {
           tool: request.name,
-          args: this.#tools.pack(request, this.#reply.rules),
+          args: this.#tools.pack(request),
           expires_in: timeout == null ? undefined : time.expiry(timeout),
           parallel: parallel || undefined,
         };
@@ -365,8 +365,8 @@ export class HandlerAgent {
     if (input === null) return {};
 
     // Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
-    const rules = this.#tools.newRules();
-    const reply = new Reply(request, rules);
+    const { rules } = this.#tools;
+    const reply = new Reply(rules);
     let loaded = unattended ? this.#state.loadUnattended(request.state, rules) : undefined;
     if (json.isTooDeep(input)) throw new Refused(json.TOO_DEEP);
 
@@ -375,8 +375,8 @@ export class HandlerAgent {
     const label = `the handler for ${this.#toolName(handler.key)}`;
     const { fn } = handler;
     const reading = this.#read(handler, input, label, rules);
-    if (input.from || reading.notes.length > 0) rules.audit(reading, `${this.name} for ${input.type}`);
-    const data = rules.take(reading, !input.from && input.type !== CALL_RESULT);
+    if (input.from || reading.notes.length > 0) reading.audit(`${this.name} for ${input.type}`);
+    const data = reading.take();
 
     loaded ??= this.#state.load(request.state, rules);
     const [asker, { state }] = [askerOf(input), loaded];
@@ -389,7 +389,7 @@ export class HandlerAgent {
       if (typeof answer?.then === "function") throw this.#asyncHandler();
       checkReturned(`${label} of ${this.name}`, state, answer, Boolean(asker));
       if (asker) {
-        const packed = reply.packAnswer(answer, asker);
+        const packed = reply.pack(answer, { agent: asker.agent });
         reply.answer(asker, ANSWER, packed.data, packed.types);
       }
     } catch (error) {
@@ -430,8 +430,7 @@ export class HandlerAgent {
 
     try {
       if (kind === "topic" && isMessage(input)) {
-        const read = this.#tools.strict ? readPayload : readPayloadAndWarn;
-        return read(validator, input, (sent) => new Reading(validator, sent, "payload"), label);
+        return readPayload(validator, input, (sent) => new Reading(validator, sent, "payload"));
       }
       return rules.check(new Reading(validator, { data, notes, lenient: true, form: input.form }, "data"));
     } catch (error) {
@@ -447,7 +446,7 @@ export class HandlerAgent {
    */
   #checkRun({ state, run, original_name, pending = [] }) {
     try {
-      const rules = this.#tools.newRules();
+      const { rules } = this.#tools;
       this.#state.load(state, rules, true);
       for (const input of pending) {
         const handler = this.#find(input, [run, original_name]);

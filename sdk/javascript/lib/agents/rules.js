@@ -1,19 +1,17 @@
-// The rules for the values of a strict app: validators convert only data from outside it.
+// The rules for the values of an app: validators convert only data from outside it.
 //
 // A receiver always validates in full. The sender checks that this will change nothing, or adds the note OWN, which
-// makes the receiver check. Data that was stored before the app became strict lacks that note, and is read as before.
+// makes the receiver check. Data that was stored by an SDK before 0.7.0 may lack that note, and is read as it was then.
 
 import * as json from "../base/json.js";
 import { warn } from "../base/warnings.js";
 import { OWN, inputNote, notesIn, typeNotes } from "../values/notes.js";
 import { compare, get, touching } from "../values/places.js";
-import { declaresField } from "../values/schemas.js";
 import { Changed, Invalid } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { checkUntouched, readState } from "./statevalues.js";
 
 /** @import { Note } from "../values/notes.js" */
-/** @import { Keys } from "../values/places.js" */
 /** @import { Validator } from "../values/validators.js" */
 /** @import { Receiver } from "./effects.js" */
 /** @import { Loaded } from "./state.js" */
@@ -33,10 +31,7 @@ import { checkUntouched, readState } from "./statevalues.js";
 /** @type {WeakMap<object, unknown>} For an argument that a framework has validated, what the model wrote. */
 export const modelInputs = new WeakMap();
 
-/** Each step and call has its own instance, because the subclass for other apps remembers what it has read. */
 export class ValueRules {
-  strict = true;
-
   /** @param {Peers} agents The app's agents. */
   constructor(agents) {
     this.agents = agents;
@@ -52,7 +47,7 @@ export class ValueRules {
     if (!notes || (from ? this.agents.has(from.agent) : source === "timer")) return types;
 
     if (from && notes.some((note) => note.from)) {
-      warn(`${from.agent} sends converted values in ${type}; a strict app converts them again if it has the transform`);
+      warn(`${from.agent} sends converted values in ${type}; this app converts them again if it has the transform`);
     }
     return { js: notes.filter((note) => note.type).map(({ at, type }) => ({ at, type })) };
   }
@@ -62,38 +57,12 @@ export class ValueRules {
    * @param {Reading} reading
    */
   check(reading) {
-    const own = this.strict && !reading.verbatim && reading.notes.find((note) => note.own);
+    const own = !reading.verbatim && reading.notes.find((note) => note.own);
     if (!own || get(reading.data, own.at) === null) return reading;
 
     // Of a call's outcome, only the result is the app's, and a handler may leave all of that out.
     const isUnread = own.at.length > 0 && get(reading.value, own.at) === undefined;
     return isUnread ? reading : reading.checkUnchanged(undefined, touching([own.at]));
-  }
-
-  /**
-   * Returns the value for the app's code.
-   * @type {(reading: Reading, fromOutside?: boolean) => any}
-   */
-  take(reading) {
-    reading.unshare();
-    return reading.value;
-  }
-
-  /**
-   * Warns of what has not arrived as the code sent it.
-   * @param {Reading} reading
-   * @param {string} owner
-   */
-  audit(reading, owner) {
-    reading.audit(owner);
-  }
-
-  /**
-   * Tells a default from a field that a transform computes. It returns undefined if it cannot.
-   * @type {(validator: Validator, keys: Keys, input: unknown, stored: unknown) => boolean | undefined}
-   */
-  readsField(validator, keys) {
-    return declaresField(validator, keys);
   }
 
   /**

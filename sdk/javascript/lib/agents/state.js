@@ -19,9 +19,8 @@ import { keepConverted } from "./statevalues.js";
  * @typedef {object} Loaded
  * @property {json.Fields} state
  * @property {unknown} stored
- * @property {unknown} input What the validator has made it from.
  * @property {ValueRules} rules
- * @property {Note[]} [originals] In a strict app: the validator converts the stored state, and needs these inputs.
+ * @property {Note[]} [originals] The validator converts the stored state, and needs these inputs.
  * @property {boolean} [hasUnknown] Some of its objects have stored fields that the validator does not know.
  * @property {boolean} [verbatim] It has been saved as it is, so it is known to load.
  */
@@ -60,27 +59,27 @@ export class State {
   /**
    * @param {unknown} saved The handler may change its parts in place.
    * @param {ValueRules} rules
-   * @param {boolean} [checking] Refuses a converted value that no handler of a strict app could change.
+   * @param {boolean} [checking] Refuses a converted value that no handler could change.
    * @returns {Loaded}
    */
   load(saved, rules, checking) {
     const [{ data, notes }, migrate] = [detach(saved), this.#migrate];
-    const original = migrate && rules.strict && this.#mode === "state" ? json.copy(data) : data;
+    const original = migrate && this.#mode === "state" ? json.copy(data) : data;
     const stored = (data !== null && migrate ? json.encode(migrate(data) ?? data) : data) ?? {};
-    if (notes.length === 0 && this.#isVerbatim(stored, true)) return { state: stored, stored, input: stored, rules };
+    if (notes.length === 0 && this.#isVerbatim(stored, true)) return { state: stored, stored, rules };
 
     try {
       const read =
         this.#mode === "exact" ? this.#readExact(stored, notes) : rules.readState(this.#validator, stored, notes);
-      const originals = rules.strict && read.converts ? keepConverted(read, stored, original, checking) : undefined;
+      const originals = read.converts ? keepConverted(read, stored, original, checking) : undefined;
 
       const { reading } = read;
-      const state = rules.take(reading);
+      const state = reading.take();
       const drops = reading.verbatim ? [] : compare(stored, state).drops;
       for (const { fields, from, to } of drops) {
         json.unknownFields.set(to, Object.fromEntries(fields.map((key) => [key, from[key]])));
       }
-      return { state, stored, input: reading.input, rules, originals, hasUnknown: drops.length > 0 };
+      return { state, stored, rules, originals, hasUnknown: drops.length > 0 };
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       const misfit = `the stored state does not fit ${this.#agent}`;

@@ -1,6 +1,6 @@
 // Reads a state that was stored under a converting validator, without running its transforms again.
 //
-// A strict app needs this only for the states from before it was strict, or before the validator had the transform.
+// Only a state from an SDK before 0.7.0 needs this, or one from before the validator had the transform.
 
 import * as json from "../base/json.js";
 import { apply, inputNote } from "../values/notes.js";
@@ -17,7 +17,7 @@ import { Reading } from "../values/values.js";
  * @typedef {object} StateReading
  * @property {Reading} reading
  * @property {Change[]} kept The places without a known input, which have the stored value and not the validator's.
- * @property {boolean} [converts] In a strict app: the validator alone does not give the state back.
+ * @property {boolean} [converts] The validator alone does not give the state back.
  */
 
 /**
@@ -56,7 +56,7 @@ export function readState(validator, stored, notes) {
 }
 
 /**
- * Returns the notes with which a strict app can store converted values again. It throws Changed for one that migrate
+ * Returns the notes with which converted values can be stored again. It throws Changed for one that migrate
  * has made.
  * @param {StateReading} read
  * @param {unknown} stored
@@ -98,7 +98,7 @@ function shortensText({ from, to }) {
  * @param {unknown} state
  * @param {Keys} keys
  */
-export function checkOutput(validator, state, keys) {
+function checkOutput(validator, state, keys) {
   const { at = [], output } = transformAt(validator, keys) ?? {};
   const { issues } = output ? probe(output, get(state, at)) : {};
   if (issues) throw invalid(`state${json.pathText(at)}`, issues[0]);
@@ -112,7 +112,7 @@ export function checkOutput(validator, state, keys) {
  * @param {C[]} changes
  * @returns {C[]}
  */
-export function unstable(validator, input, changes) {
+function unstable(validator, input, changes) {
   if (changes.length === 0) return [];
 
   const siblingsOf = (/** @type {C} */ c) => Object.keys(c.siblings ?? {}).map((key) => [...c.at.slice(0, -1), key]);

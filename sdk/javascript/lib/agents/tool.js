@@ -22,11 +22,11 @@ import {
 } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { matchByStem, readDefaults, readParameters, signatureOf } from "./parameters.js";
+import { ValueRules } from "./rules.js";
 
 /** @import { Call } from "../base/scope.js" */
 /** @import { Note } from "../values/notes.js" */
 /** @import { Validator } from "../values/validators.js" */
-/** @import { ValueRules } from "./rules.js" */
 
 /**
  * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
@@ -293,10 +293,10 @@ export class Tool {
   async perform(named, call, fn = this.fn, own = true) {
     try {
       const { data, notes } = own ? detach(named) : { data: named, notes: [] };
-      const rules = /** @type {Tools} */ (this.owner).newRules();
+      const { rules } = /** @type {Tools} */ (this.owner);
       const readings = this.#read(own ? this.rebind(data) : data, notes, !own);
-      if (rules.strict && notes.some((note) => note.own)) for (const reading of readings) reading.checkUnchanged();
-      const args = readings.map((reading) => rules.take(reading));
+      if (notes.some((note) => note.own)) for (const reading of readings) reading.checkUnchanged();
+      const args = readings.map((reading) => reading.take());
 
       const pack = (/** @type {unknown} */ result) => {
         const data = json.encode(result, this.result && "typed");
@@ -366,15 +366,10 @@ export class Tools {
   /** @type {Map<unknown, Tool>} */
   #byFunction = new Map();
 
-  /**
-   * @param {boolean} strict As the app has declared.
-   * @param {typeof ValueRules} Rules
-   * @param {import("./rules.js").Peers} agents
-   */
-  constructor(strict, Rules, agents) {
-    this.strict = strict;
+  /** @param {import("./rules.js").Peers} agents */
+  constructor(agents) {
     this.agents = agents;
-    this.newRules = () => new Rules(agents);
+    this.rules = new ValueRules(agents);
   }
 
   /** @param {Tool} tool */
@@ -427,14 +422,13 @@ export class Tools {
   /**
    * Returns the JSON of a request's arguments. Wrong ones for a function are the caller's bug, and not a failed call.
    * @param {{ name: string, args: unknown, tool?: Tool }} request
-   * @param {ValueRules} rules
    */
-  pack({ name, args, tool }, rules, live = true) {
+  pack({ name, args, tool }, live = true) {
     const declared = this.byName.get(name);
     if (declared === undefined) return json.encode(args);
 
     try {
-      return declared.packArguments(args, rules, live);
+      return declared.packArguments(args, this.rules, live);
     } catch (error) {
       const isBug = live && (tool || error instanceof Changed);
       if (!isBug) return attach(json.encode(args, live ? undefined : "typed"), []);

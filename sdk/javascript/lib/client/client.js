@@ -8,7 +8,7 @@ import { MAX_INPUT } from "../base/limits.js";
 import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { inProcess } from "../host/program.js";
-import { checkOptions, checkText } from "../values/validators.js";
+import { checkOptions, checkStrict, checkText } from "../values/validators.js";
 import { prepare } from "./data.js";
 import { Http } from "./http.js";
 
@@ -97,18 +97,16 @@ export class ResultTimeout extends NoResult {
 export class Client {
   #node;
   #timeout;
-  #strict;
 
   /**
    * timeout limits each call, with its retries. caFile has a CA certificate, as PEM. If JSON would change a value, a
-   * client warns, and a strict one throws before it sends anything.
+   * client throws before it sends anything.
    * @param {string | URL | Sim} [node]
-   * @param {{ token?: string, tenant?: string, caFile?: string, timeout?: Duration, strict?: boolean }} [options]
+   * @param {{ token?: string, tenant?: string, caFile?: string, timeout?: Duration, strict?: true }} [options]
    */
   constructor(node = "http://127.0.0.1:8420", options = {}) {
     checkOptions("Client", options, ["token", "tenant", "caFile", "timeout", "strict"]);
-    this.#strict = options.strict ?? false;
-    if (typeof this.#strict !== "boolean") throw new TypeError("strict must be true or false");
+    checkStrict("client", options.strict);
 
     this.#timeout = milliseconds(options.timeout ?? "30s");
     this.#node = isSim(node) ? node[TRANSPORT]() : new Http(String(node), options);
@@ -143,7 +141,7 @@ export class Client {
    */
   async send(agent, run, type, data = null, options = {}) {
     const request = newRequest("inputs", agent, run, checkOptions("client.send", options, ["key", "signal"]));
-    const body = prepare(data, this.#strict);
+    const body = prepare(data);
     const size = Buffer.byteLength(body);
     if (size > MAX_INPUT) {
       const advice = "keep large data in a file, and pass a reference to it";

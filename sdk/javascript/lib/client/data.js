@@ -1,19 +1,16 @@
 // Prepares the data that a client sends, and checks that JSON keeps it.
 
 import * as json from "../base/json.js";
-import { warn } from "../base/warnings.js";
 
 /**
- * Returns the JSON text. If a part would change, it warns, or throws for a strict client.
+ * Returns the JSON text. It throws if a part would change.
  * @param {unknown} data
- * @param {boolean} strict
  */
-export function prepare(data, strict) {
+export function prepare(data) {
   const text = json.stringify(json.encode(data));
 
   const change = changeOf(data);
-  if (change && strict) throw new TypeError(`data${change}`);
-  if (change) warn(`client: data${change}. With { strict: true }, a client throws instead of sending it`);
+  if (change) throw new TypeError(`data${change}`);
   return text;
 }
 

@@ -183,7 +183,7 @@ export class DeviceAgent extends HandlerAgent {
     try {
       const payload = driver.encode(rest, 0);
       if (typeof driver.command === "string") json.encode(payload);
-      else tools.pack(tools.request(driver.command, [device, payload]), tools.newRules());
+      else tools.pack(tools.request(driver.command, [device, payload]));
     } catch (cause) {
       const reason = cause instanceof Error ? cause.message : inspect(cause);
       throw new TypeError(`cannot command ${this.name} ${device} to ${inspect(rest)}: ${reason}`, { cause });

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { Agent, HandlerAgent } from "../agents/handler.js";
 import { Tool, checkName } from "../agents/tool.js";
 import { DeviceAgent, Devices, readGroup } from "../devices/devices.js";
-import { checkOptions, checkText, isValidator } from "../values/validators.js";
+import { checkOptions, checkStrict, checkText, isValidator } from "../values/validators.js";
 import { WorkflowAgent } from "../workflow/agent.js";
 import { Program, inProcess, programs } from "./program.js";
 import { serve } from "./server.js";
@@ -29,18 +29,15 @@ export class App {
   #program;
 
   /**
-   * With strict, the SDK never guesses what the code means: gather waits for all branches unless it has failFast,
-   * validators convert only data from outside the app, and an invalid question throws Failure in its asker.
-   *
    * version names this release of the code, in at most 32 printable characters. postrider status and the fold show it, and
    * other nodes at the broker can read it.
-   * @param {{ strict?: boolean, version?: string | undefined }} [options]
+   * @param {{ strict?: true, version?: string | undefined }} [options]
    */
   constructor(options) {
-    const { strict = false, version } = options ?? {};
-    if (typeof strict !== "boolean") throw new TypeError("the option strict must be true or false");
+    const { strict, version } = options ?? {};
+    checkStrict("app", strict);
 
-    this.#program = new Program(strict, readVersion(version ?? ""));
+    this.#program = new Program(readVersion(version ?? ""));
     programs.set(this, this.#program);
     inProcess.push(this.#program);
   }

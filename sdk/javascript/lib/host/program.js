@@ -1,6 +1,5 @@
 // What an App has declared, as the server and Sim use it.
 
-import { ValueRules } from "../agents/rules.js";
 import { Tools, checkName } from "../agents/tool.js";
 import {
   Broken,
@@ -22,8 +21,6 @@ import * as json from "../base/json.js";
 import { isJournal } from "../base/limits.js";
 import { within } from "../base/scope.js";
 import { runningLine } from "../base/stack.js";
-import { PredictingGathers } from "../guesses/gathers.js";
-import { GuessingRules } from "../guesses/values.js";
 import { WorkflowAgent } from "../workflow/agent.js";
 import { Ignored } from "./ignored.js";
 
@@ -31,7 +28,8 @@ import { Ignored } from "./ignored.js";
 
 /** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
 
-export const FEATURES = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"];
+/** The newest feature of a node that the SDK relies on. */
+export const FEATURES = ["confirmed"];
 
 /** @type {WeakMap<object, Program>} */
 export const programs = new WeakMap();
@@ -51,16 +49,15 @@ export class Program {
   /** @type {Set<string>} */
   watched = new Set();
 
-  constructor(strict = false, version = "") {
+  constructor(version = "") {
     this.version = version;
-    this.tools = new Tools(strict, strict ? ValueRules : GuessingRules, this.agents);
+    this.tools = new Tools(this.agents);
   }
 
   /** @param {AnyAgent} agent */
   add(agent) {
     if (this.agents.has(agent.name)) throw new TypeError(`there are two agents or workflows named ${agent.name}`);
     this.agents.set(checkName("agent", agent.name), agent);
-    if (agent instanceof WorkflowAgent && !agent.tools.strict) agent.Gathers = PredictingGathers;
   }
 
   check() {
@@ -114,12 +111,13 @@ export class Program {
     const unattended = request.unattended && agent?.kind !== "workflow";
     const fail = (/** @type {unknown} */ thrown) => {
       const error = readable(thrown);
-      const exhausted = (request.features.includes("exhausted") && isExhaustion(error)) || undefined;
+      const exhausted = isExhaustion(error) || undefined;
       return answer({ error: { ...(unattended ? unattendedError(error) : attendedError(error, agent)), exhausted } });
     };
 
-    const problem = this.#unsupported(request.features ?? []);
-    if (problem) return answer({ error: { code: "retryable", message: problem } });
+    if (!FEATURES.every((feature) => request.features?.includes(feature))) {
+      return answer({ error: { code: "retryable", message: "this SDK needs Postrider 0.6.0 or later" } });
+    }
 
     try {
       if (agent === undefined) throw this.#missing(request.agent);
@@ -151,31 +149,6 @@ export class Program {
   #formerWorkflow({ agent, state }) {
     const missing = () => Promise.reject(this.#missing(agent));
     return isJournal(state) ? new WorkflowAgent(agent, undefined, missing, this.tools) : undefined;
-  }
-
-  /**
-   * Says why a node is too old for the app. Such a node ignores the declarations that it does not know.
-   * @param {string[]} features
-   */
-  #unsupported(features) {
-    if (!FEATURES.every((feature) => features.includes(feature))) return "this SDK needs Postrider 0.3.0 or later";
-    if (features.includes("topics")) return undefined;
-
-    const rules = this.subscriptions();
-    const unattendedOptions = [
-      [...this.agents.values()].some((agent) => agent.unattended) && "unattended",
-      this.tools.strict && "strict",
-      this.rules("connect").length > 0 && "connect",
-      [...this.tools.byName.values()].some((tool) => tool.options.concurrency) && "concurrency",
-      rules.some((rule) => rule.max_age_ms) && "maxAge",
-      rules.some((rule) => rule.latest) && "latest",
-      rules.some((rule) => rule.retained !== undefined) && "retained",
-    ];
-    const used = [
-      ...(features.includes("unattended") ? [] : unattendedOptions),
-      [...rules, ...this.rules("schedule")].some((rule) => rule.mode) && "a workflow with schedule, topic or listen",
-    ].filter(Boolean);
-    return used.length > 0 ? `the app needs Postrider 0.4.0 or later, because it uses ${used.join(", ")}` : undefined;
   }
 }
 

@@ -191,7 +191,7 @@ class Server {
     const app = {
       version: 1,
       app_version: program.version || undefined,
-      strict: program.tools.strict,
+      strict: true,
       agents: [...program.agents.values()].map(describeAgent),
       subscriptions: program.subscriptions(),
       schedules: program.rules("schedule").map(({ rule, agent, run, mode }) => ({ spec: rule, agent, run, mode })),

@@ -461,7 +461,7 @@ export class SimNode {
       state: run.state,
       input: input && { id: String(id), at: time.timestamp(new Date(arrived)), ...input },
       late_ms: Math.floor(this.now - arrived),
-      features: [...FEATURES, "cancel_unapproved", "confirmed", "topics", "types", "unattended", "usage", "withdraw"],
+      features: FEATURES,
     };
   }
 

@@ -50,21 +50,14 @@ export class Questions {
   }
 
   /**
-   * Answers a question that has become a dead letter, unless a node would wait for an operator to requeue it.
+   * Answers a question that has become a dead letter.
    * @param {Run} run
    * @param {json.Fields} input
    * @param {string} problem
    */
   refuse(run, input, problem) {
     const asker = askerOf(input);
-    if (!asker) return;
-
-    const parties = [run, this.#node.runs.get(`${asker.run}@${asker.node}`)];
-    const unattended = parties.some((party) => party && this.#node.isUnattended(party));
-    const agent = this.#node.program.agents.get(asker.agent);
-    const strict = agent && "tools" in agent && agent.tools.strict;
-    if (input.type === "start" || strict || unattended) this.#fail(run, asker, problem);
-    else run.unanswered.push(asker);
+    if (asker) this.#fail(run, asker, problem);
   }
 
   /**
@@ -75,7 +68,7 @@ export class Questions {
     const queued = run.inbox.filter((input) => !input.gone && askerOf(input.fields));
     for (const input of queued) input.gone = true;
 
-    const askers = [...run.unanswered, ...queued.map((input) => askerOf(input.fields)), run.asker];
+    const askers = [...queued.map((input) => askerOf(input.fields)), run.asker];
     for (const asker of askers) if (asker) this.#fail(run, asker, run.error);
   }
 

@@ -57,8 +57,6 @@ export class Run {
   commands = new Map();
   /** @type {SimCall[]} Unfinished. */
   calls = [];
-  /** @type {Fields[]} The askers whose questions are dead letters. */
-  unanswered = [];
   /** @type {import("../agents/tool.js").AnyFunction | undefined} Stands in for an agent that no app declares. */
   fake;
 

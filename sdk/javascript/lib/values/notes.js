@@ -17,10 +17,9 @@ import { placeOf, probe } from "./validators.js";
  * @property {string} [type] What the place has had, such as "Date".
  * @property {{ value?: unknown, siblings?: json.Fields }} [from] The input from which a validator has made the place.
  * @property {Note[]} [types] The notes for the types in from.
- * @property {boolean} [guess] The place only equals that output.
+ * @property {boolean} [guess] An SDK before 0.7.0 has only found that the place equals that output.
  * @property {boolean} [substitute] In a state: from is any valid input, because none is known to give the value.
- * @property {boolean} [own] A strict app has sent the value to itself, so a validator must not change it.
- * @property {boolean} [originals] In a question: the asker is on this node, and validates the answer.
+ * @property {boolean} [own] The app has sent the value to itself, so a validator must not change it.
  */
 
 /**

@@ -3,7 +3,6 @@
 // Another reading of a value is tried only after the validator has refused the value itself.
 
 import * as json from "../base/json.js";
-import { warn } from "../base/warnings.js";
 import { get, pointerTo, put } from "./places.js";
 import { Invalid, placeOf, probe } from "./validators.js";
 
@@ -159,37 +158,6 @@ export function readPayload(validator, { data: message, payload }, read) {
 
   if (reading) return reading;
   throw best ?? errors.at(-1);
-}
-
-/**
- * Is like readPayload, but warns if a handler gets text that the SDK of 0.3.0 would have printed as compact JSON.
- * @template {{ value: unknown }} R
- * @param {Validator | undefined} validator
- * @param {json.Fields} input
- * @param {(sent: import("./notes.js").Sent) => R} read
- * @param {string} handler
- * @returns {R}
- */
-export function readPayloadAndWarn(validator, input, read, handler) {
-  /** @type {unknown} */
-  let accepted;
-  const reading = readPayload(validator, input, (sent) => {
-    const result = read(sent);
-    accepted = sent.data;
-    return result;
-  });
-
-  const parsed = input.data.json;
-  const isJsonAsText = parsed !== undefined && typeof parsed !== "string" && typeof accepted === "string";
-  if (!isJsonAsText || typeof reading.value !== "string") return reading;
-
-  if (![accepted, reading.value].includes(json.stringify(parsed))) {
-    warn(
-      `${handler} gets a payload as it was sent, which the SDK of 0.3.0 rewrote as compact JSON, without a trailing ` +
-        "newline for example; trim or parse it before you compare it. new App({ strict: true }) has no such warning",
-    );
-  }
-  return reading;
 }
 
 /**

@@ -22,14 +22,14 @@ import { get } from "./places.js";
 /** A value does not have its declared type. The message names the field. */
 export class Invalid extends Error {}
 
-/** A validator would change a value that a strict app has sent to itself. That is a bug in the app. */
+/** A validator would change a value that the app has sent to itself. That is a bug in the app. */
 export class Changed extends Invalid {
   /** @param {string} field */
   constructor(field, dropped = false) {
     const remedy = dropped
       ? "declare the field there, or leave it out"
-      : "convert it where it enters the app, and use a validator without the conversion here";
-    super(`${field}: the validator would ${dropped ? "drop" : "change"} a value within a strict app; ${remedy}`);
+      : "convert the value in the workflow or the handler, and use a validator without the conversion here";
+    super(`${field}: the validator would ${dropped ? "drop" : "change"} a value within the app; ${remedy}`);
   }
 }
 
@@ -65,6 +65,17 @@ export function checkOptions(what, options, known) {
     if (!known.includes(key)) throw new TypeError(`${what} has no option ${key}; it has ${known.join(", ")}`);
   }
   return /** @type {T} */ (options);
+}
+
+/**
+ * Refuses the option strict unless it is true, which means nothing.
+ * @param {string} what
+ * @param {unknown} strict
+ */
+export function checkStrict(what, strict = true) {
+  if (strict === true) return;
+  const step = what === "app" ? ", and check the stored runs with postrider replay --all" : "";
+  throw new TypeError(`every ${what} is strict since 0.7.0; remove the option strict${step}`);
 }
 
 /**

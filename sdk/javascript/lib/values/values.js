@@ -58,8 +58,8 @@ export class Reading {
     if (!this.verbatim) completeUnions(validator, this.input, this.value);
   }
 
-  /** Prepares the value for code that may change it, and returns what the validator has added or converted. */
-  unshare() {
+  /** Returns the value for code that may change it. */
+  take() {
     const { validator, input } = this;
     const changes = validator && !this.verbatim ? compare(input, this.value).changes : [];
 
@@ -69,7 +69,7 @@ export class Reading {
       if (holder) Reflect.set(holder, String(at.at(-1)), json.copy(to));
       else this.value = json.copy(to);
     }
-    return changes;
+    return this.value;
   }
 
   /**

@@ -19,7 +19,6 @@ import {
 import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { MAX_STATE } from "../base/limits.js";
-import { Gathers } from "./gathers.js";
 import { Step } from "./step.js";
 
 /** @import { Workflow } from "./context.js" */
@@ -31,7 +30,6 @@ const ATTEMPTS_OF_RUN = 5;
 export class WorkflowAgent {
   kind = "workflow";
   pure = false;
-  Gathers = Gathers;
   declaration = new Error();
   /** @type {Set<string>} The lines with side effects that this process has logged. */
   warned = new Set();

@@ -47,7 +47,7 @@ export class Children {
     const { child, timer } = ask;
     const execution = this.#execution;
     const { journal, reply } = execution;
-    if (!child || !journal.adopt(`cancel ${id}`, execution.canWithdraw && !execution.isNew(id))) return false;
+    if (!child || !journal.adopt(`cancel ${id}`, !execution.isNew(id))) return false;
 
     if (timer) reply.cancel(id);
     reply.cancel(ASK_PREFIX + id);

@@ -319,7 +319,6 @@ export class Workflow extends Effects {
       const { timeout, answer, detach } = checkOptions("ctx.ask", options, ["timeout", "answer", "detach"]);
       const validator = optionalValidator("the answer of ctx.ask", answer);
       const question = command(agent, run, type, data, this.#execution.reply);
-      if (validator) this.#execution.reply.askForOriginals(question);
       if (timeout != null) question.expires_in = time.expiry(timeout); // nobody would wait for the answer
 
       const detail = `${json.checksum([run, data])} ${timed(timeout)}`;
@@ -337,7 +336,7 @@ export class Workflow extends Effects {
   /**
    * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
    *
-   * In a strict app, the other branches continue after a failure, but their calls that await approval are withdrawn.
+   * The other branches continue after a failure, but their calls that await approval are withdrawn.
    * A last argument { failFast: true } declares that a failure ends the workflow: the other branches stop, and the undo
    * list is performed.
    * @template {PromiseLike<unknown>[] | [...PromiseLike<unknown>[], { failFast: boolean }]} T
@@ -385,7 +384,7 @@ export class Workflow extends Effects {
     const execution = this.#execution;
     const error = this.#guard(() => {
       if (execution.stopped !== undefined) return execution.refusal();
-      const packed = execution.reply.pack(data, { agent: this.agent, type: "start" }, true);
+      const packed = execution.reply.pack(data, { agent: this.agent, type: "start" });
       execution.scheduler.restarting = new Restart(packed);
       if (++this.#restarts > MAX_CAUGHT_RESTARTS) execution.scheduler.haltCaughtRestart();
       return execution.scheduler.restarting;
@@ -449,7 +448,7 @@ export class Workflow extends Effects {
       checkOptions("ctx.call", options, ["timeout", "retry", "backoff"]);
       const { call, checksum, declared } = this.#prepare(tool, args, options.timeout);
       const { stop, confirmed } = internal(options);
-      if (confirmed && this.#execution.features.includes("confirmed")) call.confirmed = true;
+      if (confirmed) call.confirmed = true;
 
       const fields = { validator: declared?.result, whole: () => operation, stop };
       const attempt = () => this.#execution.call(call, checksum, fields);
@@ -565,9 +564,7 @@ export class Workflow extends Effects {
     const { journal, reply } = this.#execution;
 
     // An undo gets its arguments as the action that it reverses did, even if an older SDK has converted them twice.
-    const packed = journal.isInherited
-      ? json.encode(args)
-      : this.#tools.pack({ name, args, tool }, reply.rules, reply.enabled);
+    const packed = journal.isInherited ? json.encode(args) : this.#tools.pack({ name, args, tool }, reply.enabled);
     /** @type {json.Fields} */
     const call = { tool: name, args: packed, parallel: true };
     if (timeout != null) call.expires_in = time.expiry(timeout);

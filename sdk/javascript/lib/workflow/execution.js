@@ -27,7 +27,7 @@ import { decodeEntry } from "./edits/defaults.js";
 import { Fingerprints } from "./edits/fingerprints.js";
 import { Signatures } from "./edits/signatures.js";
 import { TIMER, cancellationText } from "./entries.js";
-import { INTERRUPTED, WILL_FAIL, WITHDRAW, failureOf } from "./gathers.js";
+import { Gathers, INTERRUPTED, WILL_FAIL, WITHDRAW, failureOf } from "./gathers.js";
 import { Inputs } from "./inputs.js";
 import { deliver } from "./messages.js";
 import { Combinators } from "./runtime/combinators.js";
@@ -109,7 +109,7 @@ export class Execution {
    * @param {import("../agents/effects.js").Reply} reply
    * @param {import("./scheduler.js").Scheduler} scheduler
    */
-  constructor(request, { tools, Gathers, concurrent }, journal, reply, scheduler) {
+  constructor(request, { tools, concurrent }, journal, reply, scheduler) {
     this.#request = request;
     this.#tools = tools;
     this.journal = journal;
@@ -119,13 +119,9 @@ export class Execution {
     /** The functions of ctx.run execute between steps. */
     this.overlaps = concurrent && Boolean(request.resident);
     this.unattended = Boolean(request.unattended);
-    /** @type {string[]} */
-    this.features = request.features ?? [];
-    this.canWithdraw = this.features.includes("withdraw");
 
-    /** @type {import("./gathers.js").Gathers} */
+    /** @type {Gathers} */
     this.gathers = new Gathers(this);
-    scheduler.flow.keepsLineage = this.gathers.strict || this.overlaps;
     this.fingerprints = new Fingerprints(journal, scheduler);
     this.signatures = new Signatures(journal, scheduler, tools, Boolean(request.replay));
     this.races = new Races(scheduler, journal, this.overlaps);
@@ -214,9 +210,7 @@ export class Execution {
   /** @param {string} operation */
   reportNotCalled(operation) {
     if (this.scheduler.fatal) this.#lateActs = []; // a finally block may publish before it tries the call
-    if (++this.#notCalled <= MAX_NOT_CALLED && (this.gathers.strict || this.scheduler.fatal)) {
-      this.warn("workflow.not_called", { operation });
-    }
+    if (++this.#notCalled <= MAX_NOT_CALLED) this.warn("workflow.not_called", { operation });
   }
 
   /**
@@ -365,11 +359,8 @@ export class Execution {
     if (this.isEnding) return;
     this.stop(reason);
 
-    const calls = [...this.open].filter(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
-    if (calls.length === 0 || !this.reply.enabled) return;
-
-    if (this.canWithdraw) this.reply.fields.withdraw = "unstarted";
-    else this.reply.fields.cancel_calls = calls.map(([id]) => id);
+    const hasOldCall = [...this.open].some(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
+    if (hasOldCall && this.reply.enabled) this.reply.fields.withdraw = "unstarted";
   }
 
   /** Returns what must be finished if the code is given up. */
@@ -448,7 +439,7 @@ export class Execution {
 
     let keep = () => false;
     const decode = (/** @type {unknown} */ input) => {
-      const decoded = decodeEntry(validator, entry, reader, path, input, rules, journal.live);
+      const decoded = decodeEntry(validator, entry, reader, path, input, journal.live);
       keep = decoded.keep;
       return decoded.value;
     };
@@ -461,10 +452,10 @@ export class Execution {
       const { agent, input } = this.#request;
       const { kind, label = reader } = this.open.get(reader) ?? {};
       const fromCode = kind !== "call" && (entry.types || (entry === journal.entry && (input === null || input.from)));
-      if (journal.live && fromCode) rules.audit(reading, `${label} in ${agent}`);
+      if (journal.live && fromCode) reading.audit(`${label} in ${agent}`);
 
       if (keep() && entry !== journal.entry) journal.text.rewrite(entry);
-      return rules.take(reading, entry.kind !== "result" && !entry.types);
+      return reading.take();
     };
     return { value: reading.value, take };
   }
@@ -494,7 +485,7 @@ export class Execution {
       if (!(error instanceof Invalid)) throw error;
       const mayBeRequeued = waiting.kind === "ask" && !this.unattended && !waiting.name.endsWith(" start");
       const hasOtherWait = waiting.timer || this.open.size > 1; // which a pause would stop too
-      if (mayBeRequeued && (hasOtherWait || !this.gathers.strict)) throw this.inputs.rejection(error);
+      if (mayBeRequeued && hasOtherWait) throw this.inputs.rejection(error);
       const problem = `the result of ${waiting.name} does not have its declared type: ${error.message}`;
       throw new Stuck(`${this.scheduler.waitingAt()}: ${problem}`);
     }
@@ -510,7 +501,8 @@ export class Execution {
     if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
     if (status === "expired") return new Timeout(`${label} timed out`);
     if (status === "cancelled" && !this.stopped && stop?.error) return stop.error;
-    if (status === "cancelled" && !this.stopped && this.gathers.strict) return new Withdrawn(`${label} was cancelled`);
+    const continues = !this.stopped && !this.gathers.predictedFailure;
+    if (status === "cancelled" && continues) return new Withdrawn(`${label} was cancelled`);
     if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);
     return new Failure(`${label} was ${status}${text ? `: ${text}` : ""}`, { retry: false });
   }
@@ -533,7 +525,6 @@ export class Execution {
   pendingFailure() {
     const { failures, unawaited } = this.scheduler;
     if (failures.size + unawaited.length === 0 || this.stopped !== undefined) return undefined;
-    if (this.journal.next?.kind === WILL_FAIL) return undefined; // the next step may interrupt the gather
 
     const gathers = this.gathers.failing().filter(({ operation }) => !this.races.isIgnored(operation));
     const error = [...gathers.map(failureOf), ...this.branches.unawaitedErrors(), ...unawaited].find(isFailed);

@@ -3,14 +3,14 @@
 // They continue, but their calls that await approval are withdrawn. With failFast, the workflow stops instead.
 //
 // A child workflow of the app is a part of its branch, so its parent tells it to withdraw its calls too. That command is
-// a reply.cancel to the parent's own question: a node drops it if the child has ended, and an older SDK ignores it.
+// a reply.cancel to the parent's own question: a node drops it if the child has ended.
 
 import { ASK_PREFIX, CANCEL_ANSWER } from "../agents/effects.js";
 import { Cancelled, Uncertain, isFailed } from "../base/errors.js";
 import { Extent } from "./runtime/extent.js";
+import { Operation } from "./scheduler.js";
 
 /** @import { Fields } from "../base/json.js" */
-/** @import { Operation } from "./scheduler.js" */
 
 /**
  * @typedef {object} Gather
@@ -21,7 +21,7 @@ import { Extent } from "./runtime/extent.js";
  * @property {boolean} failFast
  */
 
-// The kind of an entry and a value of Execution.stopped, which only guesses/gathers.js writes.
+// The kind of an entry and a value of Execution.stopped, which only the journals of 0.4.0 to 0.6.0 have.
 export const WILL_FAIL = "doomed";
 export const INTERRUPTED = "a parallel branch has failed";
 
@@ -31,7 +31,6 @@ export const WITHDRAW = "withdraw";
 const FAILED_FAST = "a branch has ended the workflow";
 
 export class Gathers {
-  strict = true;
   /** @type {Error | undefined} It has cut a branch short, so the workflow cannot succeed. */
   interruptedBy;
   /** @type {Gather[]} */
@@ -41,6 +40,10 @@ export class Gathers {
   /** @type {Set<string>} The asks whose children know of such a failure. */
   #notified = new Set();
   #mayFailFast = false;
+  /** @type {Gather[]} Those that were failing at the entry WILL_FAIL. */
+  #unhandled = [];
+  /** @type {Operation | undefined} */
+  #interruption;
 
   /** @param {import("./execution.js").Execution} execution */
   constructor(execution) {
@@ -61,11 +64,11 @@ export class Gathers {
     const { scheduler, journal } = this.execution;
     const branches = promises.map((promise) => scheduler.spawn(promise, true));
     const ends = Promise.allSettled(branches.map((branch) => branch.wait()));
-    const operation = scheduler.spawn(ends.then(() => this.results(branches, failFast)));
+    const operation = scheduler.spawn(ends.then(() => this.#afterInterruption(branches, failFast)));
 
     const traces = promises.map((p) => (p instanceof Promise ? scheduler.flow.trace(p) : Object(p).trace));
     for (const trace of traces) operation.trace.since = Math.min(operation.trace.since, trace?.since ?? Infinity);
-    if (scheduler.flow.keepsLineage) operation.trace.extent = new Extent(scheduler.flow, traces.filter(Boolean));
+    operation.trace.extent = new Extent(scheduler.flow, traces.filter(Boolean));
 
     this.#mayFailFast ||= failFast;
     const inner = traces.flatMap((trace) => (trace?.extent ? this.all.filter((g) => g.operation.trace === trace) : []));
@@ -104,16 +107,17 @@ export class Gathers {
 
   /** Whether advance may have work. */
   get isDue() {
-    return this.#mayFailFast && !this.execution.isEnding;
+    return (this.#mayFailFast && !this.execution.isEnding) || this.predictedFailure !== undefined;
   }
 
   /** Is called when all code waits. */
   async advance() {
     const gather = this.failing().find(({ failFast }) => failFast);
-    if (!gather) return;
-
-    this.#failFast(gather.branches);
-    await this.execution.scheduler.run();
+    if (gather) {
+      this.#failFast(gather.branches);
+      await this.execution.scheduler.run();
+    }
+    if (this.#unhandled.length > 0) await this.#followInterruption();
   }
 
   /** @param {Operation[]} branches */
@@ -141,16 +145,14 @@ export class Gathers {
   /**
    * Names all calls of the failing gathers, because only the node knows which need approval.
    * @param {import("./step.js").Step} step
-   * @returns {void | Promise<void>}
    */
   afterInput({ agent }) {
-    const { stopped, journal, reply, features, canWithdraw } = this.execution;
+    const { stopped, journal, reply } = this.execution;
     if (stopped !== undefined) return;
 
     const actions = this.noApprovals ? this.#actions() : this.#failingActions();
     const calls = actions.filter(([, { kind }]) => kind === "call").map(([id]) => id);
-    if (calls.length > 0 && features.includes("cancel_unapproved")) reply.fields.cancel_unapproved = calls;
-    else if (calls.length > 0 && canWithdraw) reply.fields.withdraw ??= "unapproved";
+    if (calls.length > 0) reply.fields.cancel_unapproved = calls;
 
     for (const [id, { child }] of actions) {
       if (!child || this.#notified.has(id)) continue;
@@ -185,18 +187,56 @@ export class Gathers {
     return this.#actions().filter(([, { whole, operation }]) => isPart(whole?.() ?? operation));
   }
 
-  // Only an app that is not strict has a use for these.
+  // These follow the entry WILL_FAIL of a stored journal. Its interruption is a stop that ends when nothing is open. The
+  // gather then throws its error in a running workflow, whose catch and finally blocks can still make calls.
 
-  /** @returns {Error | undefined} The failure that the workflow is waiting to throw. */
-  get predictedFailure() {
-    return undefined;
+  markUnhandled() {
+    this.#unhandled = this.failing();
   }
 
-  afterStep() {}
+  /** The failure that the workflow is waiting to throw. */
+  get predictedFailure() {
+    return failureOf(this.#unhandled.find(({ operation }) => !operation.done));
+  }
 
-  afterUndo() {}
+  /** Begins the interruption, unless the later lines of the branches may be the only way to clean up. */
+  afterUndo() {
+    const { execution } = this;
+    if (execution.stopped !== undefined || !this.predictedFailure) return;
+    if (!execution.journal.adopt("interrupt", execution.undo.length > 0 || execution.unattended)) return;
 
-  markUnhandled() {}
+    execution.warn("workflow.interrupted", { operations: execution.open.size });
+    this.#interruption = new Operation(execution.scheduler);
+    execution.stop(INTERRUPTED);
+  }
+
+  async #followInterruption() {
+    const { execution } = this;
+    const { scheduler } = execution;
+    this.afterUndo();
+    if (!this.#interruption) return;
+
+    await scheduler.run();
+    if (execution.open.size > 0) return;
+
+    if (execution.stopped === INTERRUPTED) {
+      if (scheduler.earlierCancellation) this.interruptedBy = this.predictedFailure;
+      execution.resume();
+    }
+    this.#interruption.resolve(undefined);
+    this.#interruption = undefined;
+    await scheduler.run();
+  }
+
+  /**
+   * @param {Operation[]} branches
+   * @param {boolean} failFast
+   */
+  #afterInterruption(branches, failFast) {
+    const results = () => this.results(branches, failFast);
+    const interruption = this.#unhandled.some((gather) => gather.branches === branches) && this.#interruption;
+    return interruption ? interruption.settled().then(results) : results();
+  }
 }
 
 /**

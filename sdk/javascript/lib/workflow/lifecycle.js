@@ -139,7 +139,7 @@ export class Lifecycle {
    */
   #encodeResult(result) {
     try {
-      return this.asker ? this.execution.reply.packAnswer(result, this.asker) : { data: json.encode(result) };
+      return this.asker ? this.execution.reply.pack(result, { agent: this.asker.agent }) : { data: json.encode(result) };
     } catch (error) {
       if (!(error instanceof TypeError) || synchronousLocation(error) !== undefined) throw error;
       throw new Untraced(`the workflow's result after ${this.scheduler.promisedAt()} is invalid: ${error.message}`);

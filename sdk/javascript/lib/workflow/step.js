@@ -53,7 +53,7 @@ export class Step {
     this.agent = agent;
     this.request = request;
     this.journal = new Journal(request.state, request.original_name);
-    this.reply = new Reply(request, agent.tools.newRules());
+    this.reply = new Reply(agent.tools.rules);
     this.scheduler = new Scheduler(agent.declaration);
     this.execution = new Execution(request, agent, this.journal, this.reply, this.scheduler);
     this.lifecycle = new Lifecycle(agent, request, this.execution);
@@ -83,9 +83,8 @@ export class Step {
    */
   resume(request) {
     this.start = this.agent.starts;
-    const { unattended, features, resident } = this.request;
-    const sameRules = request.unattended === unattended && String(request.features) === String(features);
-    if (!sameRules || request.resident !== resident) return false;
+    const { unattended, resident } = this.request;
+    if (request.unattended !== unattended || request.resident !== resident) return false;
     if (!this.isSuspended || !this.journal.resume(request.state)) return false;
 
     this.request = this.lifecycle.request = request;
@@ -146,14 +145,13 @@ export class Step {
     });
 
     const { execution, journal } = this;
-    if (journal.live) await execution.gathers.afterInput(this);
+    if (journal.live) execution.gathers.afterInput(this);
     if (result && execution.open.has(result.op)) journal.next ??= result;
 
     // A step with an input could become a dead letter if a function fails, and effects should not wait for one.
     this.mayExecute = this.request.input === null && Object.keys(this.reply.fields).length === 0;
     if (this.mayExecute && !this.jobs) await this.#executeRun();
 
-    execution.gathers.afterStep();
     return this.#conclude();
   }
 
@@ -354,16 +352,6 @@ export class Step {
     within({}, () => log(`workflow.side_effect: ${line} ${action} in a workflow; ${REMEDY}`));
   }
 
-  /**
-   * Replays the journal in a step without effects, and then runs the body there.
-   * @param {(lifecycle: Lifecycle) => Promise<void>} body
-   */
-  async tryOut(body) {
-    const step = new Step(this.agent, { ...this.request, state: json.copy(this.journal.state({})) });
-    step.#heartbeat = this.#heartbeat;
-    await step.#execute(() => step.#replay().then(() => body(step.lifecycle))).catch(() => {});
-  }
-
   /** @param {json.Fields} entry */
   #checkLimits(entry) {
     const { execution } = this;
@@ -428,7 +416,7 @@ export class Step {
   }
 
   #conclude() {
-    const usage = this.execution.features.includes("usage") ? this.journal.newUsage : undefined;
+    const usage = this.journal.newUsage;
     return Object.assign({}, this.reply.fields, this.#next(), usage && { usage }, { cancellable: true });
   }
 

@@ -7,9 +7,9 @@ import { isDeepStrictEqual } from "node:util";
 import { Stuck } from "../../base/errors.js";
 import * as json from "../../base/json.js";
 import { pointerTo } from "../../values/places.js";
+import { declaresField } from "../../values/schemas.js";
 import { Invalid, decode } from "../../values/validators.js";
 
-/** @import { ValueRules } from "../../agents/rules.js" */
 /** @import { Keys } from "../../values/places.js" */
 /** @import { Validator } from "../../values/validators.js" */
 
@@ -21,26 +21,21 @@ import { Invalid, decode } from "../../values/validators.js";
  * @param {string} reader An operation's ID, or "start". Several receives may read one input with different validators.
  * @param {string} path
  * @param {unknown} data The entry's, as the validator should get it.
- * @param {ValueRules} rules
  * @param {boolean} live
  * @returns {{ value: any, keep: () => boolean }}
  */
-export function decodeEntry(validator, entry, reader, path, data, rules, live) {
+export function decodeEntry(validator, entry, reader, path, data, live) {
   if (validator === undefined) return { value: json.copy(data), keep: () => false };
 
-  // In doubt, a field is recorded at once or never, because recording it changes the checksums.
-  /** @type {ValueRules["readsField"]} */
-  const isDefault = (...field) => rules.readsField(...field) ?? live;
-
   const recorded = entry.defaults?.[reader] ?? {};
-  let pass = new Pass(validator, data, path, recorded, isDefault);
+  let pass = new Pass(validator, data, path, recorded, live);
   let value = pass.settle(data);
 
   // A transform may have computed other fields from the values that the record has replaced.
   if (pass.restored.length > 0) {
     try {
       const input = pass.restored.reduce((all, [keys, item]) => withValue(all, keys, item), json.copy(data));
-      const repeated = new Pass(validator, input, path, recorded, isDefault);
+      const repeated = new Pass(validator, input, path, recorded, live);
       [value, pass] = [repeated.settle(data), repeated];
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
@@ -72,14 +67,14 @@ class Pass {
    * @param {unknown} input
    * @param {string} path
    * @param {json.Fields} recorded
-   * @param {ValueRules["readsField"]} isDefault
+   * @param {boolean} live
    */
-  constructor(validator, input, path, recorded, isDefault) {
+  constructor(validator, input, path, recorded, live) {
     this.validator = validator;
     this.input = input;
     this.path = path;
     this.recorded = recorded;
-    this.isDefault = isDefault;
+    this.live = live;
   }
 
   /**
@@ -148,7 +143,7 @@ class Pass {
       return value;
     }
 
-    const isDefault = data === null || (data === undefined && this.#readsField(keys, stored));
+    const isDefault = data === null || (data === undefined && this.#readsField(keys));
     if (isDefault || this.#varies(keys, stored)) this.added[pointer] = stored;
     return output;
   }
@@ -163,12 +158,13 @@ class Pass {
   }
 
   /**
+   * Tells a default from a field that a transform computes. In doubt, a field is recorded at once or never, because
+   * recording it changes the checksums.
    * @param {Keys} keys
-   * @param {unknown} stored
    */
-  #readsField(keys, stored) {
+  #readsField(keys) {
     const field = pointerTo(keys.map((part) => (typeof part === "number" ? 0 : part)));
-    if (!this.#verdicts.has(field)) this.#verdicts.set(field, this.isDefault(this.validator, keys, this.input, stored));
+    if (!this.#verdicts.has(field)) this.#verdicts.set(field, declaresField(this.validator, keys) ?? this.live);
     return this.#verdicts.get(field);
   }
 }
@@ -223,7 +219,7 @@ function keysOf(pointer) {
  * @param {any} value
  * @param {Keys} keys
  */
-export function at(value, keys) {
+function at(value, keys) {
   return keys.reduce((inner, key) => inner?.[key], value);
 }
 
@@ -233,7 +229,7 @@ export function at(value, keys) {
  * @param {Keys} keys
  * @param {unknown} value
  */
-export function withValue(data, keys, value) {
+function withValue(data, keys, value) {
   if (keys.length === 0) return value;
   json.set(at(data, keys.slice(0, -1)), String(keys.at(-1)), value);
   return data;

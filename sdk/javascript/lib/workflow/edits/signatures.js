@@ -84,14 +84,14 @@ export class Signatures {
   }
 
   /**
-   * Starts a call with its retries. In a strict app, a replay has not checked the arguments that a retry sends again.
+   * Starts a call with its retries. A replay has not checked the arguments that a retry sends again.
    * @template {{ done: boolean }} T
    * @param {json.Fields} call
    * @param {() => T} attempt
    * @param {(attempt: () => T) => T} start
    */
   guardRetries(call, attempt, start) {
-    if (!this.#tools.strict || this.#journal.live) return start(attempt);
+    if (this.#journal.live) return start(attempt);
 
     const operation = start(() => {
       if (this.#journal.live) this.#scheduler.guard(() => this.check("a retry", call));
@@ -102,14 +102,14 @@ export class Signatures {
   }
 
   /**
-   * Gives a replayed undo the notes of the stored one, which may be from before the app was strict. If the code has
+   * Gives a replayed undo the notes of the stored one, which may be from an SDK before 0.7.0. If the code has
    * changed the undo, its receiver must check it.
    * @param {import("../journal.js").Undo} undo
    * @param {number} index
    */
   restoreNotes({ field, effect, name, checksum }, index) {
     const { live, isInherited, leftover } = this.#journal;
-    if (!this.#tools.strict || live || isInherited || !leftover) return;
+    if (live || isInherited || !leftover) return;
 
     const matches = (/** @type {json.Fields} */ item) => item?.name === name && item.checksum === checksum;
     const stored = matches(leftover.undo[index]) ? leftover.undo[index] : leftover.undo.find(matches);
@@ -178,12 +178,12 @@ export class Signatures {
   }
 
   /**
-   * Throws if a tool would refuse the arguments of a call, or convert them in a strict app.
+   * Throws if a tool would refuse the arguments of a call, or convert them.
    * @param {string} owner
    * @param {json.Fields} call
    */
   check(owner, call) {
-    const unchanged = this.#tools.strict && !this.#fromModel.has(call);
+    const unchanged = !this.#fromModel.has(call);
     try {
       this.#tools.byName.get(call.tool)?.decode(this.adapt(call).args, unchanged);
     } catch (error) {

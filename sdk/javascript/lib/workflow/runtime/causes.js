@@ -53,8 +53,8 @@ export class Trace {
     this.origin = flow.cause;
     this.batch = flow.batch;
     this.created = ++flow.clock;
-    /** @type {Lineage | undefined} */
-    this.lineage = flow.keepsLineage ? { created: this.created, creator: flow.running?.lineage } : undefined;
+    /** @type {Lineage} */
+    this.lineage = { created: this.created, creator: flow.running?.lineage };
     this.since = parent?.since ?? this.created;
     if (parent?.readers.length === 0)
       parent.readers = [this]; // push would reserve space for 17
@@ -99,7 +99,6 @@ export class Flow {
   untraced = false;
   /** Whether traces get their sites. Without an input, nothing needs them. */
   keepsSites = false;
-  keepsLineage = false;
   /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
   deadEnds = [];
   /** No step is running the code. */

@@ -13,10 +13,7 @@ export function askerOf(input: json.Fields): json.Fields | undefined;
  * @returns {json.Fields}
  */
 export function command(agent: string, run: string, type: string, data: unknown, reply: Reply): json.Fields;
-/**
- * A command has a type. An answer has local instead, which says that the asker is on this node and validates it.
- * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
- */
+/** @typedef {{ agent: string, type?: string }} Receiver An answer has no type. */
 export const ASK_PREFIX: "ask:";
 export const ANSWER: "reply";
 export const FAILED_ANSWER: "reply.failure";
@@ -24,8 +21,7 @@ export const CANCEL_ASK: "postrider.ask.cancel";
 export const CANCEL_ANSWER: "reply.cancel";
 /** Collects the fields of one step's reply. While it is disabled, it discards them. */
 export class Reply {
-    /** @param {json.Fields} request */
-    constructor(request?: json.Fields, rules?: ValueRules);
+    constructor(rules?: ValueRules);
     /** @type {json.Fields} */
     fields: json.Fields;
     enabled: boolean;
@@ -34,27 +30,12 @@ export class Reply {
      * Returns the data and the types of a command.
      * @param {unknown} value
      * @param {Receiver} receiver
-     * @param {boolean} typed The types will arrive.
      * @returns {{ data: unknown, types?: json.Fields }}
      */
-    pack(value: unknown, receiver: Receiver, typed?: boolean): {
+    pack(value: unknown, receiver: Receiver): {
         data: unknown;
         types?: json.Fields;
     };
-    /**
-     * Returns the data and the types of an answer.
-     * @param {unknown} value
-     * @param {json.Fields} asker
-     */
-    packAnswer(value: unknown, { agent, originals }: json.Fields): {
-        data: unknown;
-        types?: json.Fields;
-    };
-    /**
-     * Says that the answer to a question will be validated on this node. The receiver cannot tell which askers are local.
-     * @param {json.Fields} question
-     */
-    askForOriginals(question: json.Fields): void;
     /**
      * @param {string} field
      * @param {unknown} item
@@ -79,7 +60,6 @@ export class Reply {
      * @param {json.Fields} [types]
      */
     answer(asker: json.Fields | undefined, type: string, data: unknown, types?: json.Fields): void;
-    #private;
 }
 /**
  * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
@@ -149,12 +129,11 @@ export class Effects {
     #private;
 }
 /**
- * A command has a type. An answer has local instead, which says that the asker is on this node and validates it.
+ * An answer has no type.
  */
 export type Receiver = {
     agent: string;
     type?: string;
-    local?: boolean;
 };
 /**
  * An item for a field of the reply. A workflow also records the action and its arguments in its journal.

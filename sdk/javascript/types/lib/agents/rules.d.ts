@@ -1,5 +1,4 @@
 /** @import { Note } from "../values/notes.js" */
-/** @import { Keys } from "../values/places.js" */
 /** @import { Validator } from "../values/validators.js" */
 /** @import { Receiver } from "./effects.js" */
 /** @import { Loaded } from "./state.js" */
@@ -15,11 +14,9 @@
  */
 /** @type {WeakMap<object, unknown>} For an argument that a framework has validated, what the model wrote. */
 export const modelInputs: WeakMap<object, unknown>;
-/** Each step and call has its own instance, because the subclass for other apps remembers what it has read. */
 export class ValueRules {
     /** @param {Peers} agents The app's agents. */
     constructor(agents: Peers);
-    strict: boolean;
     agents: Peers;
     /**
      * Returns the types of an input. A sender outside the app can only name the types of its values.
@@ -32,14 +29,6 @@ export class ValueRules {
      * @param {Reading} reading
      */
     check(reading: Reading): Reading;
-    take(reading: Reading, fromOutside?: boolean): any;
-    /**
-     * Warns of what has not arrived as the code sent it.
-     * @param {Reading} reading
-     * @param {string} owner
-     */
-    audit(reading: Reading, owner: string): void;
-    readsField(validator: Validator, keys: Keys, input: unknown, stored: unknown): boolean | undefined;
     /**
      * Returns all notes of a value that is about to be stored.
      * @param {any} value
@@ -99,10 +88,9 @@ export type Peers = Map<string, {
 }>;
 import * as json from "../base/json.js";
 import { Reading } from "../values/values.js";
-import type { Validator } from "../values/validators.js";
-import type { Keys } from "../values/places.js";
 import type { Note } from "../values/notes.js";
 import type { Receiver } from "./effects.js";
 import type { Tool } from "./tool.js";
+import type { Validator } from "../values/validators.js";
 import type { Loaded } from "./state.js";
 import type { StateReading } from "./statevalues.js";

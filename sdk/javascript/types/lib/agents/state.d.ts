@@ -14,9 +14,8 @@ export function checkReturned(handler: string, state: json.Fields, answer: any, 
  * @typedef {object} Loaded
  * @property {json.Fields} state
  * @property {unknown} stored
- * @property {unknown} input What the validator has made it from.
  * @property {ValueRules} rules
- * @property {Note[]} [originals] In a strict app: the validator converts the stored state, and needs these inputs.
+ * @property {Note[]} [originals] The validator converts the stored state, and needs these inputs.
  * @property {boolean} [hasUnknown] Some of its objects have stored fields that the validator does not know.
  * @property {boolean} [verbatim] It has been saved as it is, so it is known to load.
  */
@@ -31,7 +30,7 @@ export class State {
     /**
      * @param {unknown} saved The handler may change its parts in place.
      * @param {ValueRules} rules
-     * @param {boolean} [checking] Refuses a converted value that no handler of a strict app could change.
+     * @param {boolean} [checking] Refuses a converted value that no handler could change.
      * @returns {Loaded}
      */
     load(saved: unknown, rules: ValueRules, checking?: boolean): Loaded;
@@ -59,13 +58,9 @@ export class State {
 export type Loaded = {
     state: json.Fields;
     stored: unknown;
-    /**
-     * What the validator has made it from.
-     */
-    input: unknown;
     rules: ValueRules;
     /**
-     * In a strict app: the validator converts the stored state, and needs these inputs.
+     * The validator converts the stored state, and needs these inputs.
      */
     originals?: Note[] | undefined;
     /**

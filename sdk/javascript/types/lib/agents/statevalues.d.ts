@@ -5,7 +5,7 @@
  * @typedef {object} StateReading
  * @property {Reading} reading
  * @property {Change[]} kept The places without a known input, which have the stored value and not the validator's.
- * @property {boolean} [converts] In a strict app: the validator alone does not give the state back.
+ * @property {boolean} [converts] The validator alone does not give the state back.
  */
 /**
  * @param {Validator} validator
@@ -15,7 +15,7 @@
  */
 export function readState(validator: Validator, stored: unknown, notes: Note[]): StateReading;
 /**
- * Returns the notes with which a strict app can store converted values again. It throws Changed for one that migrate
+ * Returns the notes with which converted values can be stored again. It throws Changed for one that migrate
  * has made.
  * @param {StateReading} read
  * @param {unknown} stored
@@ -32,22 +32,6 @@ export function keepConverted({ reading, kept }: StateReading, stored: unknown, 
 export function checkUntouched(converted: {
     at: Keys;
 }[], now: unknown, before: unknown): void;
-/**
- * Throws unless a value is within the bounds that follow its transform.
- * @param {Validator} validator
- * @param {unknown} state
- * @param {Keys} keys
- */
-export function checkOutput(validator: Validator, state: unknown, keys: Keys): void;
-/**
- * Returns the changes whose output the validator would refuse or change again. Trimming a text is not one of them.
- * @template {Change} C
- * @param {Validator} validator
- * @param {unknown} input
- * @param {C[]} changes
- * @returns {C[]}
- */
-export function unstable<C extends Change>(validator: Validator, input: unknown, changes: C[]): C[];
 export type StateReading = {
     reading: Reading;
     /**
@@ -55,12 +39,12 @@ export type StateReading = {
      */
     kept: Change[];
     /**
-     * In a strict app: the validator alone does not give the state back.
+     * The validator alone does not give the state back.
      */
     converts?: boolean | undefined;
 };
 import type { Validator } from "../values/validators.js";
 import type { Note } from "../values/notes.js";
 import type { Keys } from "../values/places.js";
-import type { Change } from "../values/places.js";
 import { Reading } from "../values/values.js";
+import type { Change } from "../values/places.js";

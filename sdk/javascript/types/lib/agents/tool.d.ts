@@ -1,7 +1,6 @@
 /** @import { Call } from "../base/scope.js" */
 /** @import { Note } from "../values/notes.js" */
 /** @import { Validator } from "../values/validators.js" */
-/** @import { ValueRules } from "./rules.js" */
 /**
  * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
  * @typedef {Validator | string | readonly [string, Validator]} Param
@@ -149,17 +148,12 @@ export class Tool {
 }
 /** The tools of an app. */
 export class Tools {
-    /**
-     * @param {boolean} strict As the app has declared.
-     * @param {typeof ValueRules} Rules
-     * @param {import("./rules.js").Peers} agents
-     */
-    constructor(strict: boolean, Rules: typeof ValueRules, agents: import("./rules.js").Peers);
+    /** @param {import("./rules.js").Peers} agents */
+    constructor(agents: import("./rules.js").Peers);
     /** @type {Map<string, Tool>} */
     byName: Map<string, Tool>;
-    strict: boolean;
     agents: import("./rules.js").Peers;
-    newRules: () => ValueRules;
+    rules: ValueRules;
     /** @param {Tool} tool */
     add(tool: Tool): void;
     /** @param {AnyFunction} fn */
@@ -182,13 +176,12 @@ export class Tools {
     /**
      * Returns the JSON of a request's arguments. Wrong ones for a function are the caller's bug, and not a failed call.
      * @param {{ name: string, args: unknown, tool?: Tool }} request
-     * @param {ValueRules} rules
      */
     pack({ name, args, tool }: {
         name: string;
         args: unknown;
         tool?: Tool;
-    }, rules: ValueRules, live?: boolean): any;
+    }, live?: boolean): any;
     #private;
 }
 /**
@@ -242,5 +235,5 @@ export type Outcome = {
 import type { Call } from "../base/scope.js";
 import type { Validator } from "../values/validators.js";
 import * as json from "../base/json.js";
-import type { ValueRules } from "./rules.js";
+import { ValueRules } from "./rules.js";
 import { Reading } from "../values/values.js";

@@ -32,16 +32,16 @@ export class ResultTimeout extends NoResult {
 export class Client {
     /**
      * timeout limits each call, with its retries. caFile has a CA certificate, as PEM. If JSON would change a value, a
-     * client warns, and a strict one throws before it sends anything.
+     * client throws before it sends anything.
      * @param {string | URL | Sim} [node]
-     * @param {{ token?: string, tenant?: string, caFile?: string, timeout?: Duration, strict?: boolean }} [options]
+     * @param {{ token?: string, tenant?: string, caFile?: string, timeout?: Duration, strict?: true }} [options]
      */
     constructor(node?: string | URL | Sim, options?: {
         token?: string;
         tenant?: string;
         caFile?: string;
         timeout?: Duration;
-        strict?: boolean;
+        strict?: true;
     });
     /**
      * Stores the start, and returns the run's name. A repeat with the same run and data changes nothing.

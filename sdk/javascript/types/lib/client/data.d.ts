@@ -1,6 +1,5 @@
 /**
- * Returns the JSON text. If a part would change, it warns, or throws for a strict client.
+ * Returns the JSON text. It throws if a part would change.
  * @param {unknown} data
- * @param {boolean} strict
  */
-export function prepare(data: unknown, strict: boolean): string;
+export function prepare(data: unknown): string;

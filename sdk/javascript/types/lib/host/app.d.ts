@@ -11,15 +11,12 @@
 /** The agents, workflows and tools of a program. */
 export class App {
     /**
-     * With strict, the SDK never guesses what the code means: gather waits for all branches unless it has failFast,
-     * validators convert only data from outside the app, and an invalid question throws Failure in its asker.
-     *
      * version names this release of the code, in at most 32 printable characters. postrider status and the fold show it, and
      * other nodes at the broker can read it.
-     * @param {{ strict?: boolean, version?: string | undefined }} [options]
+     * @param {{ strict?: true, version?: string | undefined }} [options]
      */
     constructor(options?: {
-        strict?: boolean;
+        strict?: true;
         version?: string | undefined;
     });
     /**

@@ -1,5 +1,6 @@
 /** @import { Cache } from "../workflow/cache/cache.js" */
 /** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
+/** The newest feature of a node that the SDK relies on. */
 export const FEATURES: string[];
 /** @type {WeakMap<object, Program>} */
 export const programs: WeakMap<object, Program>;
@@ -8,7 +9,7 @@ export const inProcess: Program[];
 /** @type {Set<() => unknown>} The server waits for these functions before its process ends. */
 export const beforeExit: Set<() => unknown>;
 export class Program {
-    constructor(strict?: boolean, version?: string);
+    constructor(version?: string);
     line: string;
     served: boolean;
     ignored: Ignored;

@@ -14,7 +14,7 @@ export class Questions {
      */
     cancel(command: Input): void;
     /**
-     * Answers a question that has become a dead letter, unless a node would wait for an operator to requeue it.
+     * Answers a question that has become a dead letter.
      * @param {Run} run
      * @param {json.Fields} input
      * @param {string} problem

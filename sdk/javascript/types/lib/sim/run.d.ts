@@ -52,8 +52,6 @@ export class Run {
     commands: Map<string, Input[]>;
     /** @type {SimCall[]} Unfinished. */
     calls: SimCall[];
-    /** @type {Fields[]} The askers whose questions are dead letters. */
-    unanswered: Fields[];
     /** @type {import("../agents/tool.js").AnyFunction | undefined} Stands in for an agent that no app declares. */
     fake: import("../agents/tool.js").AnyFunction | undefined;
     node: string;

@@ -71,7 +71,7 @@ export type Note = {
      */
     types?: Note[] | undefined;
     /**
-     * The place only equals that output.
+     * An SDK before 0.7.0 has only found that the place equals that output.
      */
     guess?: boolean | undefined;
     /**
@@ -79,13 +79,9 @@ export type Note = {
      */
     substitute?: boolean | undefined;
     /**
-     * A strict app has sent the value to itself, so a validator must not change it.
+     * The app has sent the value to itself, so a validator must not change it.
      */
     own?: boolean | undefined;
-    /**
-     * In a question: the asker is on this node, and validates the answer.
-     */
-    originals?: boolean | undefined;
 };
 export type Sent = {
     data: unknown;

@@ -16,18 +16,6 @@ export function repair(validator: Validator, data: unknown, form?: boolean): any
 export function readPayload<R extends {
     value: unknown;
 }>(validator: Validator | undefined, { data: message, payload }: json.Fields, read: (sent: import("./notes.js").Sent) => R): R;
-/**
- * Is like readPayload, but warns if a handler gets text that the SDK of 0.3.0 would have printed as compact JSON.
- * @template {{ value: unknown }} R
- * @param {Validator | undefined} validator
- * @param {json.Fields} input
- * @param {(sent: import("./notes.js").Sent) => R} read
- * @param {string} handler
- * @returns {R}
- */
-export function readPayloadAndWarn<R extends {
-    value: unknown;
-}>(validator: Validator | undefined, input: json.Fields, read: (sent: import("./notes.js").Sent) => R, handler: string): R;
 export type Refusal = {
     at: Keys;
     expected?: string;

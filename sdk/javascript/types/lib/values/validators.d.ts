@@ -17,6 +17,12 @@ export function optionalValidator(what: string, value: unknown): Validator<any> 
  */
 export function checkOptions<T>(what: string, options: T, known: string[]): T;
 /**
+ * Refuses the option strict unless it is true, which means nothing.
+ * @param {string} what
+ * @param {unknown} strict
+ */
+export function checkStrict(what: string, strict?: unknown): void;
+/**
  * @param {string} what
  * @param {unknown} value
  */
@@ -83,7 +89,7 @@ export function jsonSchema(validator: any, pointer: string): json.Fields;
 /** A value does not have its declared type. The message names the field. */
 export class Invalid extends Error {
 }
-/** A validator would change a value that a strict app has sent to itself. That is a bug in the app. */
+/** A validator would change a value that the app has sent to itself. That is a bug in the app. */
 export class Changed extends Invalid {
     /** @param {string} field */
     constructor(field: string, dropped?: boolean);

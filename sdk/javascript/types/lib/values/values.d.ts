@@ -19,8 +19,8 @@ export class Reading {
     data: unknown;
     notes: Note[];
     input: any;
-    /** Prepares the value for code that may change it, and returns what the validator has added or converted. */
-    unshare(): Change[];
+    /** Returns the value for code that may change it. */
+    take(): any;
     /**
      * Returns where the validator has done more than rebuild a type or add a default.
      * @param {unknown} sent As JSON.

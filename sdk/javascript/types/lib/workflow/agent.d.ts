@@ -9,7 +9,6 @@ export class WorkflowAgent {
     constructor(name: string, validator: import("../values/validators.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("../agents/tool.js").Tools, options?: import("../agents/subscription.js").WorkflowOptions);
     kind: string;
     pure: boolean;
-    Gathers: typeof Gathers;
     declaration: Error;
     /** @type {Set<string>} The lines with side effects that this process has logged. */
     warned: Set<string>;
@@ -54,6 +53,5 @@ export class WorkflowAgent {
      */
     step(request: json.Fields, heartbeat: () => void, slot?: import("./cache/cache.js").Slot, jobs?: import("./jobs.js").Jobs): Promise<{}>;
 }
-import { Gathers } from "./gathers.js";
 import type { Workflow } from "./context.js";
 import * as json from "../base/json.js";

@@ -187,7 +187,7 @@ export class Workflow extends Effects {
     /**
      * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
      *
-     * In a strict app, the other branches continue after a failure, but their calls that await approval are withdrawn.
+     * The other branches continue after a failure, but their calls that await approval are withdrawn.
      * A last argument { failFast: true } declares that a failure ends the workflow: the other branches stop, and the undo
      * list is performed.
      * @template {PromiseLike<unknown>[] | [...PromiseLike<unknown>[], { failFast: boolean }]} T

@@ -31,7 +31,7 @@ export class Execution {
      * @param {import("../agents/effects.js").Reply} reply
      * @param {import("./scheduler.js").Scheduler} scheduler
      */
-    constructor(request: Fields, { tools, Gathers, concurrent }: import("./agent.js").WorkflowAgent, journal: import("./journal.js").Journal, reply: import("../agents/effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
+    constructor(request: Fields, { tools, concurrent }: import("./agent.js").WorkflowAgent, journal: import("./journal.js").Journal, reply: import("../agents/effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
     /** @type {Map<string, Open>} */
     open: Map<string, Open>;
     inputs: Inputs;
@@ -61,11 +61,8 @@ export class Execution {
     /** The functions of ctx.run execute between steps. */
     overlaps: boolean;
     unattended: boolean;
-    /** @type {string[]} */
-    features: string[];
-    canWithdraw: boolean;
-    /** @type {import("./gathers.js").Gathers} */
-    gathers: import("./gathers.js").Gathers;
+    /** @type {Gathers} */
+    gathers: Gathers;
     fingerprints: Fingerprints;
     signatures: Signatures;
     races: Races;
@@ -288,6 +285,7 @@ export type Open = Wait & {
 import { Inputs } from "./inputs.js";
 import { Children } from "./children.js";
 import { Branches } from "./branches.js";
+import { Gathers } from "./gathers.js";
 import { Fingerprints } from "./edits/fingerprints.js";
 import { Signatures } from "./edits/signatures.js";
 import { Races } from "./runtime/races.js";

@@ -10,7 +10,6 @@ export function failureOf(gather?: Pick<Gather, "branches">): import("../base/er
  */
 export function isWithdrawal({ type, reply_to, data }: Fields, parent?: Fields): boolean;
 /** @import { Fields } from "../base/json.js" */
-/** @import { Operation } from "./scheduler.js" */
 /**
  * @typedef {object} Gather
  * @property {Operation} operation
@@ -26,7 +25,6 @@ export const WITHDRAW: "withdraw";
 export class Gathers {
     /** @param {import("./execution.js").Execution} execution */
     constructor(execution: import("./execution.js").Execution);
-    strict: boolean;
     /** @type {Error | undefined} It has cut a branch short, so the workflow cannot succeed. */
     interruptedBy: Error | undefined;
     /** @type {Gather[]} */
@@ -56,14 +54,13 @@ export class Gathers {
     /**
      * Names all calls of the failing gathers, because only the node knows which need approval.
      * @param {import("./step.js").Step} step
-     * @returns {void | Promise<void>}
      */
-    afterInput({ agent }: import("./step.js").Step): void | Promise<void>;
-    /** @returns {Error | undefined} The failure that the workflow is waiting to throw. */
-    get predictedFailure(): Error | undefined;
-    afterStep(): void;
-    afterUndo(): void;
+    afterInput({ agent }: import("./step.js").Step): void;
     markUnhandled(): void;
+    /** The failure that the workflow is waiting to throw. */
+    get predictedFailure(): import("../base/errors.js").Failure | Uncertain | undefined;
+    /** Begins the interruption, unless the later lines of the branches may be the only way to clean up. */
+    afterUndo(): void;
     #private;
 }
 export type Gather = {
@@ -81,4 +78,4 @@ export type Gather = {
 };
 import { Uncertain } from "../base/errors.js";
 import type { Fields } from "../base/json.js";
-import type { Operation } from "./scheduler.js";
+import { Operation } from "./scheduler.js";

@@ -56,11 +56,6 @@ export class Step {
      */
     abort(entry: json.Fields, resultHandled: boolean): Promise<any>;
     /**
-     * Replays the journal in a step without effects, and then runs the body there.
-     * @param {(lifecycle: Lifecycle) => Promise<void>} body
-     */
-    tryOut(body: (lifecycle: Lifecycle) => Promise<void>): Promise<void>;
-    /**
      * Prepares an open ctx.run for execution.
      * @param {string} id
      * @returns {import("./job.js").Task}

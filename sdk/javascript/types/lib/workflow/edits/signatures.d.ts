@@ -19,7 +19,7 @@ export class Signatures {
      */
     note(tool: Tool | undefined, args: unknown, checksum: string, call: json.Fields): void;
     /**
-     * Starts a call with its retries. In a strict app, a replay has not checked the arguments that a retry sends again.
+     * Starts a call with its retries. A replay has not checked the arguments that a retry sends again.
      * @template {{ done: boolean }} T
      * @param {json.Fields} call
      * @param {() => T} attempt
@@ -29,7 +29,7 @@ export class Signatures {
         done: boolean;
     }>(call: json.Fields, attempt: () => T, start: (attempt: () => T) => T): T;
     /**
-     * Gives a replayed undo the notes of the stored one, which may be from before the app was strict. If the code has
+     * Gives a replayed undo the notes of the stored one, which may be from an SDK before 0.7.0. If the code has
      * changed the undo, its receiver must check it.
      * @param {import("../journal.js").Undo} undo
      * @param {number} index
@@ -52,7 +52,7 @@ export class Signatures {
      */
     adapt(call: json.Fields): json.Fields;
     /**
-     * Throws if a tool would refuse the arguments of a call, or convert them in a strict app.
+     * Throws if a tool would refuse the arguments of a call, or convert them.
      * @param {string} owner
      * @param {json.Fields} call
      */

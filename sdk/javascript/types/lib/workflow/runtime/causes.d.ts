@@ -47,8 +47,8 @@ export class Trace {
     origin: Cause;
     batch: Candidate[];
     created: number;
-    /** @type {Lineage | undefined} */
-    lineage: Lineage | undefined;
+    /** @type {Lineage} */
+    lineage: Lineage;
     /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
     get inExecutor(): boolean;
     /**
@@ -73,7 +73,6 @@ export class Flow {
     untraced: boolean;
     /** Whether traces get their sites. Without an input, nothing needs them. */
     keepsSites: boolean;
-    keepsLineage: boolean;
     /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
     deadEnds: Trace[];
     /** No step is running the code. */

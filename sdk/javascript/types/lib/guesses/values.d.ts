@@ -1,4 +1,0 @@
-export class GuessingRules extends ValueRules {
-    #private;
-}
-import { ValueRules } from "../agents/rules.js";
