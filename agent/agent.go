@@ -171,6 +171,9 @@ type Effects struct {
 	// CancelUnapproved acts as [WithdrawUnapproved] does, but only on the calls with these Call.ID values.
 	CancelUnapproved []string
 
+	// CancelUnstarted acts as [WithdrawUnstarted] does, but only on the calls with these Call.ID values.
+	CancelUnstarted []string
+
 	// Cancellable declares that the agent handles [Step.Cancelled]. It applies to this run from now on.
 	Cancellable bool
 

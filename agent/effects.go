@@ -39,6 +39,7 @@ func (e *Effects) fields() fields {
 		"usage":        e.Usage.decode,
 
 		"cancel_unapproved": list(&e.CancelUnapproved, decodeString),
+		"cancel_unstarted":  list(&e.CancelUnstarted, decodeString),
 		"withdraw": func(path string, raw json.RawMessage) error {
 			s, err := decodeString(path, raw)
 			if err != nil {

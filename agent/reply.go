@@ -103,7 +103,7 @@ func (r *Reply) check(seen map[string]bool) error {
 		delete(seen, "state")
 	}
 	items := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
-		len(e.CancelUnapproved)
+		len(e.CancelUnapproved) + len(e.CancelUnstarted)
 	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || e.Withdraw != "" || items > 0
 	switch {
 	case seen["log"] && len(seen) > 1:

@@ -150,7 +150,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		pause:       e.Pause,
 		occurred:    occurred,
 		cancelCalls: e.CancelCalls,
-		withdraw:    calls.NewWithdrawal(e.Withdraw, e.CancelUnapproved),
+		withdraw:    calls.NewWithdrawal(e.Withdraw, e.CancelUnstarted, e.CancelUnapproved),
 		olderCopy:   pl.olderCopy,
 		cancellable: e.Cancellable,
 		usage:       e.Usage,
@@ -234,7 +234,8 @@ func checkEffectLimits(e *agent.Effects, previousState []byte) error {
 
 	// A workflow cannot spread a gather, or its cancellation, over several steps.
 	limit, records := maxRecords, len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Calls)
-	if max(records, len(e.Cancel), len(e.CancelCalls), len(e.CancelUnapproved)) > limit && journal.Is(e.State) {
+	ids := max(len(e.Cancel), len(e.CancelCalls), len(e.CancelUnapproved), len(e.CancelUnstarted))
+	if max(records, ids) > limit && journal.Is(e.State) {
 		limit = maxWorkflowRecords
 	}
 
@@ -247,6 +248,8 @@ func checkEffectLimits(e *agent.Effects, previousState []byte) error {
 		return fmt.Errorf("cancel_calls: has %d IDs; at most %d per step are allowed", len(e.CancelCalls), limit)
 	case len(e.CancelUnapproved) > limit:
 		return fmt.Errorf("cancel_unapproved: has %d IDs; at most %d per step are allowed", len(e.CancelUnapproved), limit)
+	case len(e.CancelUnstarted) > limit:
+		return fmt.Errorf("cancel_unstarted: has %d IDs; at most %d per step are allowed", len(e.CancelUnstarted), limit)
 	}
 	return nil
 }

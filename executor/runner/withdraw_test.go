@@ -21,6 +21,19 @@ func TestWithdrawingLeavesAnIdempotentCallItsRetries(t *testing.T) {
 	})
 }
 
+func TestCancellingUnstartedCallsLeavesAllOthers(t *testing.T) {
+	test(t, runner.Options{Approve: []string{"refund"}, Idempotent: []string{"pay"}}, func(w *world) {
+		outcome := w.block()
+		w.send("r", callsOf("c1 pay", "c2 pay", "c3 refund parallel"))
+		outcome <- &agent.UncertainError{}
+		w.send("r", `{"cancel_unstarted":["c9","c2","c1"]}`)
+
+		outcome <- nil
+		w.pass(time.Second)
+		w.want("c1:done c2:cancelled c3:awaiting_approval", "c1 c1", "c2:cancelled c1:ok")
+	})
+}
+
 func TestWithdrawingUnapprovedCallsIncludesTheStepsOwn(t *testing.T) {
 	test(t, runner.Options{Approve: []string{"refund"}}, func(w *world) {
 		w.send("r", callsOf("c1 refund", "c2 pay"))

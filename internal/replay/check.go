@@ -107,7 +107,7 @@ func (u *Unfinished) ask(ctx context.Context, t Target, subject string, pending 
 	}
 
 	effects := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
-		len(e.CancelUnapproved)
+		len(e.CancelUnapproved) + len(e.CancelUnstarted)
 	if failed == nil && (e.State != nil || effects > 0 || e.Next != "" && e.Next != agent.Wait || e.Pause != "" ||
 		e.Withdraw != "") {
 		failed = &failure{message: "the new code answered the check with a state or effects, so it is not a workflow"}

@@ -50,7 +50,8 @@ func (c *comparison) compare(ctx context.Context, e agent.Effects) error {
 	c.compareRecords(e)
 	c.compareCalls(e.Calls)
 	c.compareCancel(e.Cancel)
-	if e.Withdraw != "" || len(e.CancelUnapproved) > 0 { // the node does not store which field has cancelled a call
+	withdraws := e.Withdraw != "" || len(e.CancelUnapproved)+len(e.CancelUnstarted) > 0
+	if withdraws { // the node does not store which field has cancelled a call
 		c.gap(NoCancel)
 	} else {
 		c.compareCancelCalls(e.CancelCalls)

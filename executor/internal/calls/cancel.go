@@ -20,19 +20,26 @@ const notPerformed = " before it was performed"
 
 // Withdrawal selects the calls that a step cancels if they have never reached their tools.
 type Withdrawal struct {
-	All        agent.Withdraw
-	unapproved []string // sorted
+	All                   agent.Withdraw
+	unstarted, unapproved []string // sorted
 }
 
-// NewWithdrawal combines a reply's withdraw and cancel_unapproved.
-func NewWithdrawal(all agent.Withdraw, unapproved []string) Withdrawal {
-	w := Withdrawal{All: all, unapproved: slices.Clone(unapproved)}
+// NewWithdrawal combines a reply's withdraw, cancel_unstarted and cancel_unapproved.
+func NewWithdrawal(all agent.Withdraw, unstarted, unapproved []string) Withdrawal {
+	w := Withdrawal{All: all, unstarted: slices.Clone(unstarted), unapproved: slices.Clone(unapproved)}
+	slices.Sort(w.unstarted)
 	slices.Sort(w.unapproved)
 	return w
 }
 
 // IsEmpty reports whether w can select no call.
-func (w Withdrawal) IsEmpty() bool { return w.All == "" && len(w.unapproved) == 0 }
+func (w Withdrawal) IsEmpty() bool { return w.All == "" && len(w.unstarted)+len(w.unapproved) == 0 }
+
+// ifUnstarted reports whether w selects a call of an earlier step for not having started.
+func (w Withdrawal) ifUnstarted(id string) bool {
+	_, named := slices.BinarySearch(w.unstarted, id)
+	return named || w.All == agent.WithdrawUnstarted
+}
 
 // IfUnapproved reports whether w selects a call for awaiting approval. That includes the step's own calls.
 func (w Withdrawal) IfUnapproved(id string) bool {
@@ -52,7 +59,7 @@ func Cancel(
 
 	return cancel(ctx, tx, run, olderCopy, func(id string, unstarted, unapproved bool) bool {
 		return slices.Contains(ids, id) ||
-			unstarted && (withdraw.All == agent.WithdrawUnstarted || unapproved && withdraw.IfUnapproved(id))
+			unstarted && (withdraw.ifUnstarted(id) || unapproved && withdraw.IfUnapproved(id))
 	})
 }
 

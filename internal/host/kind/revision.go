@@ -36,7 +36,7 @@ type revisable struct {
 // wait either, because the node may have refused the revised state, and each refusal would repeat the function.
 func (p *process) expectRevision(until context.Context, step *agent.Step, e *agent.Effects) *revisable {
 	effects := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
-		len(e.CancelUnapproved)
+		len(e.CancelUnapproved) + len(e.CancelUnstarted)
 	if !p.revises.Load() || step.Input != nil || step.Attempt > 1 || effects > 0 || e.Withdraw != "" {
 		return nil
 	}

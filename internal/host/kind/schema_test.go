@@ -106,7 +106,7 @@ var (
 		"in": append([]any{"0"}, durations...), "expires_in": durations, "retry_after": durations, "base64": {"AP8="},
 		"at":     {"2030-01-01T07:00:00Z", "2030-01-01T07:00:00.5+01:00", "2030-01-01 07:00:00+01", "2030-01-01 07:00:00 +0100", "2030-01-01 06:00 UTC"},
 		"cancel": {[]any{}, []any{"x", ""}}, "cancel_calls": {[]any{}, []any{"x", ""}}, "cancel_unapproved": {[]any{}, []any{"x", ""}},
-		"cancellable": {true, false}, "parallel": {true, false}, "types": {map[string]any{"py": 1}},
+		"cancel_unstarted": {[]any{}, []any{"x", ""}}, "cancellable": {true, false}, "parallel": {true, false}, "types": {map[string]any{"py": 1}},
 		"confirmed": {true, false}, "turns": {0, 1}, "input_tokens": {0, 1200, -1}, "output_tokens": {30, 1.5},
 		"defer": {true, false}, "state": {1, "x", map[string]any{"a": nil}}, "data": {1, "x", []any{nil}},
 	}
@@ -115,7 +115,7 @@ var (
 	knownFields = []string{"id", "state", "events", "commands", "messages", "cancel", "next", "error", "heartbeat", "log", "type", "data", "subject",
 		"agent", "run", "in", "at", "expires_in", "topic", "text", "base64", "retain", "code", "message", "retry_after",
 		"calls", "tool", "args", "pause", "cancel_calls", "cancel_unapproved", "cancellable", "parallel", "types", "defer",
-		"confirmed", "usage", "turns", "input_tokens", "output_tokens", "unknown"}
+		"cancel_unstarted", "confirmed", "usage", "turns", "input_tokens", "output_tokens", "unknown"}
 )
 
 func (g replyGenerator) object(schema *jsonschema.Schema) map[string]any {

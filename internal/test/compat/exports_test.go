@@ -24,6 +24,8 @@ var newExports = map[string]string{
 	"durable.Tool: Timeout Concurrency": "A tool that needs longer than the others, or that has one connection, declares that.",
 	"node.Node.StopTimeout":             "A program that limits its own shutdown must leave the node the time for its calls.",
 
+	"agent.Effects.CancelUnstarted": "An agent withdraws some of its calls, and those that may have acted keep their retries.",
+
 	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
 	"query.CallInfo.Version":     "A program needs it for admin.Deciding.ExpectVersion.",
 	"query.CallInfo.Replaceable": "A program that has resolved a call learns that the result did not fit.",

@@ -28,9 +28,11 @@ export class Calls {
    * @param {Run} run
    * @param {json.Fields} reply
    */
-  apply(run, { cancel_calls = [], cancel_unapproved = [], withdraw, calls = [] }) {
+  apply(run, { cancel_calls = [], cancel_unapproved = [], cancel_unstarted = [], withdraw, calls = [] }) {
     this.cancel(run.calls.filter((call) => cancel_calls.includes(call.fields.id)));
-    if (withdraw === "unstarted") this.cancel(run.calls.filter((call) => !this.#hasStarted(call)));
+
+    const named = run.calls.filter((call) => withdraw === "unstarted" || cancel_unstarted.includes(call.fields.id));
+    this.cancel(named.filter((call) => !this.#hasStarted(call)));
 
     for (const [i, fields] of calls.entries()) this.#add(run, { id: `${run.step}.${i}`, ...fields });
 
