@@ -69,10 +69,11 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 	}
 
 	a.leftover = x.leftover()
+	items, current := slices.Clone(x.undo), x.undoing
 	isTurn := s.Input == nil && x.ofKind("turn") != nil
 	err = x.guard(ctx, func() { x.step(refused && isTurn) })
 	if x.idle {
-		a.keep(x, refused)
+		a.keep(x, items, current, refused)
 	}
 
 	// An attended run without an undo list has any cleanup in its code, which a person can still fix.
@@ -91,11 +92,14 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 	return x, until, err
 }
 
-// keep takes the undos and unknown outcomes of a failed step, and the effects that leave nothing to wait for.
-func (a *abortion) keep(x *execution, refused bool) {
-	a.Undo, a.handled = append(a.Undo, x.registered...), len(x.registered) > 0
+// keep takes the undos and unknown outcomes of a failed step, and the effects that leave nothing to wait for. items
+// and current are x.undo and x.undoing before that step.
+func (a *abortion) keep(x *execution, items []*undoItem, current *undoItem, refused bool) {
+	keepsEffects := !refused && !x.compensating
+	items = slices.DeleteFunc(append(items, x.registered...), func(u *undoItem) bool { return u.sent && keepsEffects })
+	a.Undo, a.handled = storedUndos(items, current), len(x.registered) > 0
 	a.NotUndone = a.NotUndone || x.sawUncertain
-	if refused || x.compensating {
+	if !keepsEffects {
 		return
 	}
 
@@ -155,12 +159,31 @@ func (x *execution) abort(a abortion, singly bool) {
 	}
 	x.out, x.live, x.state.Next = a.sent, true, nil
 	x.emit(journal.TypeAborted, map[string]string{"reason": reason})
+	x.skipInAbort(e)
 	x.append(e, "/abort")
 
 	if in != nil && !starts && x.outcome == nil {
 		if following := x.readInput(false); following != nil {
 			x.append(x.withoutData(following, a.handled), "")
 		}
+	}
+}
+
+// skipInAbort applies an operator's skip to the list of an abort, which would otherwise begin with the skipped item.
+func (x *execution) skipInAbort(e *entry) {
+	in, last := x.request.Input, len(e.Undo)-1
+	if in == nil || in.Type != journal.TypeSkipUndo || last < 0 {
+		return
+	}
+
+	name := e.Undo[last].Name
+	if !slices.Contains(x.state.Waiting, "resume "+name) {
+		return
+	}
+
+	e.Undo, e.NotUndone = e.Undo[:last], true
+	if !slices.ContainsFunc(x.out.Events, func(kept agent.Event) bool { return kept.Type == journal.TypeUndoSkipped }) {
+		x.emit(journal.TypeUndoSkipped, map[string]string{"operation": name})
 	}
 }
 

@@ -31,6 +31,8 @@ func (x *execution) readInput(refused bool) *entry {
 	switch in := x.request.Input; {
 	case in == nil:
 		return x.readNext(refused)
+	case in.Type == journal.TypeSkipUndo:
+		return x.readSkip(in)
 	case x.request.Cancelled:
 		x.state.Next = nil
 		return &entry{Kind: journal.Cancel, Reason: new(reasonOf(in))}
@@ -67,6 +69,15 @@ func (x *execution) readNext(refused bool) *entry {
 		return nil
 	}
 	return next
+}
+
+// readSkip ignores a skip unless the run has paused at its undo. No other sender's input reaches a run in that state.
+func (x *execution) readSkip(in *agent.Input) *entry {
+	var skip journal.SkipUndo
+	if op := x.ofKind("resume"); op != nil && json.Unmarshal(in.Data, &skip) == nil && skip.Op == op.ID {
+		return &entry{Kind: kindResult, Op: op.ID, Status: journal.Skipped}
+	}
+	return nil
 }
 
 func (x *execution) readResult(in *agent.Input) *entry {

@@ -12,6 +12,7 @@ import (
 type Future[T any] struct {
 	w     *Workflow
 	b     *branch
+	scope scope
 	value T
 }
 
@@ -23,7 +24,15 @@ type Future[T any] struct {
 func Go[T any](w *Workflow, f func() (T, error)) *Future[T] {
 	x, future := w.enter(), &Future[T]{w: w}
 	future.b = x.spawn(func(b *branch) {
-		if future.value, b.err = f(); b.err != nil && !x.closed.Load() {
+		future.scope = scope{parent: b.scope, branch: b}
+		b.scope = &future.scope
+		future.value, b.err = f()
+		if x.closed.Load() {
+			return
+		}
+
+		x.endBranch(&future.scope)
+		if b.err != nil {
 			x.futures = append(x.futures, b)
 		}
 	})
@@ -43,7 +52,14 @@ func (f *Future[T]) Done() bool { return f.b.done }
 // Cancel makes the waits of the branch, and of those that it has started, return [ErrCancelled]. A call that has not
 // started is withdrawn, and a child is cancelled. A started call still returns its outcome, so use Wait to learn whether
 // the branch has acted.
-func (f *Future[T]) Cancel() { f.w.enter().cancelBranches(f.b) }
+//
+// If the branch then returns an error, the undos that it and its branches have registered are performed before it is done.
+// So call Wait before a fallback.
+func (f *Future[T]) Cancel() {
+	x := f.w.enter()
+	f.scope.cancelled = true
+	x.cancelBranches(f.b)
+}
 
 // First waits until one of the futures is done, and returns its index. The others continue.
 func First(w *Workflow, futures ...interface{ Done() bool }) (index int) {
@@ -56,8 +72,8 @@ func First(w *Workflow, futures ...interface{ Done() bool }) (index int) {
 }
 
 // All runs each function as a branch, as [Go] does, and waits until all have returned. The first error cancels the other
-// branches, as [Future.Cancel] does, so none of their calls can be approved any more. All returns that error, unless a
-// later one is [ErrUncertain].
+// branches, so none of their calls can be approved any more. Unlike after [Future.Cancel], their undos stay on the list. All
+// returns that error, unless a later one is [ErrUncertain].
 func All(w *Workflow, branches ...func() error) (failure error) {
 	x := w.enter()
 	var started []*branch

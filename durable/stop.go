@@ -33,7 +33,7 @@ func (x *execution) cancel(e *entry) {
 	x.cancelled = cmp.Or(x.cancelled, cancellation(e.Reason))
 	x.stop(x.cancelled, true)
 	for _, op := range x.ops {
-		if op.Kind == "call" && x.live {
+		if op.Kind == "call" && !op.Compensation && x.live {
 			x.out.CancelCalls = append(x.out.CancelCalls, op.ID)
 		}
 	}
@@ -47,7 +47,8 @@ func (x *execution) cancel(e *entry) {
 	}
 }
 
-// stop ends all waits, and refuses new operations. Calls and children stay open, because they may be acting.
+// stop ends all waits, and refuses new operations. Calls and children stay open, because they may be acting. An undo
+// continues.
 func (x *execution) stop(err error, cancelChildren bool) {
 	x.stopped = cmp.Or(x.stopped, err)
 	if cancelChildren {
@@ -56,7 +57,7 @@ func (x *execution) stop(err error, cancelChildren bool) {
 
 	for _, op := range slices.Clone(x.ops) {
 		switch {
-		case op.Kind == "call" || op.Cancelling:
+		case op.Kind == "call" || op.Cancelling || op.Compensation:
 		case op.Child != nil && cancelChildren && !x.isNew(op):
 			x.cancelChild(op)
 		default:
@@ -83,7 +84,7 @@ func (x *execution) cancelBranches(roots ...*branch) {
 	}
 
 	for _, op := range slices.Clone(x.ops) {
-		if slices.Contains(cancelled, op.branch) {
+		if slices.Contains(cancelled, op.branch) && !op.Compensation {
 			x.withdraw(op, err)
 		}
 	}

@@ -23,59 +23,161 @@ type callEffect struct {
 	Parallel bool            `json:"parallel"`
 }
 
-// register adds an item. After a restore, the node needs to know which action an unattended workflow's item follows.
-func (x *execution) register(u undo, followsAction bool) {
-	if last := len(x.acted) - 1; followsAction && x.request.Unattended && last >= 0 {
-		u.After, x.acted = x.acted[last], x.acted[:last]
-	}
-	if x.undo = append(x.undo, u); x.live {
-		x.registered = append(x.registered, u)
+// Undo is an item of a workflow's undo list.
+type Undo struct {
+	w    *Workflow
+	item *undoItem
+}
+
+// Withdraw takes the item off the list, for example because a capture has replaced the authorization that it would void. It
+// does nothing if the item has been withdrawn, if its turn has come, or if u is the zero value.
+func (u Undo) Withdraw() {
+	if u.w != nil {
+		u.w.enter()
+		u.item.withdrawn = true
 	}
 }
 
-// compensate stops the workflow, performs the list and fails the run. started is the call of the latest item, if that is
+// UndoEffects puts messages and commands on a workflow's undo list.
+type UndoEffects struct{ w *Workflow }
+
+// Publish registers a message, which is published as by [Effects.Publish] when its turn comes.
+func (e UndoEffects) Publish(m Message) Undo { return e.w.register(e.w.publishEffect(m).asUndo()) }
+
+// Send registers a command, which is sent as by [Effects.Send] when its turn comes.
+func (e UndoEffects) Send(c Command) Undo { return e.w.register(e.w.sendEffect(c).asUndo()) }
+
+// undoItem is an undo with what only the running code knows of it.
+type undoItem struct {
+	undo
+	scope *scope // nil: only the end of the workflow performs it
+
+	// A withdrawn item stays in execution.undo, because the journal may show that older code has performed it.
+	withdrawn bool
+
+	sent bool // it is a message or a command, and has been performed
+}
+
+// register adds an item. After a restore, the node needs to know which action an unattended workflow's item follows.
+func (w *Workflow) register(u undo) Undo {
+	x := w.enter()
+	if last := len(x.acted) - 1; x.request.Unattended && last >= 0 {
+		u.After, x.acted = x.acted[last], x.acted[:last]
+	}
+
+	item := &undoItem{undo: u, scope: x.running.Load().scope}
+	x.addUndo(item)
+	return Undo{w, item}
+}
+
+func (x *execution) addUndo(item *undoItem) {
+	if x.undo = append(x.undo, item); x.live {
+		x.registered = append(x.registered, item)
+	}
+}
+
+// storedUndos returns a list as an abort needs it. The item whose turn it is comes last, even if it has been withdrawn.
+func storedUndos(items []*undoItem, current *undoItem) (list []undo) {
+	for _, u := range items {
+		if u != current && !u.withdrawn {
+			list = append(list, u.undo)
+		}
+	}
+	if current != nil {
+		list = append(list, current.undo)
+	}
+	return list
+}
+
+// compensate stops the workflow, performs the list and fails the run. started is the call of the latest item, if that was
 // already in flight.
 func (x *execution) compensate(err error, cause string, started *operation) {
-	isEarlierCall := func(op *operation) bool { return op.Kind == "call" && !op.Compensation && !x.isNew(op) }
-	if x.live && x.cancelled == nil && x.find(isEarlierCall) != nil {
-		x.out.Withdraw = agent.WithdrawUnstarted
-	}
-
+	x.failing = true
+	x.withdrawUnstarted()
 	x.stop(newError(ErrCancelled, "the workflow has failed"), true)
-	if started == nil {
-		x.drain()
-	}
+	x.drain()
 
 	for x.compensating = true; len(x.undo) > 0; started = nil {
-		u := x.undo[len(x.undo)-1]
-		switch err := x.perform(u, started); {
-		case err == nil:
-		case x.decide("resume "+u.Name, !x.request.Unattended):
-			_ = x.awaitStep("resume", u) // the next attempt fails again if nothing has changed
-			continue
-		default:
+		x.settle(x.undo[len(x.undo)-1], started)
+	}
+	x.fail(err, cause)
+}
+
+// withdrawUnstarted withdraws the calls of earlier steps that have not started. The node makes no exception for an undo.
+func (x *execution) withdrawUnstarted() {
+	isEarlierCall := func(op *operation) bool { return op.Kind == "call" && !op.Compensation && !x.isNew(op) }
+	if x.cancelled != nil || x.find(isEarlierCall) == nil {
+		return
+	}
+
+	if x.live {
+		x.out.Withdraw = agent.WithdrawUnstarted
+	}
+	for _, op := range x.ops {
+		op.reissue = op.Compensation
+	}
+}
+
+// settle performs an item and takes it off the list. It returns false if an unattended workflow has given the item up.
+func (x *execution) settle(u *undoItem, started *operation) (ok bool) {
+	x.undoing = u
+	ok = x.performUntilDecided(u, started)
+	x.undoing = nil
+
+	x.undo = slices.DeleteFunc(x.undo, func(other *undoItem) bool { return other == u })
+	return ok
+}
+
+func (x *execution) performUntilDecided(u *undoItem, started *operation) (ok bool) {
+	for withdrawn := journal.OpWithdrawn + " " + u.Name; ; started = nil {
+		if x.decide(withdrawn, u.withdrawn) {
+			x.record(withdrawn)
+			return true
+		}
+
+		err := x.perform(u, started)
+		if err == nil {
+			return true
+		}
+
+		if !x.pausesAt(u) {
 			status := agent.CallError
 			if errors.Is(err, ErrUncertain) {
 				status = agent.CallUncertain
 			}
 			x.emit(journal.TypeUndoFailed, map[string]string{"operation": u.Name, "status": string(status)})
 			x.incomplete = true
+			return false
 		}
-		x.undo = x.undo[:len(x.undo)-1]
+
+		if skipped := x.awaitStep("resume", u.undo); skipped != nil {
+			x.emit(journal.TypeUndoSkipped, map[string]string{"operation": u.Name})
+			x.incomplete = true
+			return true
+		}
 	}
-	x.fail(err, cause)
+}
+
+// pausesAt reports whether the run waits for an operator after an item has failed.
+func (x *execution) pausesAt(u *undoItem) bool {
+	resume, ops := "resume "+u.Name, x.entry.Ops
+	if x.live || x.compensating {
+		return x.decide(resume, !x.request.Unattended)
+	}
+	return x.position+1 < len(ops) && ops[x.position] == journal.OpUndo && ops[x.position+1] == resume
 }
 
 // awaitStep waits for the run's next step without input. With the kind resume, the run pauses before it.
 func (x *execution) awaitStep(kind string, u undo) error {
 	op := &operation{opened: opened{Kind: kind, Name: u.Name, Compensation: true}}
+	x.markRollback()
 	x.open(op)
 	return x.wait(op)
 }
 
-func (x *execution) perform(u undo, started *operation) error {
+func (x *execution) perform(u *undoItem, started *operation) error {
 	if x.start.Singly && started == nil { // so that an item which the node refuses does not block the others
-		if err := x.awaitStep("turn", u); err != nil {
+		if err := x.awaitStep("turn", u.undo); err != nil {
 			return err
 		}
 	}
@@ -85,6 +187,8 @@ func (x *execution) perform(u undo, started *operation) error {
 		return &Failure{Text: err.Error()}
 	}
 	if len(stored.Calls) == 0 {
+		x.markRollback()
+		u.sent = true
 		if x.record(u.Name + " " + u.Checksum); x.live {
 			x.out.Messages = append(x.out.Messages, stored.Messages...)
 			x.out.Commands = append(x.out.Commands, stored.Commands...)
@@ -93,11 +197,14 @@ func (x *execution) perform(u undo, started *operation) error {
 	}
 
 	return x.repeat(u.Retry, time.Duration(u.Backoff*float64(time.Second)), true, func() error {
-		if op := started; op != nil {
-			started = nil
-			return x.wait(op)
+		op := started
+		started = nil
+		for op == nil || op.reissue && errors.Is(op.err, ErrCancelled) {
+			op = &operation{opened: opened{Compensation: true}}
+			x.markRollback()
+			_ = x.call(op, stored.Calls[0], x.checksumOf(u.undo)) // op has the error
 		}
-		return x.call(&operation{opened: opened{Compensation: true}}, stored.Calls[0], x.checksumOf(u))
+		return op.err
 	})
 }
 
@@ -120,7 +227,7 @@ func (x *execution) checksumOf(u undo) string {
 
 // leftover returns what must be finished if the code is given up.
 func (x *execution) leftover() leftover {
-	left := leftover{Undo: slices.Clone(x.undo), NotUndone: x.incomplete || x.sawUncertain}
+	left := leftover{Undo: storedUndos(x.undo, x.undoing), NotUndone: x.incomplete || x.sawUncertain}
 	for _, op := range x.ops {
 		if op.Timer || op.Kind == "call" || op.Kind == "ask" {
 			left.Open = append(left.Open, op.opened)
@@ -135,12 +242,15 @@ func (x *execution) leftover() leftover {
 // finishLeftover takes the place of the workflow's function after an abort.
 func (x *execution) finishLeftover(b *branch) {
 	abort := x.start
-	x.undo = slices.Clone(abort.Undo)
+	for _, u := range abort.Undo {
+		x.undo = append(x.undo, &undoItem{undo: u})
+	}
 
 	var started *operation
 	for _, stored := range abort.Open {
 		op := &operation{opened: stored, branch: b}
-		if x.ops = append(x.ops, op); op.Kind == "call" && op.Compensation {
+		op.Compensation = op.Compensation && op.Kind == "call" // the delay before a retry ends with the abort
+		if x.ops = append(x.ops, op); op.Compensation {
 			started = op
 		}
 	}

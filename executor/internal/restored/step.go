@@ -95,19 +95,19 @@ var operatorSources = []string{"cli", "console", "http", "go"}
 func (r Restore) isNew(s *Step, j *journal.Journal, performed []string) bool {
 	// The lost history may have been cancelled at any point, so no retry says that it has not compensated.
 	if !s.Unattended {
-		return !j.Stopped() && j.FollowsFrom(performed)
+		return !j.Compensates() && j.FollowsFrom(performed)
 	}
 
 	// Nobody will retry a call here. What devices send counts as new, and a workflow that has acted must be able to undo.
 	resent := slices.Contains(operatorSources, s.InputSource) && s.InputDueUS < r.steadyUS+redoPeriod.Microseconds()
-	return len(performed) > 0 || !j.Stopped() && !resent
+	return len(performed) > 0 || !j.Compensates() && !resent
 }
 
 // backupUndos returns the IDs of a step's calls that reverse an action of the backup, which had the steps up to last. The
 // lost history may have reversed it too, whatever the workflow has done since. An undo that was registered before its
 // action is not among them: that action may be new, and such an undo must be harmless anyway.
 func backupUndos(s *Step, j *journal.Journal, last int64) (ids []string) {
-	if !s.Workflow || !j.Stopped() {
+	if !s.Workflow || !j.Compensates() {
 		return nil
 	}
 

@@ -31,6 +31,7 @@ type Journal struct {
 	Next Entry
 	// Undo is empty in a journal of version 1.
 	Undo []Undo
+	Open []Leftover
 }
 
 // Asker identifies the question that has started a workflow.
@@ -78,6 +79,11 @@ func (j *Journal) Restarts() bool { return j.Next.Kind == Start }
 
 // Stopped reports whether the workflow has failed, or was cancelled or aborted.
 func (j *Journal) Stopped() bool { return j.StoppedAt() > 0 }
+
+// Compensates reports whether the workflow has stopped, or performs an undo and will then continue.
+func (j *Journal) Compensates() bool {
+	return j.Stopped() || slices.ContainsFunc(j.Open, func(op Leftover) bool { return op.Compensation })
+}
 
 // StoppedAt returns the step in which the workflow was first stopped, or 0.
 func (j *Journal) StoppedAt() int64 {

@@ -4,6 +4,21 @@ package journal
 const (
 	TypeTimer   = "workflow.timer"
 	TypeMessage = "workflow.message" // brings an MQTT message to a run that waits for its topic
+
+	TypeSkipUndo = "postrider.run.skip_undo" // its data is a SkipUndo
+)
+
+// SkipUndo is an operator's request to give up the undo at which a run has paused.
+type SkipUndo struct {
+	Op     string `json:"op"` // the ID of the operation resume
+	Reason string `json:"reason"`
+}
+
+// Recorded operations that concern the undo list.
+const (
+	OpRollback  = "rollback"  // a part of the list is due, although the workflow continues
+	OpUndo      = "undo"      // the next operation belongs to a rollback
+	OpWithdrawn = "withdrawn" // the item that it names is left out
 )
 
 // Types of the SDKs' events that the node reads.
@@ -11,6 +26,7 @@ const (
 	TypeFailed            = "workflow.failed"
 	TypeAborted           = "workflow.aborted"
 	TypeUndoFailed        = "workflow.undo_failed"
+	TypeUndoSkipped       = "workflow.undo_skipped"
 	TypeNotUndone         = "workflow.not_undone"
 	TypeCancelUnconfirmed = "workflow.cancel_unconfirmed"
 )

@@ -15,6 +15,7 @@ const (
 	TimedOut  = "timed_out"
 	Abandoned = "abandoned" // the workflow has stopped waiting for it
 	NotSent   = "not_sent"  // a send or publish after the workflow was stopped
+	Skipped   = "skipped"   // a resume whose undo an operator has given up
 )
 
 // ChildrenTimer is the ID of the timer after which an unattended workflow stops waiting for its cancelled children.
@@ -76,6 +77,16 @@ func (j *Journal) AwaitedTypes() (types []string) {
 		}
 	}
 	return types
+}
+
+// FailedUndo returns the operation resume with which the workflow has paused at an undo, or nil.
+func (j *Journal) FailedUndo() *Operation {
+	for _, op := range j.Operations(nil, false) {
+		if op.Kind == "resume" && op.Status == Waiting {
+			return op
+		}
+	}
+	return nil
 }
 
 // FollowsFrom reports whether a chain of operations leads from the success of one of the calls to the latest entry. A
@@ -175,9 +186,10 @@ func (r *reader) start(e *Entry) {
 			}
 		case "interrupt":
 			r.endWaits()
-		case "skip", "return", "restart", "race", "pass":
+		case "skip", "return", "restart", "race", "pass", OpRollback, OpUndo, OpWithdrawn:
 		default:
-			op.ID, op.Started, op.Undo = e.Tag+"."+strconv.Itoa(i), e, r.stopped && op.Status != NotSent
+			rollsBack := i > 0 && e.Ops[i-1] == OpUndo
+			op.ID, op.Started, op.Undo = e.Tag+"."+strconv.Itoa(i), e, rollsBack || r.stopped && op.Status != NotSent
 			r.list, r.byID[op.ID], latest = append(r.list, op), op, op
 			if op.Status == Waiting {
 				r.open = append(r.open, op)

@@ -26,6 +26,10 @@ var newExports = map[string]string{
 
 	"agent.Effects.CancelUnstarted": "An agent withdraws some of its calls, and those that may have acted keep their retries.",
 
+	"durable: Undo UndoEffects":         "A workflow withdraws an undo that a later action has made wrong.",
+	"durable.Undo.Withdraw":             "See durable.Undo.",
+	"durable.UndoEffects: Publish Send": "See durable.Undo.",
+
 	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
 	"query.CallInfo.Version":     "A program needs it for admin.Deciding.ExpectVersion.",
 	"query.CallInfo.Replaceable": "A program that has resolved a call learns that the result did not fit.",
