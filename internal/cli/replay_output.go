@@ -88,8 +88,8 @@ func counted(n int64, noun string) string {
 	return number(n) + " " + noun
 }
 
-// printReplay prints the differences, then what was not compared, and last the result. whole is false if the replay was cut
-// short.
+// printReplay prints the differences, then what was not compared, the warnings, and last the result. whole is false if the
+// replay was cut short.
 func (a *app) printReplay(r *replay.Report, whole bool) error {
 	if a.output != "table" {
 		return a.printJSON(ops.AppendJSON(nil, r))
@@ -107,6 +107,11 @@ func (a *app) printReplay(r *replay.Report, whole bool) error {
 	for _, g := range r.Gaps {
 		lines = append(lines, g.Agent+": not compared in "+extent(g.Occurrences),
 			"  what      "+g.Text, "  where     "+places(g.Occurrences), "")
+	}
+
+	for _, w := range r.Warnings {
+		lines = append(lines, w.Agent+": warning for "+extent(w.Occurrences),
+			"  what      "+w.Text, "  where     "+places(w.Occurrences), "")
 	}
 
 	var text strings.Builder
@@ -212,6 +217,9 @@ func replaySummary(r *replay.Report, whole bool) string {
 		counted(r.Journals, "workflow journal"))
 	if r.Unstarted > 0 {
 		text += fmt.Sprintf(", %d without a step yet", r.Unstarted)
+	}
+	if len(r.Warnings) > 0 {
+		text += ", " + counted(int64(len(r.Warnings)), "warning")
 	}
 	if !whole {
 		text = "stopped early; " + text

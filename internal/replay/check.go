@@ -17,6 +17,9 @@ import (
 // maxBatch is the size in bytes of the pending inputs beyond which each gets a request of its own.
 const maxBatch = 4 << 20
 
+// checkWarning is the type of the only event that the reply to a check may have. Its data is a string.
+const checkWarning = "workflow.check_warning"
+
 // Target is the code against which a run is checked.
 type Target struct {
 	Missing  bool // the code no longer has the run's agent
@@ -106,7 +109,17 @@ func (u *Unfinished) ask(ctx context.Context, t Target, subject string, pending 
 		return nil, err
 	}
 
-	effects := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
+	events := 0
+	for _, event := range e.Events {
+		var text string
+		if event.Type == checkWarning && json.Unmarshal(event.Data, &text) == nil {
+			u.warnings = append(u.warnings, text)
+		} else {
+			events++
+		}
+	}
+
+	effects := events + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls) +
 		len(e.CancelUnapproved) + len(e.CancelUnstarted)
 	if failed == nil && (e.State != nil || effects > 0 || e.Next != "" && e.Next != agent.Wait || e.Pause != "" ||
 		e.Withdraw != "") {

@@ -191,6 +191,9 @@ func (p *replayer) check(ctx context.Context, r *run, code Code, kind string) er
 		}
 		p.report.addError(kind, r.agent, r.at(0), "", problem.Message, problem.Detail)
 	}
+	for _, text := range u.warnings {
+		p.report.addWarning(r.agent, r.at(0), text)
+	}
 	if fault := len(problems) > 0 && problems[0].Fault; fault || kind == Journal {
 		p.countFault(r.agent, fault)
 	}

@@ -34,11 +34,13 @@ type Report struct {
 	Omitted       map[string]int64 `json:"omitted"` // by field, the changes that are in no Difference because of the limit
 	DifferingRuns []Place          `json:"differing_runs"`
 	Gaps          []*Gap           `json:"not_compared"`
+	Warnings      []*Warning       `json:"warnings"`
 
 	limit     int
 	groups    map[groupKey]*Difference
 	perField  map[groupKey]int
 	gaps      map[groupKey]*Gap
+	warnings  map[groupKey]*Warning
 	differing Place // the last run that was counted
 }
 
@@ -117,6 +119,13 @@ var fieldOrder = []string{
 	"calls", "commands", "messages", "cancel_calls", "cancel", "next", "pause", "cancellable", "events", "state",
 }
 
+// Warning is what the new code has said about runs of one agent that it can continue for now. It is no difference.
+type Warning struct {
+	Agent string `json:"agent"`
+	Text  string `json:"text"`
+	Occurrences
+}
+
 // Gap is something that was not compared in the runs of one agent.
 type Gap struct {
 	Reason Reason `json:"reason"`
@@ -167,10 +176,12 @@ func newReport(limit int) *Report {
 		Omitted:       map[string]int64{},
 		DifferingRuns: []Place{},
 		Gaps:          []*Gap{},
+		Warnings:      []*Warning{},
 		limit:         limit,
 		groups:        map[groupKey]*Difference{},
 		perField:      map[groupKey]int{},
 		gaps:          map[groupKey]*Gap{},
+		warnings:      map[groupKey]*Warning{},
 	}
 }
 
@@ -250,6 +261,23 @@ func (r *Report) addGap(reason Reason, agent string, p Place, steps int64) {
 	r.gaps[key].add(p, steps)
 }
 
+// addWarning counts a run in the group of a text. The limit of the differences bounds the groups of each agent.
+func (r *Report) addWarning(agent string, p Place, text string) {
+	const field = "warnings"
+	text = record.Shorten(text, maxValue)
+	key, all := groupKey{agent, field, text}, groupKey{agent, field, ""}
+	if r.warnings[key] == nil {
+		if r.perField[all] >= r.limit {
+			r.Omitted[field]++
+			return
+		}
+		r.perField[all]++
+		r.warnings[key] = &Warning{Agent: agent, Text: text}
+		r.Warnings = append(r.Warnings, r.warnings[key])
+	}
+	r.warnings[key].add(p, 0)
+}
+
 // finish sorts the report. whole is false if the replay was cut short.
 func (r *Report) finish(whole bool) {
 	r.Complete = whole && len(r.Gaps) == 0
@@ -257,4 +285,5 @@ func (r *Report) finish(whole bool) {
 		return cmp.Or(cmp.Compare(a.Agent, b.Agent), slices.Index(fieldOrder, a.field)-slices.Index(fieldOrder, b.field))
 	})
 	slices.SortStableFunc(r.Gaps, func(a, b *Gap) int { return cmp.Compare(a.Agent, b.Agent) })
+	slices.SortStableFunc(r.Warnings, func(a, b *Warning) int { return cmp.Compare(a.Agent, b.Agent) })
 }

@@ -57,6 +57,8 @@ type Unfinished struct {
 	paused  bool
 	pending []agent.Input
 	calls   []agent.Call
+
+	warnings []string // what the code has warned of in Check
 }
 
 // String returns the run's name, with its tenant unless that is the default.

@@ -37,8 +37,8 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 	if len(declared.Agents)+len(declared.Tools) == 0 {
 		found[0].State, found[0].Hint = StateWarn, "declare agents and tools before app.main() is called"
 	} else if declared.Strict != nil && !*declared.Strict {
-		found[0].Hint = "declare App(strict=True) or new App({ strict: true }), " +
-			"so that the SDK does not guess what validators and a failed gather mean"
+		found[0].Hint = "the app's SDK is older than 0.7.0, and guesses what validators and a failed gather mean; " +
+			"follow the upgrade steps of 0.7.0 in the changelog"
 	}
 
 	for _, text := range declared.Warnings {
