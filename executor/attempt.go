@@ -173,7 +173,7 @@ func (e *Executor) invoke(ctx context.Context, a *attempt) (_ agent.Effects, err
 		Late:       a.late,
 		State:      bytes.Clone(c.state),
 		LastError:  c.lastError,
-		Cancelled:  c.cancelled,
+		Cancelled:  c.cancelsAgent(),
 		Unattended: unattended,
 
 		OriginalName: c.originalName,

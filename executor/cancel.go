@@ -35,6 +35,9 @@ func (e *Executor) takeCancellation(ctx context.Context, tx *sqlite.Tx, c *claim
 	return nil
 }
 
+// cancelsAgent reports whether the step has agent.Step.Cancelled. The skip of an undo only travels like a cancellation.
+func (c *claim) cancelsAgent() bool { return c.cancelled && c.input.Type != journal.TypeSkipUndo }
+
 // abortsWithoutAgent reports whether a run takes steps although its agent is not hosted. The SDKs perform a cancelled
 // workflow's stored undo list without its code, so any other workflow can stand in for one that was renamed or removed.
 // With an empty list, the run waits for its code, which may have the cleanup.

@@ -106,6 +106,9 @@ func (n *Node) describeAgents() (list []setup.Agent) {
 		if declared, ok := n.o.Agents[name].(devicesDescriber); ok {
 			a.Devices = declared.DescribeDevices()
 		}
+		if declared, ok := n.o.Agents[name].(interface{ CannotSkipUndo() bool }); ok {
+			a.CannotSkipUndo = declared.CannotSkipUndo()
+		}
 		list = append(list, a)
 	}
 	return list

@@ -14,7 +14,7 @@ import (
 	"postrider/internal/sqlite/idempotency"
 )
 
-// Resumed is the result of Resume or Reopen.
+// Resumed is the result of Resume, SkipUndo or Reopen.
 type Resumed struct {
 	Tenant string `json:"tenant"`
 	Run    string `json:"run"`
@@ -24,6 +24,8 @@ type Resumed struct {
 	Was    string `json:"was"`  // the previous status
 
 	Dropped int64 `json:"dropped,omitempty"` // inputs that DropAndResume dropped
+
+	SkippedUndo string `json:"skipped_undo,omitempty"` // the undo that SkipUndo skipped
 }
 
 // Resume continues a paused run and emits postrider.run.resumed. The counts of attempts and of steps without input

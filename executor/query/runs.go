@@ -104,7 +104,7 @@ const runQuery = `SELECT
 		r.updated_us,
 		r.hold IS NOT NULL,
 		r.cancellable IS 1,
-		r.cancel_input IS NOT NULL,
+		` + inbox.CancellingSQL + `,
 		COALESCE(r.original_name, ''),
 		` + firstDueSQL + `
 	FROM run r

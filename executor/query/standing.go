@@ -37,7 +37,7 @@ const standingSQL = `SELECT
 			WHEN r.last_error LIKE 'agent says broken:%' AND r.cancel_input IS NULL THEN 'broken'
 			ELSE ''
 		END,
-		r.cancel_input IS NOT NULL,
+		` + inbox.CancellingSQL + `,
 		COALESCE((
 			SELECT tool FROM call
 			WHERE run = r.id AND finished = 0 AND status = 'awaiting_approval' AND COALESCE(expires_us > ?1, 1)

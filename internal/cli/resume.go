@@ -30,10 +30,15 @@ including the one at which the run paused. Timers, commands, cancellations and c
 inputs that a workflow waits for. If the command
 is interrupted, the run stays paused.
 
+With --skip-undo, a workflow that has paused at a failed undo gives up that undo, and performs the rest of its list. The
+exit code is 4 if the run has paused for another reason. The run may pause again at the next undo, so a script that can
+repeat the command must add --expect-step.
+
 To see why a run paused, and the size and age of its queue, run postrider runs show RUN. To continue without the input
 at which it paused, run postrider inbox drop N instead.`,
 		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'\n"+
-			"  postrider runs resume run-1 --drop-older 1m\n  postrider runs resume --all --agent thermostat --tenant ''",
+			"  postrider runs resume run-1 --drop-older 1m\n  postrider runs resume run-1 --skip-undo\n"+
+			"  postrider runs resume --all --agent thermostat --tenant ''",
 		&one, "paused")
 	c.Use = "resume {RUN | --all}"
 	var all bool
@@ -42,17 +47,26 @@ at which it paused, run postrider inbox drop N instead.`,
 	c.Flags().StringArrayVar(&r.Agents, "agent", nil,
 		"with --all, resume only the runs of the agent with this `NAME`; may be repeated")
 	older := c.Flags().Duration("drop-older", 0, "first drop the pending inputs that arrived at least `DURATION` ago")
+	c.Flags().BoolVar(&one.SkipUndo, "skip-undo", false, "skip the failed undo at which the workflow has paused")
+	step := c.Flags().Int64("expect-step", 0, "with --skip-undo, fail with exit code 4 unless the run is at this `STEP`")
 
 	oneArg, resumeOne := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, given []string) error {
 		if c.Flags().Changed("drop-older") {
 			one.DropOlder, r.DropOlder = older, older
 		}
+		if c.Flags().Changed("expect-step") {
+			one.ExpectStep = step
+		}
 
 		var err error
 		switch filtered := c.Flags().Changed("agent"); {
 		case errors.Is(r.Validate(), ops.ErrNegativeAge):
 			err = cmdkit.Usagef("--drop-older must not be negative")
+		case one.SkipUndo && (all || one.DropOlder != nil):
+			err = cmdkit.Usagef("--skip-undo cannot be combined with --all or --drop-older")
+		case one.ExpectStep != nil && !one.SkipUndo:
+			err = cmdkit.Usagef("--expect-step requires --skip-undo")
 		case filtered && !all:
 			err = cmdkit.Usagef("--agent requires --all")
 		case r.Validate() != nil:

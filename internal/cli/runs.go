@@ -288,6 +288,9 @@ func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, 
 			if r.DropOlder != nil {
 				pairs = append(pairs, "dropped", number(out.Dropped))
 			}
+			if r.SkipUndo {
+				pairs = append(pairs, "skipped undo", out.SkippedUndo)
+			}
 			return a.fields(pairs...)
 		})
 	}

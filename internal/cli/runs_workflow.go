@@ -60,7 +60,9 @@ func lastException(state []byte) (text string) {
 const undoSteps = 200
 
 // undoLabels has the labels of the events which report that an action may still be in effect.
-var undoLabels = map[string]string{journal.TypeUndoFailed: "undo failed", journal.TypeNotUndone: "not undone"}
+var undoLabels = map[string]string{
+	journal.TypeUndoFailed: "undo failed", journal.TypeUndoSkipped: "undo skipped", journal.TypeNotUndone: "not undone",
+}
 
 // undoFields returns a pair for each action that a workflow has not undone. An error is a pair too, so that runs show
 // still prints the rest.

@@ -84,6 +84,10 @@ type Restart struct {
 	Tenant, Run, Reason string
 	Reopen              bool
 	DropOlder           *time.Duration // first drop the inputs of at least this age; nil: none; ignored with Reopen
+
+	// SkipUndo gives up the undo at which a workflow has paused. It excludes Reopen and DropOlder.
+	SkipUndo   bool
+	ExpectStep *int64 // with SkipUndo, the run's last step; nil: any
 }
 
 // CanReopen reports whether a run that has ended can be reopened. After an error it is true, and Restart has the details.
@@ -106,6 +110,10 @@ func validateDropOlder(older *time.Duration) error {
 func (r Restart) Do(ctx context.Context, store *sqlite.Store) (admin.Resumed, error) {
 	if err := r.Validate(); err != nil {
 		return admin.Resumed{}, err
+	}
+	if r.SkipUndo {
+		out, err := admin.SkipUndo(ctx, store, r.Tenant, r.Run, r.Reason, r.ExpectStep)
+		return out, suggestForRun(err, Remedy{Advice: ShowRun, Run: r.Run})
 	}
 	if r.DropOlder != nil && !r.Reopen {
 		out, err := admin.DropAndResume(ctx, store, r.Tenant, r.Run, r.Reason, *r.DropOlder)

@@ -63,7 +63,13 @@ type Agent struct {
 	Workflow bool `json:"workflow,omitempty"` // read by postrider send
 
 	Devices *Devices `json:"devices,omitempty"` // nil unless the agent is that of app.devices
+
+	CannotSkipUndo bool `json:"cannot_skip_undo,omitempty"` // the agent is a workflow with an SDK before 0.7.0
 }
+
+// ErrNoSkipUndo is why the skip of an undo is refused for an agent with CannotSkipUndo.
+var ErrNoSkipUndo = errors.New("the app's SDK is too old to skip an undo; update it with postrider sdk, " +
+	"restart the node, and skip the undo again")
 
 // Tool is a tool, or an MCP server under the name SERVER.*.
 type Tool struct {

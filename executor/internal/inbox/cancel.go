@@ -17,6 +17,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -35,9 +36,9 @@ const (
 	appliedByNode    = "the node has handled this cancellation"
 )
 
-// IsCancellation reports whether an input looks like one that CancelRun has stored.
+// IsCancellation reports whether an input looks like one that CancelRun or SkipUndo has stored.
 func IsCancellation(id, inputType string) bool {
-	return inputType == agent.TypeCancel && strings.HasPrefix(id, cancellationIDPrefix)
+	return (inputType == agent.TypeCancel || inputType == journal.TypeSkipUndo) && strings.HasPrefix(id, cancellationIDPrefix)
 }
 
 // CancelRun stores the input of a cancellation in place of any earlier one, and suspends the run's calls. cause names
@@ -211,7 +212,7 @@ func (c *childCancel) apply(ctx context.Context, tx *sqlite.Tx) (childState, err
 
 	var run int64
 	var cancellable, cancelling, hosted bool
-	err := tx.Get(ctx, `SELECT r.id, r.cancellable IS 1, r.cancel_input IS NOT NULL, g.hosted IS 1
+	err := tx.Get(ctx, `SELECT r.id, r.cancellable IS 1, `+CancellingSQL+`, g.hosted IS 1
 		FROM run r
 		LEFT JOIN agent g ON g.name = r.agent
 		WHERE r.tenant = ? AND r.name = ? AND r.agent = ? AND r.status NOT IN ('done', 'failed')`,

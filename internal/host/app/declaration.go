@@ -67,6 +67,7 @@ type Agent struct {
 	Unattended *bool // may change while the node runs; nil: the app has made no choice
 	Concurrent bool  // the agent's steps go to the resident process; may change while the node runs
 	Journal    int   // the version of the journal that a workflow writes; 0: not declared
+	SkipUndo   bool  `json:"skip_undo"` // the workflow accepts journal.TypeSkipUndo
 
 	Results []string // the tools whose results have a handler, or "*"; nil: its handlers cannot be checked
 	Inputs  []Input  // nil: not declared

@@ -15,6 +15,12 @@ func (h hostedAgent) DescribeResults() []string { return h.app.Declaration().age
 // DescribeWorkflow reports whether the agent is a workflow.
 func (h hostedAgent) DescribeWorkflow() bool { return h.app.Declaration().agent(h.name).IsWorkflow() }
 
+// CannotSkipUndo reports whether the agent is a workflow whose SDK does not know journal.TypeSkipUndo.
+func (h hostedAgent) CannotSkipUndo() bool {
+	declared := h.app.Declaration().agent(h.name)
+	return declared.IsWorkflow() && !declared.SkipUndo
+}
+
 // DescribeDevices returns the agent's devices, or nil if it is not the agent of app.devices.
 func (h hostedAgent) DescribeDevices() *setup.Devices {
 	if d := h.app.Declaration().agent(h.name).Devices; d != nil {

@@ -26,6 +26,10 @@ var newExports = map[string]string{
 
 	"agent.Effects.CancelUnstarted": "An agent withdraws some of its calls, and those that may have acted keep their retries.",
 
+	"admin.SkipUndo":            "A program with its own page for operators gives up an undo that keeps failing.",
+	"admin.Resumed.SkippedUndo": "See admin.SkipUndo.",
+	"durabletest.Node.SkipUndo": "A test checks what a workflow does after an operator has skipped an undo.",
+
 	"durable: Undo UndoEffects":         "A workflow withdraws an undo that a later action has made wrong.",
 	"durable.Undo.Withdraw":             "See durable.Undo.",
 	"durable.UndoEffects: Publish Send": "See durable.Undo.",

@@ -80,6 +80,7 @@ func New(o Options) *Console {
 		c.action("/runs/{tenant}/{run}/cancel", c.cancel("cancel"))
 		c.action("/runs/{tenant}/{run}/force-cancel", c.cancel("force-cancel"))
 		c.action("/runs/{tenant}/{run}/resume", c.resume)
+		c.action("/runs/{tenant}/{run}/skip-undo", c.skipUndo)
 		c.action("/runs/{tenant}/{run}/drop-pending", c.dropPending)
 		c.action("/runs/{tenant}/{run}/drop-messages", c.dropMessages)
 		c.action("/runs/{tenant}/{run}/reopen", c.reopen)

@@ -258,6 +258,7 @@ var confirmations = map[string]string{
 	"resume": "The run was resumed.", "reopen": "The run was reopened.", "rewind": "The run was rewound.",
 	"pause": "The run was paused.", "cancel": "The agent gets the cancellation in its next step.",
 	"force-cancel": "The run was ended as failed.",
+	"skip-undo":    "The run was resumed without the undo.",
 	"no-unsent":    "Nothing was dropped, because the messages have been sent or skipped in the meantime.",
 	"requeue":      "Requeued.", "drop": "Dropped.", "reload": "The reload is complete.",
 	"kept": "Nothing was dropped, because timers, commands and call results are kept, " +

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"strconv"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -26,7 +27,7 @@ func runNotice(d *query.RunDetail, pausedAt int64, back string) g.Node {
 		afterDrop := cmp.Or(when(r.Held, "The run stays paused."), "The run continues with its next input.")
 		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text(advice+" It has "),
 			queueSummary(r.Pending, r.OldestDueUS), g.Text(".")), cause,
-			actions(resumeForm(r, back), dropAndResumeForm(r, back), g.If(pausedAt != 0, g.Group{
+			actions(resumeForm(r, back), skipUndoForm(d, back), dropAndResumeForm(r, back), g.If(pausedAt != 0, g.Group{
 				linkButton(inputURL(pausedAt), "Show the input"),
 				dropForm("paused", "inbox", decimal(pausedAt), "Drop the input", afterDrop, back)})))
 	case r.Status == "unhosted":
@@ -75,6 +76,32 @@ func (c *Console) resume(ctx context.Context, r *http.Request, key idempotency.K
 		return idempotency.Response{}, err
 	}
 	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "resume"))
+}
+
+// skipUndoForm is left out unless the run has paused at an undo. It has the step, so that a stale page skips no other undo.
+func skipUndoForm(d *query.RunDetail, back string) g.Node {
+	j, _ := journal.Parse(d.State)
+	undo := j.FailedUndo()
+	if undo == nil {
+		return nil
+	}
+
+	const label = "Skip the undo"
+	return confirmable("skip-undo-"+decimal(d.Step), label,
+		form(runURL(d.Tenant, d.Run)+"/skip-undo", back, h.Class("stack"), hidden("expect_step", decimal(d.Step)),
+			h.P(g.Text("The undo "), text(undo.Name), g.Text(" is not repeated, so its action may remain. The workflow continues.")),
+			reasonInput(), actions(button(label, "danger"))))
+}
+
+func (c *Console) skipUndo(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
+	step, err := strconv.ParseInt(field(r, "expect_step"), 10, 64)
+	if err != nil {
+		return idempotency.Response{}, invalid("step", "must be an integer")
+	}
+
+	tenant, run := runOf(r)
+	request := ops.Restart{Tenant: tenant, Run: run, Reason: auditReason(r), SkipUndo: true, ExpectStep: &step}
+	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "skip-undo"))
 }
 
 func (c *Console) reopen(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
