@@ -848,7 +848,7 @@ CREATE TABLE audit (
 -- How the node and its relay were last set up and connected, for postrider status. The states in a report apply only while
 -- holder has the process's lock file. A report contains no secret; package internal/setup defines it.
 -- One more row, named expiry, has no holder and says how far the node has reported expired records.
--- Likewise, a row named "session BROKER" lists the rules that have had the retained messages of a session in subscription.
+-- Likewise, a row named "session BROKER" lists the filters that were recently removed from a session in subscription.
 -- The row named uplink says whether the node runs with --broker off, and which backlog it had before.
 -- The rows named "failure RUN" and "waits RUN" belong to executor/internal/waits.
 CREATE TABLE setup (

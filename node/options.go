@@ -169,7 +169,7 @@ type Messaging struct {
 
 	// Retained marks topics of the Subscriptions as states (true) or events (false), by MQTT topic filter. A state's
 	// retained message becomes an input after every connection, and an event's never. If both match, the topic is an
-	// event. On other topics, a subscription gets retained messages only when it or the broker's session is new.
+	// event. Any other topic is an event too.
 	Retained map[string]bool
 }
 

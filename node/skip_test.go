@@ -26,6 +26,7 @@ func TestLatestAppliesAtEitherBroker(t *testing.T) {
 		steps, proceed := make(chan string, 9), make(chan struct{})
 		o.Broker, o.Skip.Latest = uplink.broker(), []string{"#"}
 		o.Messaging.Subscriptions = []Subscription{{Filter: "s/+", Agent: "a", Run: "r"}}
+		o.Messaging.Retained = map[string]bool{"s/+": true}
 		o.Agents["a"] = agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			steps <- string(s.Input.Data)
 			select {

@@ -67,7 +67,7 @@ func (o ReceiverOptions) withDefaults() ReceiverOptions {
 // check of the node's state has passed.
 //
 // The receiver subscribes on every connection, because a broker that has lost power may present an older session. That
-// makes the broker resend its retained messages; see catchUp for the order, and retainedGate for who gets them.
+// makes the broker resend its retained messages; see catchUp for the order.
 type Receiver struct {
 	box      *outbox.Outbox
 	ingress  *ingress.Ingress
@@ -93,17 +93,17 @@ type Receiver struct {
 	caughtUp atomic.Bool
 	// needed ends the backoff between two sessions, because a message waits for the subscription.
 	needed    retry.Wake
-	retained  retainedGate
 	reception *reception
+	// takesRetained is false until the end of the broker's queue. A retained message before that belongs to an earlier
+	// SUBSCRIBE, and the next one brings its current value.
+	takesRetained atomic.Bool
 	// drainFailures counts the failed attempts to empty a former session, up to maxDrainAttempts.
 	drainFailures int
 
 	sub    mqtt.Subscription
 	stored *storedSession
-	// filtersLoaded is true once loadFilters has set the next three fields.
+	// filtersLoaded is true once loadFilters has set the next two fields.
 	filtersLoaded bool
-	// recipients are the rules and inboxes under sub.Filters.
-	recipients []ingress.Rule
 	// granted is true if the database lists all filters as granted.
 	granted bool
 	// staleFilters are no longer configured, but may still be subscribed.
@@ -306,9 +306,7 @@ func (v *Receiver) runSession(ctx context.Context, end *sessionResult) error {
 	defer conn.Close()
 
 	v.reception.connected(conn.SessionPresent())
-	if v.retained.close(); !conn.SessionPresent() {
-		v.retained.open(nil)
-	}
+	v.takesRetained.Store(!conn.SessionPresent())
 
 	if err := v.drainFormerSessions(ctx, conn, former); err != nil {
 		return err

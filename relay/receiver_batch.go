@@ -76,7 +76,6 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 			}
 		}
 
-		v.retained.committed(b.retained)
 		v.reception.turn(conn.BytesRead())
 		for _, ack := range b.acks {
 			ack()
@@ -94,8 +93,6 @@ type inboundBatch struct {
 
 	// arrivals has one entry for each input.
 	arrivals []arrival
-	// retained has the topics of the retained messages that gave inputs.
-	retained []string
 }
 
 // arrival has the fields of an mqtt.Message that tell whether it may have waited.
@@ -109,13 +106,10 @@ func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 	}
 
 	var in []ingress.Inbound
-	if !m.Retained {
-		if in = v.ingress.DecodePrefix(m.Topic, m.Payload, m.Size, false); len(in) == 0 {
-			v.dropUnmatched(m)
-		}
-	} else if in = v.decodeRetained(m); len(in) > 0 {
-		b.retained = append(b.retained, m.Topic)
-		v.retained.uncommitted.Add(1)
+	if m.Retained {
+		in = v.decodeRetained(m)
+	} else if in = v.ingress.DecodePrefix(m.Topic, m.Payload, m.Size, false); len(in) == 0 {
+		v.dropUnmatched(m)
 	}
 
 	for i := range in {

@@ -126,7 +126,7 @@ func (h *household) expectAgents(want string) {
 	}
 }
 
-func TestRetainedMessagesAreSuppressedPerRule(t *testing.T) {
+func TestOnlyStatesGetRetainedMessages(t *testing.T) {
 	h := newHousehold(t)
 	h.retained = map[string]bool{"window": true, "bell": false}
 	for _, topic := range []string{"hall/button", "window", "bell", agentTopic} {
@@ -135,14 +135,10 @@ func TestRetainedMessagesAreSuppressedPerRule(t *testing.T) {
 	rules := []string{"hall/button=door", "window=heating", "bell=chime"}
 
 	h.boot(rules...)
-	h.expectAgents("counter door heating")
+	h.expectAgents("heating")
 	h.shutDown()
 
 	rules = append(rules, "hall/#=log", "hall/button=light")
-	h.boot(rules...)
-	h.expectAgents("heating light log")
-	h.shutDown()
-
 	h.boot(rules...)
 	h.expectAgents("heating")
 	h.shutDown()
@@ -154,11 +150,12 @@ func TestRetainedMessagesAreSuppressedPerRule(t *testing.T) {
 	clean.Close()
 	awaitClosed(h.proxy)
 	h.boot(rules...)
-	h.expectAgents("counter door heating light log")
+	h.expectAgents("heating")
 }
 
 func TestUncommittedRetainedMessageIsNotLost(t *testing.T) {
 	h := newHousehold(t)
+	h.retained = map[string]bool{"smoke": true}
 	retain(t, h.broker, "smoke", "1")
 
 	h.failing.Store(true)

@@ -31,10 +31,9 @@ func inboundSubscription(in *ingress.Ingress, node string) mqtt.Subscription {
 	return sub
 }
 
-// loadFilters compares the configured filters and rules with those that the database lists for the broker's session.
+// loadFilters compares the configured filters with those that the database lists for the broker's session.
 func (v *Receiver) loadFilters(ctx context.Context) error {
-	v.recipients = v.ingress.Recipients(v.sub.Filters)
-	if err := v.stored.load(ctx, v.ingress, v.recipients); err != nil {
+	if err := v.stored.load(ctx); err != nil {
 		return err
 	}
 	stale, granted, err := v.stored.subscribing(ctx, v.sub.Filters)

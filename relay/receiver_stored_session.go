@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/record/ingress"
 	"postrider/internal/setup"
 	"postrider/outbox"
 )
@@ -18,6 +17,8 @@ type storedSession struct {
 	box   *outbox.Outbox
 	hosts []string
 	keys  []string // one per host
+
+	established bool // the broker had granted some filter before load
 
 	sessions setup.Sessions
 	mu       channelLock
@@ -66,27 +67,20 @@ func (s *storedSession) knownKeys(ctx context.Context) (known []string, err erro
 	return known, err
 }
 
-// load reads the session's record. Versions before 0.4.0 kept none, and have served the rules under their granted filters.
-// The result is stored at once, before further filters are granted.
-func (s *storedSession) load(ctx context.Context, in *ingress.Ingress, recipients []ingress.Rule) error {
-	var all setup.Session
-	err := s.each(func(key string) error {
-		session, found, err := s.sessions.Read(ctx, key)
-		if err == nil && !found {
-			var granted []string
-			granted, err = s.sessions.Granted(ctx, key)
-			session.Served, s.unsaved = sessionRules(in.Recipients(granted)), true
+// load reads the session's record.
+func (s *storedSession) load(ctx context.Context) error {
+	s.record, s.established = setup.Session{}, false
+	return s.each(func(key string) error {
+		session, err := s.sessions.Read(ctx, key)
+		if err != nil {
+			return err
 		}
-		all = setup.Session{Served: union(all.Served, session.Served), Removed: union(all.Removed, session.Removed)}
+		s.record.Removed = union(s.record.Removed, session.Removed)
+
+		granted, err := s.sessions.HasGranted(ctx, key)
+		s.established = s.established || granted
 		return err
 	})
-	if err != nil {
-		return err
-	}
-
-	s.record = all
-	dropped := without(all.Served, sessionRules(recipients))
-	return s.change(ctx, func(r *setup.Session) { r.Served = without(r.Served, dropped) })
 }
 
 // change applies edit, which must replace the lists that it changes, and commits the record if it differs.
@@ -96,11 +90,11 @@ func (s *storedSession) change(ctx context.Context, edit func(*setup.Session)) e
 
 	before := s.record
 	edit(&s.record)
-	if !s.unsaved && slices.Equal(before.Served, s.record.Served) && slices.Equal(before.Removed, s.record.Removed) {
+	if !s.unsaved && slices.Equal(before.Removed, s.record.Removed) {
 		return nil
 	}
 
-	ctx, cancel := withGrace(ctx, time.Second) // otherwise a shutdown would repeat retained messages
+	ctx, cancel := withGrace(ctx, time.Second) // otherwise a shutdown would forget a removal
 	defer cancel()
 	err := s.sessions.Save(ctx, s.keys, s.record)
 	s.unsaved = err != nil
@@ -111,20 +105,6 @@ func (s *storedSession) current() setup.Session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.record
-}
-
-func (s *storedSession) served() (rules []ingress.Rule) {
-	for _, r := range s.current().Served {
-		rules = append(rules, ingress.Rule(r))
-	}
-	return rules
-}
-
-func sessionRules(rules []ingress.Rule) (list []setup.SessionRule) {
-	for _, r := range rules {
-		list = append(list, setup.SessionRule(r))
-	}
-	return list
 }
 
 // subscribing combines the results of outbox.Subscribing.

@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"postrider/internal/mqtt"
 	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
@@ -213,35 +212,6 @@ postrider_inbound_messages_total{outcome="waiting"} 0
 	})
 }
 
-// A retained message becomes an ordinary input that is flagged as retained.
-func TestRetainedMessages(t *testing.T) {
-	t.Parallel()
-	b, db, d := mqtttest.StartBroker(t), newDatabase(t), &fakeInbox{}
-	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "sender"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	r := c.Publish("plant/a/temp", true, []byte("21.50"))
-	<-r.Done()
-	if err := r.Error(); err != nil {
-		t.Fatal(err)
-	}
-	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := db.receiver(proxy.URL(), newIngress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
-	stop := db.startReceiver(b.URL(), v)
-	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`)
-	awaitHealthy(t, v)
-	stopAfterAcks(proxy, 1, stop)
-
-	// A restart does not cause the retained message to be delivered again.
-	v = db.receiver(proxy.URL(), newIngress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
-	db.startReceiver(b.URL(), v)
-	awaitHealthy(t, v)
-	newPublisher(t, b.URL())("plant/b/temp", "2")
-	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`, `{"topic":"plant/b/temp","json":2,"retained":false}`)
-}
-
 // Each client ID has its own session at the broker, so the subscriptions of each are tracked separately.
 func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
 	t.Parallel()
@@ -257,32 +227,4 @@ func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
 	begin("one", "lamp/+=counter/lamp")
 	newPublisher(t, b.URL())("lamp/1", "true")
 	d.await(t, `{"topic":"lamp/1","json":true,"retained":false}`)
-}
-
-// The session of an earlier version lacks the named inbox. Its database has no record of the served rules.
-func TestUpgradeDoesNotRepeatRetainedInputs(t *testing.T) {
-	t.Parallel()
-	b, db, inbox := mqtttest.StartBroker(t), newDatabase(t), &fakeInbox{}
-	proxy := mqtttest.NewProxy(t, b.Addr())
-	device, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "device"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer device.Close()
-	device.Publish("a/1", true, []byte("x"))
-	testkit.Receive(t, "a PUBACK", device.Publish("barrier", false, nil).Done())
-	startReceiver := func() (stop func()) {
-		v := db.receiver(proxy.URL(), newIngress(t, "a/+=counter"), inbox.receive, relay.ReceiverOptions{})
-		stop = db.startReceiver(b.URL(), v)
-		awaitHealthy(t, v)
-		return stop
-	}
-	stopAfterAcks(proxy, 1, startReceiver())
-	if n := db.write("DELETE FROM subscription WHERE filter LIKE '%/inbox/+'"); n != 1 {
-		t.Fatalf("%d named inbox filters", n)
-	}
-	db.write("DELETE FROM setup")
-	startReceiver()
-	newPublisher(t, b.URL())("a/2", "y")
-	inbox.await(t, `{"topic":"a/1","text":"x","retained":true}`, `{"topic":"a/2","text":"y","retained":false}`)
 }

@@ -57,9 +57,6 @@ type broker struct {
 	stopped    time.Time // zero while the node is connected
 	queue      []message
 
-	// served lists the rules that have had the retained messages.
-	served []ingress.Rule
-
 	forwarded int64 // the outbox.id of the app's last message that the broker has
 
 	mu       sync.Mutex
@@ -109,10 +106,9 @@ func (b *broker) subscribe(ctx context.Context) (int, error) {
 	b.mu.Lock()
 	var inputs []ingress.Inbound
 	for _, topic := range slices.Sorted(maps.Keys(b.retained)) {
-		inputs = append(inputs, b.node.Ingress.DecodeStored(topic, b.retained[topic], len(b.retained[topic]), b.served)...)
+		inputs = append(inputs, b.node.Ingress.Decode(topic, b.retained[topic], true)...)
 	}
 	b.mu.Unlock()
-	b.served = b.node.Ingress.Rules
 
 	for i := range inputs {
 		inputs[i].CatchingUp = !b.node.Monitor.Report().Brokers[0].CaughtUp

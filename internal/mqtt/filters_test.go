@@ -70,7 +70,7 @@ func TestManyFiltersLeaveRoomOnASlowLink(t *testing.T) {
 		<-time.After(3 * time.Second)
 
 		start := time.Now()
-		if _, err := s.InFlight(t.Context()); err != nil { // a ping that queues behind the requests
+		if err := s.AwaitPong(t.Context()); err != nil { // a ping that queues behind the requests
 			t.Fatal(err)
 		}
 		wantElapsed(t, start, 0, 2*time.Second)

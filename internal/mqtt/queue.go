@@ -125,10 +125,10 @@ func (s *Subscriber) AwaitQueue(ctx context.Context) error {
 	return s.awaitConsumed(ctx)
 }
 
-// InFlight pings the broker, and returns how many of its messages lacked a PUBACK when it answered.
-func (s *Subscriber) InFlight(ctx context.Context) (int, error) {
-	c, err := s.probe(ctx)
-	return c.inFlight, err
+// AwaitPong pings the broker, and waits for its answer.
+func (s *Subscriber) AwaitPong(ctx context.Context) error {
+	_, err := s.probe(ctx)
+	return err
 }
 
 // probe pings the broker and waits for the answer, or for the keep-alive to end the connection.

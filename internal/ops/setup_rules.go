@@ -11,20 +11,21 @@ import (
 
 // SetupRule is a rule for MQTT messages, and what it has matched.
 type SetupRule struct {
-	Kind         string   `json:"kind"`
-	Broker       string   `json:"broker"`
-	Filter       string   `json:"filter"`
-	Agent        string   `json:"agent"`
-	Run          string   `json:"run"`
-	App          bool     `json:"app"`
-	State        string   `json:"state"`
-	Messages     int64    `json:"messages"`
-	Duplicates   int64    `json:"duplicates"`
-	DeadLetters  int64    `json:"dead_letters"`
-	LastTopic    string   `json:"last_topic"`
-	LastTime     Time     `json:"last_time"`
-	CountedSince Time     `json:"counted_since"`
-	Notes        []string `json:"notes"`
+	Kind            string   `json:"kind"`
+	Broker          string   `json:"broker"`
+	Filter          string   `json:"filter"`
+	Agent           string   `json:"agent"`
+	Run             string   `json:"run"`
+	App             bool     `json:"app"`
+	State           string   `json:"state"`
+	Messages        int64    `json:"messages"`
+	Duplicates      int64    `json:"duplicates"`
+	DeadLetters     int64    `json:"dead_letters"`
+	RetainedIgnored int64    `json:"retained_ignored"`
+	LastTopic       string   `json:"last_topic"`
+	LastTime        Time     `json:"last_time"`
+	CountedSince    Time     `json:"counted_since"`
+	Notes           []string `json:"notes"`
 }
 
 // Suspect reports whether the rule should stand out. An --ignore filter or a public agent without messages is normal.
@@ -47,8 +48,8 @@ func (r *setupReader) addRules(ctx context.Context) error {
 	}
 
 	for _, rule := range r.relay.Report.Rules {
-		if c := counts[rule.Key()]; rule.Kind != setup.Unmatched || c.Messages > 0 {
-			r.addRule(rule, c, counts[setup.SkippedKey(rule.Key())].Messages, ignored)
+		if rule.Kind != setup.Unmatched || counts[rule.Key()].Messages > 0 {
+			r.addRule(rule, counts, ignored)
 		}
 	}
 
@@ -64,14 +65,19 @@ func (r *setupReader) addRules(ctx context.Context) error {
 	return nil
 }
 
-func (r *setupReader) addRule(rule setup.Rule, c setup.Count, skipped int64, ignored []string) {
+func (r *setupReader) addRule(rule setup.Rule, counts setup.Counts, ignored []string) {
+	c := counts[rule.Key()]
 	shown := SetupRule{
 		Kind: rule.Kind, Filter: rule.Filter, Agent: rule.Agent, Run: rule.Run, App: rule.App, State: "matched",
 		Messages: c.Messages, Duplicates: c.Duplicates, DeadLetters: c.Dead,
-		LastTopic: c.LastTopic, LastTime: Time(c.LastUS), CountedSince: Time(c.SinceUS),
+		RetainedIgnored: counts[setup.RetainedKey(rule.Key())].Messages,
+		LastTopic:       c.LastTopic, LastTime: Time(c.LastUS), CountedSince: Time(c.SinceUS),
 		Notes: r.notesOn(rule, c, ignored),
 	}
-	if skipped > 0 {
+	if n := shown.RetainedIgnored; n > 0 {
+		shown.Notes = append(shown.Notes, counted(n, "retained message was", "retained messages were")+" ignored")
+	}
+	if skipped := counts[setup.SkippedKey(rule.Key())].Messages; skipped > 0 {
 		shown.Notes = append(shown.Notes, counted(skipped, "start was", "starts were")+" skipped for an unfinished run")
 	}
 
@@ -87,6 +93,9 @@ func (r *setupReader) addRule(rule setup.Rule, c setup.Count, skipped int64, ign
 	case subscribed && refused != "" && r.relay.Current && record.FiltersOverlap(refused, rule.Filter):
 		shown.State = "refused"
 		r.warn("The %s broker refuses the subscription to %s, which stops all its inputs.", shown.Broker, refused)
+	case c.Messages == 0 && rule.Kind == setup.Subscribe && shown.RetainedIgnored > 0:
+		shown.State = "never_matched"
+		r.warn("The rule %s for agent %s has had only retained messages, which it ignores.", rule.Filter, rule.Agent)
 	case c.Messages == 0:
 		if shown.State = "never_matched"; shown.Suspect() {
 			r.warn("The rule %s for agent %s has never matched.", rule.Filter, rule.Agent)

@@ -25,10 +25,16 @@ type Count struct {
 // Counts holds counts by Rule.Key.
 type Counts map[string]Count
 
-const skippedPrefix = "skipped "
+const (
+	skippedPrefix  = "skipped "
+	retainedPrefix = "retained "
+)
 
 // SkippedKey names the count of the starts that a rule has skipped.
 func SkippedKey(key string) string { return skippedPrefix + key }
+
+// RetainedKey names the count of the retained messages that a rule has ignored.
+func RetainedKey(key string) string { return retainedPrefix + key }
 
 // Add counts one message.
 func (all Counts) Add(key, topic string, outcome record.Outcome, atUS int64) {
@@ -101,7 +107,7 @@ func register(ctx context.Context, tx *sqlite.Tx, rules []Rule) error {
 	}
 
 	for key := range stored {
-		if keys[strings.TrimPrefix(key, skippedPrefix)] {
+		if keys[strings.TrimPrefix(key, skippedPrefix)] || keys[strings.TrimPrefix(key, retainedPrefix)] {
 			continue
 		}
 		if _, _, err := tx.Exec(ctx, "DELETE FROM rule_count WHERE rule = ?", key); err != nil {

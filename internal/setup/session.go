@@ -16,15 +16,7 @@ import (
 
 // Session is what a relay remembers about a persistent MQTT session, besides its filters.
 type Session struct {
-	Served  []SessionRule `json:"served"`  // the rules that have had the broker's retained messages
-	Removed []string      `json:"removed"` // unsubscribed filters, which the broker may still have on its disk
-}
-
-// SessionRule identifies a rule, or an inbox if it has no agent.
-type SessionRule struct {
-	Filter string `json:"filter"`
-	Agent  string `json:"agent"`
-	Run    string `json:"run"`
+	Removed []string `json:"removed"` // unsubscribed filters, which the broker may still have on its disk
 }
 
 // Sessions stores the state of a relay's sessions for inputs.
@@ -35,12 +27,12 @@ func NewSessions(store *sqlite.Store) Sessions { return Sessions{store} }
 
 // Read returns the record under a key of table subscription. A damaged record counts as missing, so that it does not
 // stop the inputs.
-func (s Sessions) Read(ctx context.Context, key string) (session Session, found bool, err error) {
-	_, found, err = readRow(ctx, s.store, "session "+key, &session)
+func (s Sessions) Read(ctx context.Context, key string) (session Session, err error) {
+	_, _, err = readRow(ctx, s.store, "session "+key, &session)
 	if _, malformed := errors.AsType[*json.SyntaxError](err); malformed || sqlite.IsDamage(err) {
-		return Session{}, false, nil
+		return Session{}, nil
 	}
-	return session, found, err
+	return session, err
 }
 
 // Save stores the record under each key.
@@ -66,15 +58,13 @@ func (s Sessions) Save(ctx context.Context, keys []string, session Session) erro
 	return err
 }
 
-// Granted lists the filters that table subscription has as granted under a key.
-func (s Sessions) Granted(ctx context.Context, key string) (filters []string, err error) {
-	var list []byte
-	const query = "SELECT json_group_array(filter) FROM subscription WHERE broker = ? AND granted"
-	if err := s.store.Get(ctx, query, []any{key}, &list); err != nil {
-		return nil, fmt.Errorf("list subscriptions: %w", err)
+// HasGranted reports whether table subscription has a granted filter under a key.
+func (s Sessions) HasGranted(ctx context.Context, key string) (has bool, err error) {
+	const query = "SELECT EXISTS (SELECT 1 FROM subscription WHERE broker = ? AND granted)"
+	if err := s.store.Get(ctx, query, []any{key}, &has); err != nil {
+		return false, fmt.Errorf("look for granted subscriptions: %w", err)
 	}
-	err = json.Unmarshal(list, &filters)
-	return filters, err
+	return has, nil
 }
 
 // ShortestMaxAge is ShortestMaxAgeOf for all topics. The type is part of the public API through package outbox.

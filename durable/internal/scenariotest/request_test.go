@@ -65,7 +65,7 @@ func subscriptions(app durable.App) (rules list) {
 	d := declared(app)
 	for _, r := range d.Rules {
 		rule := object{"filter": r.Filter, "agent": r.Agent, "run": r.Run}
-		if d.Retained[r]&ingress.RetainedOnce == 0 && d.Retained[r] != 0 {
+		if d.Retained[r]&ingress.RetainedDefault == 0 && d.Retained[r] != 0 {
 			rule["retained"] = d.Retained[r] == ingress.RetainedAlways
 		}
 		for _, skip := range d.Skips {

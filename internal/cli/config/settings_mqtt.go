@@ -144,7 +144,7 @@ func (s *Settings) messagingSettings() []setting {
 			help: "exclude the topics that match `FILTER` from --subscribe, and discard their messages"},
 		{name: "retained", in: relays, value: new([]string), relay: true, parse: s.parseRetained,
 			help: "mark --subscribe topics as states, whose retained message is an input after every connection, " +
-				"as `FILTER[=false]`; with =false, as events, whose retained message is ignored"},
+				"as `FILTER[=false]`; other retained messages are ignored, and =false excludes topics from a wider filter"},
 		{name: "max-age", in: nodes, value: new([]string), parse: s.parseMaxAge,
 			help: "skip an input from --subscribe that has waited too long, as `FILTER=DURATION`"},
 		{name: "latest", in: nodes, value: &s.Skip.Latest, parse: checkFilter,

@@ -88,7 +88,7 @@ func TestSubscriptionOptions(t *testing.T) {
 	for options, want := range map[string]string{
 		`"latest":false,"retained":null`:  "added subscription x=a.",
 		`"retained":false`:                "added retained (never) for x=a.",
-		`"retained":true},` + rule:        "agent a, added subscription x=a, added retained (once and always) for x=a.",
+		`"retained":true},` + rule:        "agent a, added subscription x=a, added retained (default and always) for x=a.",
 		`"max_age_ms":1500,"latest":true`: "added maximum age 1.5s for x=a, added latest for x=a.",
 		`"max_age_ms":0`:                  "max_age_ms must be between 1 and",
 		`"max_age_ms":9223372036855`:      "max_age_ms must be between 1 and",

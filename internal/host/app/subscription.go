@@ -57,7 +57,7 @@ func (l *Layout) addSubscription(s subscription) error {
 	case s.Mode != "":
 		l.Retained[r] = ingress.RetainedNever
 	case s.Retained == nil:
-		l.Retained[r] |= ingress.RetainedOnce
+		l.Retained[r] |= ingress.RetainedDefault
 	default:
 		l.Retained[r] |= ingress.RetainedIf(*s.Retained)
 	}
@@ -99,7 +99,7 @@ func (l Layout) subscriptionItems() (items []string) {
 	for _, r := range l.Subscriptions {
 		rule := r.Filter + "=" + strings.TrimSuffix(r.Agent+"/"+r.Run, "/")
 		items = append(items, "subscription "+rule)
-		if choice := l.Retained[r]; choice > ingress.RetainedOnce && !ingress.IsMode(r.Run) {
+		if choice := l.Retained[r]; choice > ingress.RetainedDefault && !ingress.IsMode(r.Run) {
 			items = append(items, fmt.Sprintf("retained (%s) for %s", choice, rule))
 		}
 	}

@@ -109,8 +109,6 @@ type inboundMessage struct {
 	event    *externalEvent // nil if the payload is not a CloudEvent
 	parseErr error          // why event is nil
 
-	// served has the rules that have already had the stored messages of the broker's session; see DecodeStored.
-	served  []Rule
 	filters []string // the result of handlerFilters for the input that is being built
 
 	elements []inboundMessage // the events, if the message is a batch

@@ -264,6 +264,7 @@ func TestRawPayloadsSurvive(t *testing.T) {
 	if got := decodeOne(t, in, `postrider/v1/acme/agents/counter/inbox`, "1"); got.Run != "" {
 		t.Errorf("got run %q, want none for a raw message, which has no ID to derive it from", got.Run)
 	}
+	in = &Ingress{Node: in.Node, Rules: in.Rules, RetainedTopics: map[string]bool{"#": true}}
 	if got := in.Decode("plant/a/temp", []byte("1"), true)[0]; string(got.Data) != `{"topic":"plant/a/temp","json":1,"retained":true}` {
 		t.Errorf("%s", got.Data)
 	}
@@ -421,7 +422,7 @@ func FuzzInbound(f *testing.F) {
 	in := newIngress(f, "plant/+/temp=thermostat/{1}", "plant/#=logger", "+/x=other/r")
 	f.Fuzz(func(t *testing.T, topic string, payload []byte) {
 		before := string(payload)
-		for _, i := range in.Decode(topic, payload, true) {
+		for _, i := range in.Decode(topic, payload, false) {
 			if string(payload) != before {
 				t.Fatal("the payload was changed")
 			}

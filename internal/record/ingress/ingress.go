@@ -132,7 +132,7 @@ func (in *Ingress) inboxFilters() []string {
 }
 
 // Decode converts a message to inputs, one for each inbox or rule that matches its topic, and for each event of a batch.
-// The result may be empty.
+// The result may be empty. retained means that the broker has sent a stored message for a subscription.
 // Decode never fails: an invalid message yields an Inbound with Fault set. Data may be a subslice of payload, so
 // payload must not be modified while the inputs are in use.
 func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound {
@@ -148,6 +148,10 @@ func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained 
 func (in *Ingress) decode(m inboundMessage) []Inbound {
 	topic := m.topic
 	if strings.ContainsAny(topic, "+#") { // not a valid topic; FilterMatches would treat these as wildcards
+		return nil
+	}
+
+	if m.retained && in.reserved(topic) { // an inbox is no state
 		return nil
 	}
 
@@ -175,7 +179,7 @@ func (in *Ingress) fromRules(m *inboundMessage) (list []Inbound) {
 
 	for _, i := range RulesFor(in, m.topic) {
 		r := in.Rules[i]
-		if takes, _ := in.takes(r, m); !takes {
+		if !in.takes(r, m) {
 			continue
 		}
 

@@ -15,9 +15,9 @@ type Retained uint8
 
 // The choices.
 const (
-	RetainedOnce   Retained = 1 << iota // the default: only when the rule or the broker's session is new
-	RetainedAlways                      // the topics are states
-	RetainedNever                       // the topics are events
+	RetainedDefault Retained = 1 << iota // the topics are events, unless Ingress.RetainedTopics marks them as states
+	RetainedAlways                       // the topics are states
+	RetainedNever                        // the topics are events
 )
 
 // RetainedIf returns the choice for an explicit retained=true or retained=false.
@@ -31,7 +31,7 @@ func RetainedIf(state bool) Retained {
 // String lists the choices.
 func (r Retained) String() string {
 	var names []string
-	for i, name := range []string{"once", "always", "never"} {
+	for i, name := range []string{"default", "always", "never"} {
 		if r&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -41,7 +41,7 @@ func (r Retained) String() string {
 
 // DeclaresRetained reports whether all handlers of a rule have made a choice, so that RetainedTopics does not apply.
 func (in *Ingress) DeclaresRetained(r Rule) bool {
-	return in.RetainedRules[r] != 0 && in.RetainedRules[r]&RetainedOnce == 0
+	return in.RetainedRules[r] != 0 && in.RetainedRules[r]&RetainedDefault == 0
 }
 
 // choice returns what a rule's handlers have declared, and what applies on the topic to those that have declared
@@ -52,13 +52,13 @@ func (in *Ingress) choice(r Rule, topic string) (declared, others Retained) {
 		return declared, 0
 	}
 
-	others = RetainedOnce
+	others = RetainedDefault
 	for filter, state := range in.RetainedTopics {
 		if record.FilterMatches(filter, topic) {
 			others = max(others, RetainedIf(state))
 		}
 	}
-	return declared &^ RetainedOnce, others
+	return declared &^ RetainedDefault, others
 }
 
 func (in *Ingress) isState(r Rule, topic string) bool {
@@ -93,16 +93,9 @@ func (in *Ingress) HasStates() (has bool) {
 	return has
 }
 
-// takes reports whether a rule that matches a message gets it. withheld is set if the rule has a handler that must not
-// get the message, and that cannot tell so from its own declaration.
-func (in *Ingress) takes(r Rule, m *inboundMessage) (takes, withheld bool) {
-	if !m.retained || IsMode(r.Run) {
-		return !m.retained, false
-	}
-
-	declared, others := in.choice(r, m.topic)
-	toOthers := others == RetainedAlways || others == RetainedOnce && !slices.Contains(m.served, r)
-	return toOthers || declared&RetainedAlways != 0, others != 0 && !toOthers
+// takes reports whether a rule that matches a message gets it.
+func (in *Ingress) takes(r Rule, m *inboundMessage) bool {
+	return !m.retained || !IsMode(r.Run) && in.isState(r, m.topic)
 }
 
 // handlerFilters returns the filters whose handlers get a stored message, or nil if the agent needs no such list. One
@@ -119,9 +112,11 @@ func (in *Ingress) handlerFilters(agent string, m *inboundMessage) (filters []st
 			continue
 		}
 
-		takes, withheld := in.takes(r, m)
+		// A handler that has declared nothing cannot tell whether RetainedTopics has asked for the message.
+		_, others := in.choice(r, m.topic)
+		withheld := others != 0 && others != RetainedAlways
 		needed = needed || withheld && in.index().merged[r]
-		if takes && !slices.Contains(filters, r.Filter) {
+		if in.takes(r, m) && !slices.Contains(filters, r.Filter) {
 			filters = append(filters, r.Filter)
 		}
 	}
@@ -145,33 +140,19 @@ func appendFilters(data []byte, filters []string) []byte {
 	return append(data, ']')
 }
 
-// Recipients returns the rules whose topics are all covered by a session's filters. An inbox counts as a rule without
-// an agent.
-func (in *Ingress) Recipients(filters []string) (list []Rule) {
-	inSession := setOf(filters)
-	for _, f := range in.inboxFilters() {
-		if inSession[f] {
-			list = append(list, Rule{Filter: f})
+// Decliners returns the keys of the rules and the public agent that match a topic, but ignore its stored message.
+func (in *Ingress) Decliners(topic string) (keys []string) {
+	for i, key := range in.PublicKeys {
+		if record.FilterMatches(in.Topics.AgentInboxFilter("", in.Public[i]), topic) {
+			keys = append(keys, key)
 		}
 	}
 
-	session := newFilterIndex(filters)
-	missing := newFilterIndex(slices.DeleteFunc(in.RuleFilters(), func(f string) bool { return inSession[f] }))
-	for _, r := range in.Rules {
-		covers := func(i int) bool { return slices.Equal(separate(filters[i], r.Filter), filters[i:i+1]) }
-		if len(missing.overlapping(r.Filter)) == 0 || slices.ContainsFunc(session.overlapping(r.Filter), covers) {
-			list = append(list, r)
+	m := inboundMessage{topic: topic, retained: true}
+	for _, i := range RulesFor(in, topic) {
+		if in.RuleKeys != nil && !in.takes(in.Rules[i], &m) {
+			keys = append(keys, in.RuleKeys[i])
 		}
 	}
-	return list
-}
-
-// DecodeStored is DecodePrefix for a stored message. served lists the Recipients that have already had the stored
-// messages of the broker's session.
-func (in *Ingress) DecodeStored(topic string, prefix []byte, size int, served []Rule) []Inbound {
-	isItsInbox := func(r Rule) bool { return r.Agent == "" && record.FilterMatches(r.Filter, topic) }
-	if in.reserved(topic) && slices.ContainsFunc(served, isItsInbox) {
-		return nil
-	}
-	return in.decode(inboundMessage{topic: topic, payload: prefix, size: size, retained: true, served: served})
+	return keys
 }

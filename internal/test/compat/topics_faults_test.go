@@ -97,7 +97,7 @@ func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 	}
 }
 
-// An upgraded node must not subscribe again, which makes the broker repeat the retained messages.
+// The last release has taken the retained message, which the broker repeats for the upgraded node.
 func TestUpgradeRepeatsNoRetainedInput(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)

@@ -18,7 +18,7 @@ func TestBrokerStatisticsBecomeInputs(t *testing.T) {
 	bin, db := binary(t), filepath.Join(t.TempDir(), "n.db")
 	_, url := mosquitto(t, "sys_interval 1")
 	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db,
-		"--subscribe", "$SYS/+/uptime=counter/{1}", "--subscribe", "+/+/uptime=counter/other")
+		"--subscribe", "$SYS/+/uptime=counter/{1}", "--subscribe", "+/+/uptime=counter/other", "--retained", "$SYS/+/uptime")
 	testkit.Eventually(t, "the retained uptime and a later one are consumed", func() bool {
 		out, err := exec.Command(bin, "runs", "show", "broker", "--db", db, "-o", "json").Output()
 		var r shownRun

@@ -809,6 +809,7 @@ StatusRule:
     messages: *integer
     duplicates: {type: integer, format: int64, description: The part of the messages that had a known input ID.}
     dead_letters: {type: integer, format: int64, description: The part of the messages that became dead letters on arrival.}
+    retained_ignored: {type: integer, format: int64, description: "The retained messages that the rule has ignored, again after each connection. They are no part of the messages."}
     last_topic: *text
     last_time: *statusTime
     counted_since: *statusTime
