@@ -98,7 +98,7 @@ TYPES = sdk/javascript/types
 sdk-types: ## regenerates the declarations of the JavaScript SDK from its JSDoc
 	.ci/install js
 	rm -rf $(TYPES)
-	.ci/js/node_modules/typescript/bin/tsc --allowJs --checkJs --strict --skipLibCheck --target es2022 --lib es2023 --module nodenext \
+	.ci/js/node_modules/typescript/bin/tsc --allowJs --checkJs --strict --skipLibCheck --target esnext --lib esnext --module nodenext \
 		--typeRoots .ci/js/node_modules/@types --types node --declaration --emitDeclarationOnly --outDir $(TYPES) sdk/javascript/index.js
 
 site: ## the manual as a site, in site/index.html
