@@ -97,7 +97,6 @@ test("a workflow is resumed only for its own run, entries and rules", async () =
     () => ({ branch: "other" }),
     () => ({ unattended: true }),
     () => ({ attempt: 2 }),
-    () => ({ features: [...request().features, "withdraw"] }),
     (state) => ({ state: { changed: ["x"], ...state } }),
     (state) => ({ state: { inherited: 1, ...state } }),
     (state) => ({ state: { original_name: "R", ...state } }),
@@ -270,8 +269,7 @@ test("a function runs once after another branch has failed", async () => {
 
   const a = new Run(workflow, undefined, "a", CONCURRENT);
   const b = new Run(calls, a.cache, "b");
-  const features = [...request().features, "withdraw"];
-  for (let i = 0; i < 45; i++) for (const run of [a, b]) await run.advance(1, { features });
+  for (let i = 0; i < 45; i++) for (const run of [a, b]) await run.advance(1);
   assert.equal(executed.mock.callCount(), 40);
 });
 

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Client, Sim } from "../index.js";
-import { warningsOf, z } from "./support.js";
+import { z } from "./support.js";
 
 function receiver(input) {
-  const [app, seen] = [new App({ strict: true }), []];
+  const [app, seen] = [new App(), []];
   app.workflow("flow", input, async (ctx, data) => void seen.push(data));
   return [new Sim(app), seen];
 }
@@ -24,21 +24,23 @@ for (const [data, message] of [
   [{ files: [Buffer.from("a")] }, /data\.files\[0] loses its class Buffer/],
   [[1, undefined], /data\[1] changes from undefined to null/],
 ]) {
-  test(`a client reports that ${message.source}`, async (t) => {
-    const [[sim, seen], warnings] = [receiver(z.any()), warningsOf(t)];
-    await assert.rejects(new Client(sim, { strict: true }).start("flow", data), message);
+  test(`a client refuses if ${message.source}`, async () => {
+    const [sim, seen] = receiver(z.any());
+    await assert.rejects(new Client(sim).start("flow", data), message);
     assert.deepEqual(seen, []);
-
-    for (const run of ["a", "b"]) await new Client(sim).start("flow", data, { run });
-    const [warning, ...others] = warnings().trim().split("\n");
-    assert.match(warning, message);
-    assert.deepEqual([others, sim.status("b")], [[], "done"]);
   });
 }
 
-test("a strict client sends what a validator restores", async () => {
+test("a client sends what a validator restores", async () => {
   const [sim, seen] = receiver(z.object({ at: z.date(), id: z.bigint(), note: z.string().optional() }));
   const data = { at: new Date(0), id: 7n };
-  await new Client(sim, { strict: true }).start("flow", { __proto__: null, ...data, note: undefined });
+  await new Client(sim).start("flow", { __proto__: null, ...data, note: undefined });
   assert.deepEqual(seen[0], data);
+});
+
+test("the option strict can only be true", () => {
+  for (const create of [(options) => new App(options), (options) => new Client(undefined, options)]) {
+    create({ strict: true });
+    assert.throws(() => create({ strict: false }), /is strict since 0\.7\.0; remove the option strict/);
+  }
 });

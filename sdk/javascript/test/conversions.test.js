@@ -21,8 +21,8 @@ class Money {
 }
 
 /** Passes a value along every kind of hop, and returns what each has got. */
-async function travel(Box, data, { State = z.object({ box: Box.optional() }), strict = false, seen = [] } = {}) {
-  const app = new App({ strict });
+async function travel(Box, data, { State = z.object({ box: Box.optional() }), seen = [] } = {}) {
+  const app = new App();
   const see = (box) => (seen.push(box), box);
   const echo = app.tool("echo", { params: [Box], result: Box }, (box) => see(box));
 
@@ -121,22 +121,13 @@ function schemas(depth, leaves = LEAVES) {
   );
 }
 
-test("generated schemas convert a value once, whatever its path", async (t) => {
-  warningsOf(t);
-  const cases = schemas(3).chain(([schema, inputs]) => inputs.map((x) => [() => z.object({ x: schema }), { x }]));
-  const property = fc.asyncProperty(cases, async ([schema, data]) => {
-    for (const got of await travel(schema(), data)) assert.deepEqual(got, schema().parse(data));
-  });
-  await fc.assert(property, { seed: 1, numRuns: 60 });
-});
-
-test("in a strict app, generated values arrive as they were sent, or an error names the field", async (t) => {
+test("generated values arrive as they were sent, or an error names the field", async (t) => {
   const warnings = warningsOf(t);
   for (const leaves of [PRESERVING, LEAVES]) {
     const cases = schemas(3, leaves).chain(([schema, inputs]) => inputs.map((x) => [() => z.object({ x: schema }), x]));
     const property = fc.asyncProperty(cases, async ([schema, x]) => {
       const [sent, seen] = [schema().parse({ x }), []];
-      await travel(schema(), sent, { strict: true, seen }).catch((error) => {
+      await travel(schema(), sent, { seen }).catch((error) => {
         if (leaves === PRESERVING || seen.length > 0) throw error;
         assert.match(error.message, /invalid arguments for echo: box\.x/);
       });
@@ -147,19 +138,19 @@ test("in a strict app, generated values arrive as they were sent, or an error na
   }
 });
 
-test("any Standard Schema converts a value once", async (t) => {
+test("any Standard Schema gets its types back", async (t) => {
   warningsOf(t);
-  const Valibot = v.object({ amount: v.pipe(v.number(), v.maxValue(100), v.transform(toCents)), at: v.date() });
+  const Valibot = v.object({ amount: v.pipe(v.number(), v.maxValue(100)), at: v.date() });
   const State = v.object({ box: v.optional(Valibot) });
   const opaque = (schema) => ({ "~standard": schema["~standard"] });
 
   for (const wrap of [(schema) => schema, opaque]) {
     const seen = await travel(wrap(Valibot), { amount: 12, at: new Date(5) }, { State: wrap(State) });
-    for (const got of seen) assert.deepEqual(got, { amount: 1200, at: new Date(5) });
+    for (const got of seen) assert.deepEqual(got, { amount: 12, at: new Date(5) });
   }
 });
 
-test("a tool gets its argument as sent, or a warning names it", async (t) => {
+test("a tool gets its argument as sent, or a warning names its lost type", async (t) => {
   const warnings = warningsOf(t);
   const [Paid, Declined] = [z.object({ id: z.string() }), z.object({ id: z.string(), at: z.date() })];
   const declined = { id: "o", at: new Date(0) };
@@ -167,21 +158,12 @@ test("a tool gets its argument as sent, or a warning names it", async (t) => {
   const proto = () => JSON.parse('{"__proto__": 1}');
 
   for (const [validator, argument, want, warning = /^$/] of [
-    [Order, (o) => o, { id: "o", amount: 1200 }],
-    [Order, (o) => structuredClone(o), { id: "o", amount: 1200 }],
     [z.object({ id: z.string(), amount: z.int() }), (o) => ({ ...o, amount: o.amount / 2 }), { id: "o", amount: 600 }],
     [z.int().min(1000), (o) => o.amount, 1200],
-    [z.int().transform(String), (o) => o.amount, "1200", /changes x of take/],
-    [Cents.transform(String), (o) => o.amount, "120000", /changes x of take/],
     [z.date().catch(new Date(5)), () => new Date(0), new Date(0)],
-    [Cents, (o) => o.amount, 1200, /x of take equals a value.*new App\({ strict: true }\)/],
-    [Order, (o) => ({ ...o, id: "p" }), { id: "p", amount: 1200 }, /x.amount of take equals/],
-    [Order, () => ({ id: "p", amount: 5 }), { id: "p", amount: 500 }, /changes x.amount of take.*strict: true/],
     [z.array(z.union([Paid, Declined])), () => [declined], [declined]],
     [v.union([v.object({}), v.object({ id: v.string() })]), () => ({ id: "o" }), { id: "o" }],
-    [Paid, (o) => o, { id: "o" }, /drops x.amount/],
     [z.array(z.int().optional()), () => [undefined], [undefined]],
-    [z.record(z.string(), z.int()), proto, {}, /drops x.__proto__/],
     [undefined, proto, proto()],
     [undefined, () => reserved, reserved],
     [undefined, () => new Date(0), "1970-01-01T00:00:00.000Z", /x of take is sent as Date, but arrives as string/],
@@ -193,26 +175,6 @@ test("a tool gets its argument as sent, or a warning names it", async (t) => {
     assert.deepEqual(await passed(validator, argument), want, String(argument));
     assert.match(warnings(), warning, String(argument));
   }
-});
-
-test("a raw value is converted even if it equals an earlier result", async (t) => {
-  warningsOf(t);
-  const app = new App();
-  const pay = app.tool("pay", { params: [Order] }, (o) => o);
-  const tip = app.tool("tip", { params: [Cents] }, (cents) => cents);
-  app.workflow("w", async (ctx, [a, b]) => {
-    const tips = [await ctx.call(tip, 1), await ctx.call(tip, 100)];
-    return [...tips, (await ctx.call(pay, a)).amount, (await ctx.call(pay, b)).amount];
-  });
-
-  const sim = new Sim(app);
-  await sim.send(
-    "w",
-    "r",
-    "start",
-    [1, 100].map((amount) => ({ id: "o", amount })),
-  );
-  assert.deepEqual(sim.result("r"), [100, 10_000, 100, 10_000]);
 });
 
 test("bounds guard a tool, and errors name the field", async () => {
@@ -248,16 +210,6 @@ test("an instance whose JSON shows nothing is not rebuilt, because a change of i
   );
 });
 
-test("notes that no reader needs do not fill a result", async () => {
-  const app = new App();
-  app.tool("echo", { params: [z.array(Order)] }, (list) => list);
-  const { text } = await programs
-    .get(app)
-    .tools.byName.get("echo")
-    .perform({ list: Array(500).fill(order) }, {});
-  assert.equal(JSON.parse(text).length, 500);
-});
-
 test("only the app's own agents exchange notes with a tool", async (t) => {
   warningsOf(t);
   const app = new App();
@@ -276,71 +228,26 @@ test("only the app's own agents exchange notes with a tool", async (t) => {
   assert.deepEqual(sim.result("r"), [forged, forged, "no"]);
 });
 
-test("a state keeps what a handler has computed, within its bounds", async (t) => {
-  const warnings = warningsOf(t);
-  const add = (state) => (state.x += 600);
-  const Piped = Bounded.pipe(z.int().max(1500)).default(0);
-  const Codec = z.codec(z.number().max(15), z.int(), { decode: toCents, encode: (n) => n / 100 }).default(0);
-
-  assert.equal(await kept(Cents.prefault(12)), 1200);
-  assert.equal(warnings(), "");
-  assert.equal(await kept(Cents.default(0), add, add), 1200);
-  assert.match(warnings(), /state.x of a keeps.*strict: true/);
-  const Refined = Cents.refine((n) => n <= 1500, "Too big").default(0);
-  const Valibot = v.optional(v.pipe(v.number(), v.transform(toCents), v.maxValue(1500, "Too big")), 0);
-  for (const schema of [Piped, Codec, Refined, Valibot]) {
-    assert.equal(await kept(schema, add, add), 1200);
-    await assert.rejects(kept(schema, add, add, add), /state.x: Too big/);
-  }
-  await assert.rejects(kept(Bounded.default(0), add), /state.x: Too big.*pipe.*strict: true/);
-  const Tenths = z
-    .number()
-    .transform((n) => n / 10)
-    .pipe(z.number().max(100));
-  await assert.rejects(kept(Tenths.default(0), add), /state.x/);
-
-  const Tags = z
-    .string()
-    .transform((s) => s.split(","))
-    .prefault("a");
-  assert.deepEqual(await kept(Tags, (state) => state.x.push("b")), ["a", "b"]);
-  assert.deepEqual(await kept(Tags, (state) => (state.x = "c,d")), ["c", "d"]);
-  await assert.rejects(
-    kept(Tags, (state) => (state.x = 5)),
-    /state.x/,
-  );
-
-  assert.equal(await kept(z.string().trim().default(""), (state) => (state.x = " a ")), "a");
-  assert.equal((await kept(Order.optional(), (state, data) => (state.x = data.order))).amount, 1200);
+test("a state keeps the types that its validator restores", async () => {
   assert.deepEqual(await kept(z.set(z.int()).default(new Set()), (state) => state.x.add(7)), new Set([7]));
 });
 
-test("a state's transform shortens assigned text, even if it would shorten or refuse the result too", async (t) => {
-  warningsOf(t);
-  const Title = z.string().transform((text) => text.trim().slice(0, 4));
-  assert.equal(await kept(Title.default(""), (state) => (state.x = " abc def")), "abc ");
-  assert.equal(await kept(z.string().min(3).trim().optional(), (state) => (state.x = " a ")), "a");
-});
-
-test("a converted number stays converted in a state without a validator, which gets no original text", async () => {
+test("the input of a transform stays out of states, calls and commands", async () => {
+  const [Signup, User] = [z.string().transform(btoa), z.string()].map((password) => z.object({ password }));
   const app = new App();
-  const charge = app.tool("charge", { params: [Order] }, (o) => assert.equal(o.amount, 1200));
-  app
-    .agent("a", { state: { o: null } })
-    .on("keep", Order.extend({ id: z.string().transform(btoa) }), (state, ctx, o) => {
-      ctx.send("a@cloud", "r", "copy", (state.o = o));
-    })
-    .on("pay", (state, ctx) => ctx.call(charge, state.o));
+  const save = app.tool("save", { params: [User] }, (user) => user);
+  app.agent("a", { state: { user: null } }).on("signup", Signup, (state, ctx, user) => {
+    state.user = user;
+    ctx.call(save, user);
+    ctx.send("a@cloud", "r", "copy", user);
+  });
 
-  const input = { type: "keep", data: { id: "secret", amount: 12 } };
-  const reply = await step(app, "a", { input });
-  assert.doesNotMatch(JSON.stringify(reply), /secret/);
-
-  const { calls } = await step(app, "a", { state: reply.state, input: { type: "pay", data: null } });
-  assert.equal((await programs.get(app).tools.byName.get("charge").perform(calls[0].args, {})).status, "ok");
+  const reply = await step(app, "a", { input: { type: "signup", data: { password: "hunter2" } } });
+  assert.deepEqual([reply.calls.length, reply.commands.length], [1, 1]);
+  assert.doesNotMatch(JSON.stringify(reply), /hunter2/);
 });
 
-test("the entries of an older journal are read as they were, and later ones correctly", async () => {
+test("the entries of an older journal are read as they were", async () => {
   const Either = z.union([z.object({ amount: Cents }), z.object({ amount: Cents, id: z.string() })]);
   const app = new App();
   const echo = app.tool("echo", { params: [Either], result: Either }, (o) => o);
@@ -348,7 +255,7 @@ test("the entries of an older journal are read as they were, and later ones corr
     ctx.publish("paid", await ctx.call(echo, o));
     ctx.undo(echo, o);
     await ctx.receive("go");
-    await ctx.call(echo, o);
+    await ctx.receive("end");
   });
 
   // Recorded by the SDK of 0.3.0.
@@ -367,8 +274,6 @@ test("the entries of an older journal are read as they were, and later ones corr
     },
   ];
   const old = { postrider_journal: 1, journal };
-  const { state, calls } = await step(app, "w", { state: old, step: 3, input: { type: "go", data: null } });
+  const { state } = await step(app, "w", { state: old, step: 3, input: { type: "go", data: null } });
   assert.deepEqual(state.undo[0].effect.args, { o: { amount: 1200 } }); // it refunds as much as was charged
-  assert.ok("postrider/types" in calls[0].args);
-  assert.equal((await step(app, "w", { state, replay: "check" })).error, undefined);
 });

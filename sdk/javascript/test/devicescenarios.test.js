@@ -52,13 +52,11 @@ async function play(site, steps) {
 }
 
 for (const [name, [options, ...steps]] of [read("devices.json"), OWN_SCENARIOS].flatMap(Object.entries)) {
-  for (const strict of [true, false]) {
-    test(`${name} (${strict ? "strict" : "not strict"})`, async (t) => {
-      const warnings = warningsOf(t);
-      await play(new Site(options, strict), steps);
-      assert.equal(warnings(), "");
-    });
-  }
+  test(name, async (t) => {
+    const warnings = warningsOf(t);
+    await play(new Site(options), steps);
+    assert.equal(warnings(), "");
+  });
 }
 
 test("one step can end the most holds", async () => {

@@ -5,13 +5,14 @@ import { test } from "node:test";
 import { ValueRules } from "../lib/agents/rules.js";
 import { State } from "../lib/agents/state.js";
 import * as json from "../lib/base/json.js";
-import { GuessingRules } from "../lib/guesses/values.js";
 import { splitLines } from "../lib/host/stdio.js";
 import { typeNotes } from "../lib/values/notes.js";
 import { isPlain, verbatimTest } from "../lib/values/verbatim.js";
 import { Checksums } from "../lib/workflow/checksums.js";
 import { JournalText, findMember } from "../lib/workflow/journaltext.js";
 import { random, warningsOf, z } from "./support.js";
+
+const RULES = new ValueRules(new Map());
 
 const next = random(1);
 const pick = (...choices) => choices[next(choices.length)];
@@ -74,6 +75,7 @@ function schema(depth) {
     [pick(z.string(), z.string().trim(), z.email(), z.enum(["a"]), z.coerce.string()), () => pick("a", "a@b.cd", " a")],
     [z.union([z.boolean(), z.literal(1)]), () => pick(true, 1)],
     [z.any(), () => value(1)],
+    [pick(z.number().transform((n) => n * 100), z.number().overwrite(Math.round), z.int().catch(0)), () => next(9) / 2],
   ];
   const containers = ([a, makeA], [b, makeB]) => [
     [pick(z.array(a), z.array(a).max(2), z.array(a).length(1)), () => several(makeA)],
@@ -90,9 +92,9 @@ function schema(depth) {
 }
 
 /** Returns what a handler sees and what is then stored, or the error. */
-function outcome(state, stored, assigned, Rules) {
+function outcome(state, stored, assigned) {
   try {
-    const loaded = state.load(json.parse(stored), new Rules(new Map()));
+    const loaded = state.load(json.parse(stored), RULES);
     const seen = json.stringify(loaded.state);
     loaded.state.next = assigned;
     return [seen, json.stringify(state.saveUnattended(loaded, "the handler"))];
@@ -111,10 +113,8 @@ test("a state that needs no conversion is loaded and saved as its validator woul
 
     for (let j = 0; j < 10; j++) {
       const [stored, assigned] = [json.stringify({ old: json.storable(make()) }), make()];
-      for (const Rules of [ValueRules, GuessingRules]) {
-        const [fast, general] = states.map((state) => [outcome(state, stored, assigned, Rules), warnings()]);
-        assert.deepEqual(fast, general);
-      }
+      const [fast, general] = states.map((state) => [outcome(state, stored, assigned), warnings()]);
+      assert.deepEqual(fast, general);
 
       if (verbatimTest(validator)?.({ next: assigned })) hits++;
       if (!isPlain(assigned)) continue;
@@ -128,9 +128,7 @@ test("a handler's changes reach neither the defaults nor a later step", () => {
   const initial = [[]];
   for (const declared of [{ log: initial }, z.object({ log: z.array(z.array(z.number())).default(initial) })]) {
     const state = new State("a", declared);
-    for (const Rules of [ValueRules, GuessingRules]) {
-      state.load(null, new Rules(new Map())).state.log[0].push(1);
-      assert.deepEqual(state.load(null, new Rules(new Map())).state, { log: [[]] });
-    }
+    state.load(null, RULES).state.log[0].push(1);
+    assert.deepEqual(state.load(null, RULES).state, { log: [[]] });
   }
 });

@@ -67,8 +67,8 @@ function handle(error) {
   return [error.message, error instanceof Declined, error.data?.push(2) ?? 0];
 }
 
-function build(next, strict) {
-  const app = new App({ strict });
+function build(next) {
+  const app = new App();
   const tools = {
     echo: app.tool("echo", (value = 5) => value),
     priced: app.tool("priced", { params: [Item] }, (item) => item.n),
@@ -91,9 +91,9 @@ function build(next, strict) {
   return app;
 }
 
-async function play(seed, strict) {
+async function play(seed) {
   const next = random(Math.imul(seed, 0x9e3779b1));
-  const sim = new Sim(build(next, strict));
+  const sim = new Sim(build(next));
 
   for (let i = 0; i < 24 && (i === 0 || !["done", "failed", "cancelled"].includes(sim.status("r"))); i++) {
     try {
@@ -110,7 +110,5 @@ async function play(seed, strict) {
 
 test("the cache changes no reply of a generated workflow", async (t) => {
   warningsOf(t);
-  for (const strict of [false, true]) {
-    for (let seed = 1; seed <= SEEDS; seed++) await assertSameReplies(seed, () => play(seed, strict));
-  }
+  for (let seed = 1; seed <= SEEDS; seed++) await assertSameReplies(seed, () => play(seed));
 });

@@ -6,8 +6,8 @@ import { setImmediate as turn, setTimeout as delay } from "node:timers/promises"
 import { App, Failure, Paused, Sim, Timeout } from "../index.js";
 import { Gates, assertPaused, warningsOf } from "./support.js";
 
-function build(flow, { strict, ...options } = {}) {
-  const app = new App({ strict });
+function build(flow, options) {
+  const app = new App();
   app.tool("gated", { approve: true }, () => {});
   app.workflow("w", { concurrent: true, ...options }, flow);
   return app;
@@ -47,12 +47,12 @@ const LOSERS = {
 };
 for (const [name, loser] of Object.entries(LOSERS)) {
   test(`the end interrupts a ${name} that has lost a race`, async () => {
-    for (const strict of [false, true]) {
+    for (const fastWins of [false, true]) {
       for (const kind of ["race", "any"]) {
         const flow = (ctx, f) => Promise[kind]([loser(ctx, f), ctx.run(f, "fast"), ctx.sleep("1h")]);
-        const { sim, gates, open } = await start(flow, { strict });
-        await (strict ? open("fast") : sim.advance("1h"));
-        assert.equal(sim.result("r"), strict ? "fast" : null);
+        const { sim, gates, open } = await start(flow);
+        await (fastWins ? open("fast") : sim.advance("1h"));
+        assert.equal(sim.result("r"), fastWins ? "fast" : null);
         assert.ok(gates.aborted.includes("slow"));
         assert.deepEqual(eventsOf(sim), ["workflow.done"]);
       }
@@ -250,7 +250,7 @@ test("Sim returns although timers keep starting functions", async () => {
   assert.ok(sim.state("r").journal.length < 15);
 });
 
-test("functions start after a gather has failed in an app that is not strict", async () => {
+test("functions start after a gather has failed without failFast", async () => {
   const app = new App();
   app.workflow("w", { concurrent: true }, async (ctx) => {
     const water = async () => {
@@ -259,7 +259,7 @@ test("functions start after a gather has failed in an app that is not strict", a
       ctx.publish("valve", await ctx.run(() => "closed"));
     };
     const refuse = () => Promise.reject(new Failure("no"));
-    await ctx.gather(ctx.run(refuse), water());
+    await ctx.gather(ctx.run(refuse), water(), { failFast: false });
   });
   const sim = new Sim(app);
   await sim.send("w", "r", "start");

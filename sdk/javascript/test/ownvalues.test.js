@@ -1,10 +1,10 @@
-// In a strict app, validators convert only data from outside the app.
+// Validators convert only data from outside the app, and stored runs keep the values that an older SDK has converted.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Failure, Sim } from "../index.js";
-import { GuessingRules } from "../lib/guesses/values.js";
-import { programs } from "../lib/host/program.js";
+import { FEATURES } from "../lib/host/program.js";
+import { onOldSdk } from "./oldsdk.js";
 import { load, step, warningsOf, z } from "./support.js";
 
 const v = load("valibot");
@@ -13,13 +13,13 @@ const toCents = (euros) => euros * 100;
 const Cents = z.number().transform(toCents);
 const Euros = z.object({ amount: Cents });
 const Plain = z.object({ amount: z.number() });
-const CHANGED = /\.amount: the validator would change .*; convert it where it enters the app/;
+const CHANGED = /\.amount: the validator would change .*; convert the value in the workflow/;
 
 const opaque = (schema) => ({ "~standard": schema["~standard"] });
 
 /** Returns an app in which each receiver has the validator Inner, and adds its value to seen. */
-function shop(flow, { strict = true, Inner = Euros, seen = [] } = {}) {
-  const app = new App({ strict });
+function shop(flow, { Class = App, Inner = Euros, seen = [] } = {}) {
+  const app = new Class();
   const see = (o) => void seen.push(o);
   const tools = {
     pay: app.tool("pay", { params: [Inner] }, (o) => see(o)),
@@ -41,6 +41,8 @@ function shop(flow, { strict = true, Inner = Euros, seen = [] } = {}) {
     .on({ result: tools.echo }, z.object({ result: z.any().pipe(Inner) }), (state, ctx, { result }) => see(result));
   return app;
 }
+
+const oldShop = (name, flow, options) => onOldSdk(name, (Class) => shop(flow, { ...options, Class }));
 
 async function begin(sim) {
   await sim.send("w", "r", "start", { amount: 12 });
@@ -120,7 +122,7 @@ test("a validator may refuse a value, rebuild its type or add defaults", async (
     [v.object({ amount: v.pipe(v.number(), v.transform(toCents)) }), { amount: 1 }, CHANGED],
     [opaque(Euros), { amount: 1 }, CHANGED],
   ]) {
-    const [app, seen] = [new App({ strict: true }), []];
+    const [app, seen] = [new App(), []];
     const pay = app.tool("pay", { params: [Inner] }, (o) => void seen.push(o));
     app.workflow("w", Euros, (ctx) => ctx.call(pay, sent));
 
@@ -143,19 +145,16 @@ test("the app's agents on another node are within the app", async (t) => {
 
 test("data from another app is converted, whatever its notes say", async (t) => {
   warningsOf(t);
-  for (const strict of [true, false]) {
-    const [other, seen] = [new App({ strict }), []];
-    other.workflow("other", Euros, async (ctx, o) => {
-      ctx.send("a", "k", "take", o);
-      await ctx.ask("child", "c", "start", o);
-      await ctx.call("pay", { o });
-      assert.deepEqual(await ctx.call("quote", { o }), o); // without notes
-    });
+  const [other, converted] = [new App(), []];
+  other.workflow("other", Euros, async (ctx, o) => {
+    ctx.send("a", "k", "take", o);
+    await ctx.ask("child", "c", "start", o);
+    await ctx.call("pay", { o });
+    assert.deepEqual(await ctx.call("quote", { o }), o); // without notes
+  });
 
-    const sim = new Sim([shop(undefined, { seen }), other]);
-    await sim.send("other", "o", "start", { amount: 12 });
-    assert.deepEqual(seen, Array(3).fill({ amount: 120_000 }));
-  }
+  await new Sim([shop(undefined, { seen: converted }), other]).send("other", "o", "start", { amount: 12 });
+  assert.deepEqual(converted, Array(3).fill({ amount: 120_000 }));
 
   const js = [
     { at: [], own: true },
@@ -166,11 +165,7 @@ test("data from another app is converted, whatever its notes say", async (t) => 
   assert.deepEqual(seen, [{ amount: 10_000 }]);
 });
 
-test("none of the guesses runs in a strict app", async () => {
-  // host/program reaches the other modules only through this class.
-  assert.ok(programs.get(new App()).tools.newRules() instanceof GuessingRules);
-  assert.ok(!(programs.get(shop()).tools.newRules() instanceof GuessingRules));
-
+test("a validator gets only the value that was sent", async () => {
   const inputs = new Set();
   const record = (input) => (inputs.add(JSON.stringify(input ?? { amount: 1200 })), input);
   const Inner = z.preprocess(record, Plain.extend({ fee: z.int().default(1) }));
@@ -182,24 +177,24 @@ test("none of the guesses runs in a strict app", async () => {
   assert.deepEqual([...inputs], ['{"amount":1200}']);
 });
 
-test("defaults and computed fields stay the same when a run becomes strict", async () => {
+test("defaults and computed fields stay the same after an upgrade", async () => {
   let day = 0;
   const Input = z.object({ day: z.int().default(() => day) }).transform((o) => ({ ...o, computed: 1 }));
-  for (const [validator, first] of [Input, opaque(Input)].flatMap((s) => [true, false].map((strict) => [s, strict]))) {
-    const build = (strict) => {
-      const app = new App({ strict });
+  for (const [i, validator] of [Input, opaque(Input)].entries()) {
+    const build = (Class) => {
+      const app = new Class();
       app.workflow("w", validator, async (ctx, o) => (ctx.publish("t", o), await ctx.receive("go"), o.day));
       return app;
     };
-    const sim = await begin(new Sim(build(first)));
+    const sim = await begin(new Sim(onOldSdk(`defaults ${i}`, build)));
     day++;
-    await sim.deploy(build(true), { force: false });
+    await sim.deploy(build(App), { force: false });
     await sim.send("w", "r", "go");
     assert.equal(sim.result("r"), day - 1);
   }
 });
 
-test("calls, commands and undo lists keep their values when the app becomes strict", async (t) => {
+test("calls, commands and undo lists keep their values after an upgrade", async (t) => {
   warningsOf(t);
   const flow = async (ctx, o, { pay, held, Inner, see }) => {
     ctx.undo(pay, o);
@@ -219,7 +214,7 @@ test("calls, commands and undo lists keep their values when the app becomes stri
     [withLiteral, Euros],
   ]) {
     const seen = [];
-    const sim = await begin(new Sim(shop(code, { strict: false, seen })));
+    const sim = await begin(new Sim(oldShop(code.name, code, { seen })));
     await sim.deploy(shop(code, { seen, Inner }), { force: Inner === Euros });
     await sim.approve("held");
     await sim.advance("1h");
@@ -227,7 +222,7 @@ test("calls, commands and undo lists keep their values when the app becomes stri
   }
 });
 
-test("neither a retry nor an edited undo converts a value again after the app becomes strict", async (t) => {
+test("neither a retry nor an edited undo converts a value again after an upgrade", async (t) => {
   warningsOf(t);
   const retried = (ctx, o, { pay }) => ctx.with({ retry: 1, backoff: "1h" }).call(pay, o);
   const undone = (divisor) => (ctx, o, tools) => {
@@ -240,7 +235,8 @@ test("neither a retry nor an edited undo converts a value again after the app be
     [undone(1), undone(2), []],
   ]) {
     const paid = [];
-    const sim = await begin(new Sim(shop(before, { strict: false }), { pay: (o) => (paid.push(o.amount), fail()) }));
+    const pay = (o) => (paid.push(o.amount), fail());
+    const sim = await begin(new Sim(oldShop(before.name || "undone", before), { pay }));
     await assert.rejects(sim.deploy(shop(after), { force: false }), CHANGED);
 
     sim.deploy(shop(after));
@@ -249,9 +245,96 @@ test("neither a retry nor an edited undo converts a value again after the app be
   }
 });
 
+test("a stored run pauses before a call or a command whose value the old SDK would have converted", async (t) => {
+  warningsOf(t);
+  for (const [i, act] of CHECKED_BY_SENDER.entries()) {
+    const seen = [];
+    const flow = async (ctx, o, tools) => {
+      await ctx.call(tools.pay, o);
+      await ctx.receive("go");
+      await act(ctx, { amount: o.amount / 2 }, tools);
+    };
+    const sim = await begin(new Sim(oldShop("charged", flow, { seen })));
+    sim.deploy(shop(flow, { seen }));
+    await assert.rejects(sim.send("w", "r", "go"), CHANGED);
+    assert.deepEqual(seen, [{ amount: 1200 }], `${i}`);
+
+    sim.deploy(shop(flow, { seen, Inner: Plain }));
+    await sim.resume("r");
+    assert.deepEqual(seen, [{ amount: 1200 }, { amount: 600 }], `${i}`);
+  }
+});
+
+test("a check warns of a stored run that may pause at a call", async (t) => {
+  warningsOf(t);
+  const warned = async (app, sim) => {
+    const request = { state: sim.state("r"), replay: "check", features: [...FEATURES, "check_warning"] };
+    const { error, events = [] } = await step(app, "w", request);
+    assert.equal(error, undefined);
+    return events.map(({ data }) => data.match(/at a call of (\w+)/)[1]);
+  };
+
+  const waits = (ctx) => ctx.receive("go");
+  const stored = await begin(new Sim(oldShop("waiting", waits)));
+  assert.deepEqual(await warned(shop(waits), stored), ["pay", "held", "quote"]);
+  assert.deepEqual(await warned(shop(waits, { Inner: z.array(z.object({ o: Euros })) }), stored), ["pay", "held", "quote"]);
+  assert.deepEqual(await warned(shop(waits, { Inner: Plain }), stored), []);
+  assert.deepEqual(await warned(shop(waits), await begin(new Sim(shop(waits)))), []);
+
+  const drops = (ctx, o, { pay }) => ctx.call(pay, { ...o, id: "o" }).then(() => waits(ctx));
+  const dropped = await begin(new Sim(oldShop("dropped", drops, { Inner: Plain })));
+  assert.deepEqual(await warned(shop(drops, { Inner: Plain }), dropped), ["pay"]);
+});
+
+test("a stored undo is refused if it would convert a value that no call of the run has", async (t) => {
+  warningsOf(t);
+  const flow = async (ctx, o, { pay }) => {
+    await ctx.call(pay, o);
+    ctx.undo(pay, { amount: o.amount / 2 });
+    await ctx.receive("go");
+    await fail();
+  };
+
+  for (const stop of [(sim) => sim.send("w", "r", "go"), (sim) => sim.cancel("r")]) {
+    const seen = [];
+    const sim = await begin(new Sim(oldShop("half", flow, { seen })));
+    sim.deploy(shop(flow, { seen }));
+    await stop(sim).catch((error) => assert.match(error.message, /the compensation pay has failed/));
+    assert.deepEqual([seen, sim.status("r")], [[{ amount: 1200 }], "paused"]);
+
+    sim.deploy(shop(flow, { seen, Inner: Plain }));
+    await sim.resume("r");
+    assert.deepEqual([seen, sim.status("r")], [[{ amount: 1200 }, { amount: 600 }], "failed"]);
+  }
+});
+
+test("a stored undo may trim its value and drop fields, as it did", async (t) => {
+  warningsOf(t);
+  const options = { Inner: z.object({ id: z.string().trim() }), seen: [] };
+  const flow = (ctx, o, { pay }) => (ctx.undo(pay, { ...o, id: " a" }), ctx.receive("go").then(fail));
+  const sim = await begin(new Sim(oldShop("trimmed", flow, options)));
+  sim.deploy(shop(flow, options));
+  await sim.send("w", "r", "go");
+  assert.deepEqual(options.seen, [{ id: "a" }]);
+});
+
+test("stored results and answers are read as the old SDK has read them", async (t) => {
+  warningsOf(t);
+  const flow = async (ctx, o, { quote, Inner }) => {
+    const values = [await ctx.call(quote, o), await ctx.call(quote, { amount: 5 })];
+    values.push(await ctx.ask("mirror", "k", "start", o, { answer: Inner }));
+    await ctx.receive("go");
+    return values.map(({ amount }) => amount);
+  };
+  const sim = await begin(new Sim(oldShop("results", flow)));
+  await sim.deploy(shop(flow), { force: false });
+  await sim.send("w", "r", "go");
+  assert.deepEqual(sim.result("r"), [1200, 500, 1200]);
+});
+
 /** Returns an app whose state has the field x. */
-function keeper(x, { strict = true, change, seen = [], migrate } = {}) {
-  const app = new App({ strict });
+function keeper(x, { Class = App, change, seen = [], migrate } = {}) {
+  const app = new Class();
   app
     .agent("a", { state: z.object({ x, n: z.int().default(0) }), migrate })
     .on("change", Euros, (state, ctx, o) => void (state.x = change(state.x, o)))
@@ -283,7 +366,7 @@ test("a state that was stored under a converting validator keeps its values", as
   const Tags = z.string().transform((text) => text.split(","));
   const Clamped = z.int().transform((n) => Math.min(n, 100));
 
-  for (const [x, change, want, Fixed] of [
+  for (const [i, [x, change, want, Fixed]] of [
     [Cents.default(0), (x) => x + 600, 600, z.int()],
     [Cents.prefault(12), (x) => x, 1200, z.int()],
     [Bounded.default(0), (x, o) => o.amount, 1200, z.int()],
@@ -292,15 +375,15 @@ test("a state that was stored under a converting validator keeps its values", as
     [Tags.prefault("a"), (x) => [...x, "b"], ["a", "b"], z.array(z.string())],
     [Tags.prefault("a"), () => "c,d", ["c", "d"], z.array(z.string())],
     [Clamped.default(0), () => 150, 100],
-  ]) {
+  ].entries()) {
     const seen = [];
-    const sim = new Sim(keeper(x, { strict: false, change }));
+    const sim = new Sim(onOldSdk(`state ${i}`, (Class) => keeper(x, { Class, change })));
     await sim.send("a", "r", "change", { amount: 12 });
 
-    const strict = keeper(x, { seen, change: (x) => (Array.isArray(x) ? [...x, x[0]] : x + 1) });
-    if (Fixed) await assert.rejects(sim.deploy(strict, { force: false }), /state.x.*would change/);
-    await sim.deploy(strict, { force: Boolean(Fixed) });
-    for (let i = 0; i < 2; i++) await sim.send("a", "r", "read");
+    const upgraded = keeper(x, { seen, change: (x) => (Array.isArray(x) ? [...x, x[0]] : x + 1) });
+    if (Fixed) await assert.rejects(sim.deploy(upgraded, { force: false }), /state.x.*would change/);
+    await sim.deploy(upgraded, { force: Boolean(Fixed) });
+    for (let j = 0; j < 2; j++) await sim.send("a", "r", "read");
     await assert.rejects(sim.send("a", "r", "change", { amount: 1 }), /state.x/);
 
     await sim.deploy(keeper(Fixed?.optional() ?? x, { seen, change: (x) => x }), { force: false });

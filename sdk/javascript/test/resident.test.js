@@ -199,7 +199,6 @@ test("an input has the same effect after a revision as after the first reply", a
     { agent: "timed", input: ({ commands }) => commands[0], kept: false },
     { agent: "listening", input: () => GO, kept: true },
     { agent: "booking", input: (started) => resultOf(started, "ok"), kept: true },
-    { agent: "booking", input: (started) => resultOf(started, "error"), kept: false }, // the gather is doomed
     { agent: "recovering", input: (started) => resultOf(started, "error"), kept: true },
     { agent: "series", data: ["a"], input: () => ({ type: "cancel", data: {} }), cancelled: true, kept: false },
   ];

@@ -35,6 +35,7 @@ for (const [name, steps] of Object.entries({ ...read("scenarios.json"), ...read(
 /** Leaves out what only JavaScript records, and what is newer than a version of the journal. */
 function asVersion(version, reply) {
   const { state } = reply;
+  for (const command of reply.commands ?? []) delete command.types;
   for (const entry of state?.journal ?? []) delete entry.js;
   if (state) {
     assert.equal(state.postrider_journal, 4);

@@ -28,14 +28,13 @@ export class Site {
   #branch = 0;
   #text = "";
 
-  constructor(options, strict = true) {
+  constructor(options) {
     this.options = options;
-    this.strict = strict;
   }
 
   build(edits = {}) {
     const { devices = ["Bed 2"], flow_duration = "10m", ...given } = { ...this.options, ...edits };
-    const app = new App({ strict: this.strict });
+    const app = new App();
 
     const write = app.tool("write", { idempotent: given.command !== "unsafe" }, (device, value) => {
       assert.equal(device, "Bed 2");

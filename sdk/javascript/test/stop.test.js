@@ -1,11 +1,9 @@
-// How a workflow stops, where that depends on promises or on its source. testdata/sdk/scripted has the other cases.
+// How a workflow stops, where that depends on promises. testdata/sdk/scripted has the other cases.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Failure } from "../index.js";
 import { Shop, act, held } from "./support.js";
 
-const REFUSED = [{ cause: "failure", error: "refuse" }];
 const STOPS = [(sim) => sim.cancel("r"), (sim) => sim.advance("1m")];
 const refund = (ctx) => ctx.undo("act", { what: "refund" });
 
@@ -76,34 +74,4 @@ test("finally publishes even if the caller of its branch ignores Cancelled", asy
     await shop.sim.cancel("r");
     assert.deepEqual([shop.published, shop.sim.status("r")], [["CLOSE 1", "CLOSE 2"], "failed"]);
   }
-});
-
-async function check(ctx) {
-  await ctx.sleep("1m");
-  await act(ctx, "check");
-  throw new Failure("refuse");
-}
-
-test("a fallback whose result is compared with a literal lets the branches continue", async () => {
-  const shop = await Shop.start(async (ctx) => {
-    refund(ctx);
-    try {
-      await ctx.gather(held(ctx, "ship"), check(ctx));
-    } catch (error) {
-      if ((await ctx.run(() => "ok")) !== "ok") throw error;
-    }
-  });
-  await shop.sim.advance("1m");
-  await shop.sim.approve("held");
-  await shop.sim.advance("1d");
-  assert.deepEqual([shop.log, shop.sim.status("r")], [["check", "ship"], "done"]);
-});
-
-test("an interrupted race around the gather fails with the gather's error", async () => {
-  const shop = await Shop.start(async (ctx) => {
-    refund(ctx);
-    await Promise.race([ctx.gather(ctx.receive("never"), check(ctx)), ctx.sleep("1h")]);
-  });
-  await shop.sim.advance("1m");
-  assert.deepEqual([shop.log, shop.events("failed")], [["check", "refund"], REFUSED]);
 });

@@ -196,9 +196,10 @@ test("a default that varies has one value in all replays", async () => {
   ];
   for (const [validator, data] of cases) {
     clock = 1000;
+    const options = { answer: validator };
     const seen = [new Set(), new Set(), new Set()];
     const app = appWith(async (ctx, first) => {
-      const sources = [() => first, () => ctx.receive("input", validator), () => ctx.call(echo, data)];
+      const sources = [() => first, () => ctx.receive("input", validator), () => ctx.ask("far@hq", "r", "get", data, options)];
       for (const [i, source] of sources.entries()) {
         const value = await source();
         seen[i].add(inspect(JSON.parse(JSON.stringify(value))) + (value.at ?? value).constructor.name);
@@ -206,9 +207,8 @@ test("a default that varies has one value in all replays", async () => {
       }
       await ctx.receive("end");
     }, validator);
-    const echo = app.tool("echo", { result: validator }, (value) => value);
 
-    const sim = new Sim(app);
+    const sim = new Sim(app, { far: (type, value) => value });
     for (const type of ["start", "input", "other", "end"]) {
       await sim.send("w", "r", type, data);
       clock += 1000;

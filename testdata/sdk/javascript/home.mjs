@@ -6,6 +6,7 @@ import { App } from "../../../sdk/javascript/index.js";
 
 const Report = z.object({ tempf: z.number(), battery: z.int().default(100) });
 const Price = z.object({ amount: z.int().transform((euros) => euros * 100) });
+const Cents = z.object({ amount: z.int() });
 const Payment = z.union([z.object({ id: z.string() }), z.object({ id: z.string(), reason: z.string() })]);
 
 /**
@@ -69,7 +70,7 @@ function declareDevices(app) {
  * @param {(line: string) => unknown} log
  */
 function declareValues(app, log) {
-  const charge = app.tool("charge", { params: [Price], result: Payment }, (price) => {
+  const charge = app.tool("charge", { params: [Cents], result: Payment }, (price) => {
     log(`charge ${price.amount}`);
     return { id: "p1", reason: "no funds" };
   });
@@ -77,13 +78,13 @@ function declareValues(app, log) {
   app.workflow("buy", Price, async (ctx, price) => {
     const payment = await ctx.call(charge, price);
     ctx.send("till", "till", "book", price);
-    const booked = await ctx.ask("till", "till", "last", null, { answer: Price });
+    const booked = await ctx.ask("till", "till", "last", null, { answer: Cents });
     return ["reason" in payment, price.amount, booked.amount];
   });
 
   app
-    .agent("till", { state: z.object({ prices: z.array(Price).default([]) }) })
-    .on("book", Price, (state, ctx, price) => void state.prices.push(price))
+    .agent("till", { state: z.object({ prices: z.array(Cents).default([]) }) })
+    .on("book", Cents, (state, ctx, price) => void state.prices.push(price))
     .on("last", (state) => state.prices.at(-1));
 }
 

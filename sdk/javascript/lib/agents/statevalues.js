@@ -112,7 +112,7 @@ function checkOutput(validator, state, keys) {
  * @param {C[]} changes
  * @returns {C[]}
  */
-function unstable(validator, input, changes) {
+export function unstable(validator, input, changes) {
   if (changes.length === 0) return [];
 
   const siblingsOf = (/** @type {C} */ c) => Object.keys(c.siblings ?? {}).map((key) => [...c.at.slice(0, -1), key]);

@@ -9,7 +9,7 @@ import { runningLine } from "../base/stack.js";
 import { milliseconds } from "../base/time.js";
 import { warn } from "../base/warnings.js";
 import { attach, detach, typeNotes } from "../values/notes.js";
-import { same } from "../values/places.js";
+import { kindOf, same } from "../values/places.js";
 import {
   Changed,
   Invalid,
@@ -23,6 +23,7 @@ import {
 import { Reading } from "../values/values.js";
 import { matchByStem, readDefaults, readParameters, signatureOf } from "./parameters.js";
 import { ValueRules } from "./rules.js";
+import { unstable } from "./statevalues.js";
 
 /** @import { Call } from "../base/scope.js" */
 /** @import { Note } from "../values/notes.js" */
@@ -220,6 +221,23 @@ export class Tool {
   }
 
   /**
+   * Describes each value in a call's JSON that the validators convert, although it could also be their output.
+   * @param {unknown} named
+   */
+  conversions(named) {
+    try {
+      const { data, notes } = detach(named);
+      return this.#read(data, notes).flatMap((reading) => {
+        const changes = reading.differences().changes.filter(({ from, to }) => kindOf(from) === kindOf(to));
+        const repeatable = reading.validator ? unstable(reading.validator, reading.input, changes) : [];
+        return repeatable.map(({ from, to }) => json.stringify([from, to]));
+      });
+    } catch {
+      return []; // the call itself reports invalid arguments
+    }
+  }
+
+  /**
    * @param {unknown} named
    * @param {Note[]} notes Their first key is the parameter's position, which a bundler does not change.
    */
@@ -365,6 +383,8 @@ export class Tools {
   byName = new Map();
   /** @type {Map<unknown, Tool>} */
   #byFunction = new Map();
+  /** @type {boolean | undefined} Whether a validator of a tool has a transform, once that is known. */
+  haveTransforms;
 
   /** @param {import("./rules.js").Peers} agents */
   constructor(agents) {

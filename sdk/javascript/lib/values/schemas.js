@@ -47,6 +47,22 @@ export function declaresField(validator, keys) {
 }
 
 /**
+ * Reports whether a schema shows a transform at any place.
+ * @param {unknown} validator
+ */
+export function hasTransform(validator) {
+  const schemas = new Set(unwrap([validator]));
+  for (const schema of schemas) {
+    if (isTransform(schema)) return true;
+
+    const { shape, entries, items } = definition(schema);
+    const members = [...Object.keys(shape ?? entries ?? items ?? {}), ""].map((key) => memberOf(schema, key));
+    for (const member of unwrap(members)) schemas.add(member);
+  }
+  return false;
+}
+
+/**
  * @param {unknown[]} outer
  * @returns {any[]}
  */

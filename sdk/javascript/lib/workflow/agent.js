@@ -102,7 +102,7 @@ export class WorkflowAgent {
     }
 
     watchSideEffects();
-    if (request.replay) return await new Step(this, request).check(heartbeat).then(() => ({}));
+    if (request.replay) return await check(new Step(this, request), heartbeat);
 
     let repeated = false;
     const kept = slot?.resume(request);
@@ -122,6 +122,18 @@ export class WorkflowAgent {
     slot?.begin(step);
     return final(step, await take(step, heartbeat));
   }
+}
+
+/**
+ * Returns the reply to a check, or throws if the code cannot continue the run.
+ * @param {Step} step
+ * @param {() => void} heartbeat
+ */
+async function check(step, heartbeat) {
+  await step.check(heartbeat);
+  const warns = step.request.features.includes("check_warning") && !step.lifecycle.ending;
+  const warnings = warns ? step.execution.signatures.warnings : [];
+  return json.withoutEmpty({ events: warnings.map((data) => ({ type: "workflow.check_warning", data })) });
 }
 
 /**

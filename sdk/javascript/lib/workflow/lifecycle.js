@@ -7,6 +7,7 @@ import { location, synchronousLocation } from "../base/stack.js";
 import * as failure from "../values/failure.js";
 import { Invalid } from "../values/validators.js";
 import { Workflow } from "./context.js";
+import { noteNewRun } from "./edits/conversions.js";
 import { INTERRUPTED } from "./gathers.js";
 import { FOREIGN_AWAIT, Withdrawn } from "./scheduler.js";
 import { performUndo } from "./undo.js";
@@ -80,6 +81,7 @@ export class Lifecycle {
       throw this.journal.mismatch(this.scheduler.waitingAt(), `refuses its start data (${error.message})`);
     }
 
+    if (this.journal.live) noteNewRun(this.agent.tools, this.journal);
     this.started = true;
     this.asker = entry.asker;
     this.topic = entry.topic;

@@ -9,6 +9,7 @@ import * as json from "../../base/json.js";
 import { stem } from "../../base/source.js";
 import { OWN, attach, detach } from "../../values/notes.js";
 import { Changed, Invalid } from "../../values/validators.js";
+import { guardUndos, warningsOf } from "./conversions.js";
 
 /** @import { Signature } from "../../agents/parameters.js" */
 /** @import { Tool } from "../../agents/tool.js" */
@@ -20,6 +21,8 @@ const MAX_DEFAULTS = 32;
 const ADVICE = "restore the old code until the run has ended";
 
 export class Signatures {
+  /** @type {string[]} Why a run that is checked may pause later. */
+  warnings = [];
   #journal;
   #scheduler;
   #tools;
@@ -36,6 +39,10 @@ export class Signatures {
   #fromModel = new WeakSet();
   /** @type {[call: json.Fields, operation: { done: boolean }][]} */
   #retried = [];
+  /** @type {Set<json.Fields>} The calls that the replay has passed, without the undos and those of models. */
+  #called = new Set();
+  /** @type {json.Fields[]} The calls of the undos that it has found in the stored list. */
+  #restored = [];
 
   /**
    * @param {import("../journal.js").Journal} journal
@@ -62,7 +69,10 @@ export class Signatures {
   /** Follows a replay, and frees what only one with changed code needs. */
   release() {
     for (const [call, { done }] of this.#retried.splice(0)) if (!done) this.check("an unfinished call", call);
+    guardUndos(this.#tools, this.#restored.splice(0), this.#called);
+    if (this.#checking) this.warnings = warningsOf(this.#tools, this.#journal, this.#called);
     this.#arguments.clear();
+    this.#called.clear();
   }
 
   /**
@@ -73,8 +83,12 @@ export class Signatures {
    * @param {json.Fields} call
    */
   note(tool, args, checksum, call) {
+    if (!this.#journal.live) this.#called.add(call);
     if (tool === undefined || tool.parameters.length === 0) return;
-    if (modelInputs.has(Object(args)[tool.parameters[0].name])) this.#fromModel.add(call);
+    if (modelInputs.has(Object(args)[tool.parameters[0].name])) {
+      this.#fromModel.add(call);
+      this.#called.delete(call);
+    }
 
     if (!this.#journal.live) this.#arguments.set(checksum, json.encode(args, "canonical"));
     if (!this.#noted.has(tool)) this.#noteSignature(tool);
@@ -109,6 +123,7 @@ export class Signatures {
    */
   restoreNotes({ field, effect, name, checksum }, index) {
     const { live, isInherited, leftover } = this.#journal;
+    this.#called.delete(effect);
     if (live || isInherited || !leftover) return;
 
     const matches = (/** @type {json.Fields} */ item) => item?.name === name && item.checksum === checksum;
@@ -120,6 +135,7 @@ export class Signatures {
     const older = stored ? detach(stored.effect.args).notes : [OWN];
     const all = new Map([...notes, ...older].map((note) => [json.stringify(note), note]));
     effect.args = attach(data, [...all.values()]);
+    if (stored) this.#restored.push(effect);
   }
 
   /** @param {Tool} tool */

@@ -32,6 +32,15 @@ export function keepConverted({ reading, kept }: StateReading, stored: unknown, 
 export function checkUntouched(converted: {
     at: Keys;
 }[], now: unknown, before: unknown): void;
+/**
+ * Returns the changes whose output the validator would refuse or change again. Trimming a text is not one of them.
+ * @template {Change} C
+ * @param {Validator} validator
+ * @param {unknown} input
+ * @param {C[]} changes
+ * @returns {C[]}
+ */
+export function unstable<C extends Change>(validator: Validator, input: unknown, changes: C[]): C[];
 export type StateReading = {
     reading: Reading;
     /**
@@ -46,5 +55,5 @@ export type StateReading = {
 import type { Validator } from "../values/validators.js";
 import type { Note } from "../values/notes.js";
 import type { Keys } from "../values/places.js";
-import { Reading } from "../values/values.js";
 import type { Change } from "../values/places.js";
+import { Reading } from "../values/values.js";

@@ -120,6 +120,11 @@ export class Tool {
      */
     decode(named: unknown, unchanged?: boolean): any[];
     /**
+     * Describes each value in a call's JSON that the validators convert, although it could also be their output.
+     * @param {unknown} named
+     */
+    conversions(named: unknown): string[];
+    /**
      * Returns the JSON of a call, with the notes that the tool needs. It throws Invalid if the tool would refuse it.
      * @param {any} named
      * @param {ValueRules} rules
@@ -152,6 +157,8 @@ export class Tools {
     constructor(agents: import("./rules.js").Peers);
     /** @type {Map<string, Tool>} */
     byName: Map<string, Tool>;
+    /** @type {boolean | undefined} Whether a validator of a tool has a transform, once that is known. */
+    haveTransforms: boolean | undefined;
     agents: import("./rules.js").Peers;
     rules: ValueRules;
     /** @param {Tool} tool */

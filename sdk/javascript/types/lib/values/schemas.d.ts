@@ -6,6 +6,11 @@
  */
 export function declaresField(validator: unknown, keys: Keys): boolean | undefined;
 /**
+ * Reports whether a schema shows a transform at any place.
+ * @param {unknown} validator
+ */
+export function hasTransform(validator: unknown): boolean;
+/**
  * A union takes its first member that fits. This adds to the output the fields that another member keeps.
  * @param {Validator} validator
  * @param {unknown} input

@@ -51,7 +51,7 @@ export class WorkflowAgent {
      * @param {import("./cache/cache.js").Slot} [slot]
      * @param {import("./jobs.js").Jobs} [jobs]
      */
-    step(request: json.Fields, heartbeat: () => void, slot?: import("./cache/cache.js").Slot, jobs?: import("./jobs.js").Jobs): Promise<{}>;
+    step(request: json.Fields, heartbeat: () => void, slot?: import("./cache/cache.js").Slot, jobs?: import("./jobs.js").Jobs): Promise<json.Fields>;
 }
 import type { Workflow } from "./context.js";
 import * as json from "../base/json.js";

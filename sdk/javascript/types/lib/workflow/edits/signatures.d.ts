@@ -6,6 +6,8 @@ export class Signatures {
      * @param {boolean} checking The request only asks whether the code can continue the run.
      */
     constructor(journal: import("../journal.js").Journal, scheduler: import("../scheduler.js").Scheduler, tools: import("../../agents/tool.js").Tools, checking: boolean);
+    /** @type {string[]} Why a run that is checked may pause later. */
+    warnings: string[];
     /** @param {number} first The index of the first entry whose notes are new. */
     load(first: number): void;
     /** Follows a replay, and frees what only one with changed code needs. */
