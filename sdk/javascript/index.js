@@ -17,6 +17,7 @@ export const version = "0.7.0";
 /** @typedef {import("./lib/base/scope.js").Call} Call */
 /** @typedef {import("./lib/devices/step.js").DeviceNotice} DeviceNotice */
 /** @typedef {import("./lib/client/client.js").Status} Status */
+/** @typedef {import("./lib/workflow/undo.js").UndoHandle} Undo */
 /**
  * @template [T=any]
  * @typedef {import("./lib/agents/handler.js").Result<T>} Result

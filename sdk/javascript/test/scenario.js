@@ -12,7 +12,8 @@ import { step as replyTo } from "./support.js";
 
 const APPS = { garden, home };
 const METHODS = "advance approve cancel reconnect reject resolve resume retry send settle start stop".split(" ");
-const REPORTS = "aborted cancel_unconfirmed failed interrupted not_called not_sent not_undone undo_failed".split(" ");
+const REPORTS =
+  "aborted cancel_unconfirmed failed interrupted not_called not_sent not_undone undo_failed undo_skipped".split(" ");
 
 const mapValues = (object, fn) => Object.fromEntries(Object.entries(object).map(([key, value]) => [key, fn(value, key)]));
 const eachKey = (check) => (want) => Object.entries(want).forEach(([key, value]) => check(key, value));
@@ -135,6 +136,7 @@ export class Scenario {
     else if (action === "until_done") await this.sim.advance(value[1]);
     else if (action === "bytes") await this.sim.publish(value[0], Buffer.from(value[1], "hex"));
     else if (action === "publish") for (const payload of value.slice(1)) await this.sim.publish(value[0], payload);
+    else if (action === "skip_undo") await this.sim.resume(value, { skipUndo: true });
     else if (METHODS.includes(action)) await this.sim[action](...(Array.isArray(value) ? value : [value]));
     else assert.fail(`unknown key ${action}`);
   }

@@ -108,7 +108,7 @@ test("declarations", async (t) => {
     strict: true,
     agents: [
       { name: "light", kind: "handler", pure: true, inputs: [], results: [] },
-      { name: "chatty", kind: "workflow", pure: false, inputs: [{ type: "start", needs_data: false }], journal: 4 },
+      { name: "chatty", kind: "workflow", pure: false, inputs: [{ type: "start", needs_data: false }], journal: 4, skip_undo: true },
     ],
     subscriptions: [{ filter: "hall/+", agent: "light", run: "{1}" }],
     schedules: [{ spec: "@every 1s", agent: "light", run: "light" }],

@@ -8,6 +8,7 @@ export const version: "0.7.0";
 export type Call = import("./lib/base/scope.js").Call;
 export type DeviceNotice = import("./lib/devices/step.js").DeviceNotice;
 export type Status = import("./lib/client/client.js").Status;
+export type Undo = import("./lib/workflow/undo.js").UndoHandle;
 export type Result<T = any> = import("./lib/agents/handler.js").Result<T>;
 export type Validator<T = any> = import("./lib/values/validators.js").Validator<T>;
 export { Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Unavailable } from "./lib/client/client.js";

@@ -281,7 +281,9 @@ function describeAgent(agent) {
     unattended,
     inputs: agent.inputs(),
     devices: agent instanceof DeviceAgent ? agent.describe() : undefined,
-    ...("results" in agent ? { results: agent.results() } : { journal: VERSION, concurrent: agent.concurrent || undefined }),
+    ...("results" in agent
+      ? { results: agent.results() }
+      : { journal: VERSION, skip_undo: true, concurrent: agent.concurrent || undefined }),
   };
 }
 

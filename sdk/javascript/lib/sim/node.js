@@ -10,6 +10,7 @@ import * as time from "../base/time.js";
 import { FEATURES } from "../host/program.js";
 import { Cache } from "../workflow/cache/cache.js";
 import { MESSAGE } from "../workflow/messages.js";
+import { SKIP_UNDO, failedUndo } from "../workflow/undo.js";
 import { Broker } from "./broker.js";
 import { Calls } from "./calls.js";
 import { nextTick, tickTime } from "./cron.js";
@@ -133,6 +134,17 @@ export class SimNode {
     [run.broken, run.status, run.error] = [false, "idle", ""];
     run.woken = true;
     this.wake(run);
+  }
+
+  /**
+   * The input goes first, as a cancellation does.
+   * @param {Run} run
+   */
+  skipUndo(run) {
+    const op = failedUndo(run.state);
+    if (op === undefined) throw new Error(`the run ${run.name} is not paused at a failed undo`);
+    run.cancellation = { type: SKIP_UNDO, data: { op, reason: "" }, source: "cancel" };
+    this.resume(run);
   }
 
   /**
@@ -472,8 +484,9 @@ export class SimNode {
    * @param {boolean} cancelled
    */
   async #step(run, input, cancelled, arrived = this.now) {
+    const cancels = cancelled && input?.type !== SKIP_UNDO;
     /** @type {json.Fields} */
-    const request = { ...this.#request(run, input, arrived), cancelled, unattended: this.isUnattended(run) };
+    const request = { ...this.#request(run, input, arrived), cancelled: cancels, unattended: this.isUnattended(run) };
     if (Object(this.program.agents.get(run.agent)).concurrent) request.resident = true;
     const persists = this.isWorkflow(run) && this.isUnattended(run);
     const attempts = persists ? MAX_UNATTENDED_ATTEMPTS : MAX_ATTEMPTS;

@@ -195,12 +195,18 @@ export class Sim {
     return this.#act(() => {});
   }
 
-  /** @param {string} run */
-  resume(run) {
+  /**
+   * Resumes a paused run. With skipUndo, a workflow gives up the failed undo at which it has paused.
+   * @param {string} run
+   * @param {{ skipUndo?: boolean }} [options]
+   */
+  resume(run, options = {}) {
     return this.#act(() => {
+      const { skipUndo } = checkOptions("sim.resume", options, ["skipUndo"]);
       const found = this.#find(run);
       if (found.status !== "paused") throw new Error(`the run ${run} is ${found.status}, not paused`);
-      this.#node.resume(found);
+      if (skipUndo) this.#node.skipUndo(found);
+      else this.#node.resume(found);
     });
   }
 

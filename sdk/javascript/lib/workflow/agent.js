@@ -20,6 +20,7 @@ import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { MAX_STATE } from "../base/limits.js";
 import { Step } from "./step.js";
+import { SKIP_UNDO, failedUndo } from "./undo.js";
 
 /** @import { Workflow } from "./context.js" */
 
@@ -185,7 +186,7 @@ async function stepOrAbort(step, heartbeat) {
     if (!before || step.isTurn || !mayAbort()) throw error;
     if (error instanceof Refused || (error instanceof RunFailed && failures < limit)) throw error;
 
-    before.undo.push(...execution.registered);
+    before.undo = [...before.undo, ...execution.registered].filter((undo) => !execution.withdrawnUndos.has(undo));
     const effects = refused || execution.compensating ? {} : step.reply.sent();
     return abort(step, error, before, { effects, singly: refused });
   }
@@ -212,6 +213,11 @@ function abort(failed, thrown, leftover, { effects = {}, singly = false, inputAp
   const cause = error instanceof StepError || error instanceof RunFailed ? error.cause : error;
   if (!(error instanceof StepError)) logError("", cause);
 
+  // The list would otherwise begin with the item that the operator has skipped.
+  const skips = !inputApplied && request.input?.type === SKIP_UNDO && failedUndo(request.state) !== undefined;
+  const skipped = skips ? leftover.undo.at(-1) : undefined;
+  if (skipped) leftover = { ...leftover, undo: leftover.undo.slice(0, -1), not_undone: true };
+
   const entry = json.withoutEmpty({
     kind: "abort",
     cause: cancellation ? "cancelled" : "bug",
@@ -231,6 +237,7 @@ function abort(failed, thrown, leftover, { effects = {}, singly = false, inputAp
   else step.reply.fields = effects;
 
   step.execution.warn("workflow.aborted", { reason: reason(error) });
+  if (skipped) step.execution.warn("workflow.undo_skipped", { operation: skipped.name });
   return step.abort(entry, failed.execution.registered.length > 0);
 }
 

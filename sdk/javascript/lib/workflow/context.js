@@ -12,6 +12,7 @@ import { uncovered } from "./messages.js";
 import { Extent } from "./runtime/extent.js";
 import { watchMissingMembers } from "./runtime/patches.js";
 import { Operation } from "./scheduler.js";
+import { UndoHandle, withdrawUndo } from "./undo.js";
 
 /** @import { AnyFunction, CallArguments } from "../agents/tool.js" */
 /** @import { Validator } from "../values/validators.js" */
@@ -35,8 +36,8 @@ export let executionOf;
  * @typedef {object} CallOptions
  * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
  *   In a concurrent workflow, a run throws Timeout if an attempt has not ended by then, and its function is interrupted.
- * @property {number} [retry] How often to repeat the operation after a Failure. In a concurrent workflow, any error of
- *   a run's function then counts as a Failure.
+ * @property {number} [retry] How often to repeat the operation after a Failure. Any error of a run's function then
+ *   counts as a Failure.
  * @property {time.Duration} [backoff] The first delay, 1s by default. It doubles up to 5 minutes.
  */
 
@@ -150,9 +151,10 @@ export class Workflow extends Effects {
    * @template {AnyFunction | string} T
    * @param {T} tool
    * @param {CallArguments<T>} args
+   * @returns {UndoHandle}
    */
   undo(tool, ...args) {
-    this.#undo({}, tool, args);
+    return this.#undo({}, tool, args);
   }
 
   /**
@@ -467,7 +469,7 @@ export class Workflow extends Effects {
    * @param {unknown[]} args
    */
   #undo(options, tool, args) {
-    this.#guard(() => {
+    const undo = this.#guard(() => {
       const { retry, backoff } = checkOptions("ctx.undo", options, ["retry", "backoff"]);
       if (tool === this.send || tool === this.publish) {
         if (retry || backoff !== undefined) throw new TypeError("retry and backoff apply only to a tool");
@@ -478,8 +480,9 @@ export class Workflow extends Effects {
       }
 
       const { call, checksum } = this.#prepare(tool, args, undefined);
-      this.#register({ field: "calls", effect: call, name: call.tool, checksum, ...retries(options) });
+      return this.#register({ field: "calls", effect: call, name: call.tool, checksum, ...retries(options) });
     });
+    return new UndoHandle(() => this.#guard(() => undo && withdrawUndo(this.#execution, undo)));
   }
 
   /**
@@ -489,12 +492,15 @@ export class Workflow extends Effects {
    */
   #undoEffect(method, positional) {
     const execution = this.#execution;
+    /** @type {import("./journal.js").Undo | undefined} */
+    let undo;
     const act = (/** @type {() => import("../agents/effects.js").Effect} */ build) => {
       const { field, item, action, args } = build();
       if (execution.journal.isInherited) delete item.types;
-      this.#register({ field, effect: item, name: String(action), checksum: json.checksum(args) });
+      undo = this.#register({ field, effect: item, name: String(action), checksum: json.checksum(args) });
     };
     method.apply(new Effects({}, { reply: execution.reply, now: () => execution.journal.entry.now, act }), positional);
+    return undo;
   }
 
   /**
@@ -516,8 +522,10 @@ export class Workflow extends Effects {
     if (followsAction && execution.unattended && execution.acted.length > 0) undo.after = execution.acted.pop();
     execution.signatures.restoreNotes(undo, execution.undo.length);
     execution.undo.push(undo);
+    execution.allUndos.push(undo);
     if (execution.reply.enabled) execution.registered.push(undo);
     execution.gathers.afterUndo();
+    return undo;
   }
 
   /**

@@ -84,6 +84,10 @@ export class Execution {
   undo = [];
   /** @type {import("./journal.js").Undo[]} The items that this step has added to undo. */
   registered = [];
+  /** @type {import("./journal.js").Undo[]} Also has the withdrawn items, because older code may have performed them. */
+  allUndos = [];
+  /** @type {WeakSet<import("./journal.js").Undo>} */
+  withdrawnUndos = new WeakSet();
   /** @type {string[]} The calls and asks that have succeeded, and that no undo has followed. */
   acted = [];
   /** The compensation has left an action in place. */

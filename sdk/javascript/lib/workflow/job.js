@@ -56,6 +56,27 @@ export async function execute({ id, agent, label, fn, args }, scope) {
 }
 
 /**
+ * Logs the exception of a function that has the option retry, and returns the entry for the Failure that it becomes.
+ * @param {Task} task
+ * @param {unknown} cause
+ */
+export function failureOf(task, cause) {
+  logException(task, cause);
+  const kind = cause instanceof Error ? cause.constructor.name || cause.name : "Error";
+  const code = cause instanceof DOMException ? cause.name : kind;
+  const exception = lastLine(cause).slice(0, MAX_TEXT);
+  return { ...resultEntry(task.id, "error", null, summary(cause), { code }), exception };
+}
+
+/**
+ * @param {Task} task
+ * @param {unknown} cause
+ */
+function logException({ scope, label }, cause) {
+  within(scope, () => logError(`ctx.${label} has failed: `, cause));
+}
+
+/**
  * Sets a timer that does not keep the process alive, and returns a function that cancels it.
  * @param {number} ms
  * @param {() => void} action
@@ -107,13 +128,9 @@ export class Job {
       if (!(outcome.error instanceof RunFailed)) return outcome;
 
       const { cause } = outcome.error;
-      within(task.scope, () => logError(`ctx.${task.label} has failed: `, cause));
-      if (task.retried) {
-        const kind = cause instanceof Error ? cause.constructor.name || cause.name : "Error";
-        const code = cause instanceof DOMException ? cause.name : kind;
-        const exception = lastLine(cause).slice(0, MAX_TEXT);
-        return { entry: { ...resultEntry(task.id, "error", null, summary(cause), { code }), exception } };
-      }
+      if (task.retried) return { entry: failureOf(task, cause) };
+
+      logException(task, cause);
       if (attempt === MAX_EXCEPTIONS) {
         return { error: new Exhausted(`ctx.${task.label} has failed ${attempt} times: ${summary(cause)}`, { cause }) };
       }

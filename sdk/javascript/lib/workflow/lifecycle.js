@@ -161,6 +161,7 @@ export class Lifecycle {
     this.started = this.returned = true;
     this.asker = asker;
     execution.undo = [...undo];
+    execution.allUndos = [...undo];
     if (not_undone) execution.incomplete = true;
 
     let started;

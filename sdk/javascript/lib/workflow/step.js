@@ -3,7 +3,7 @@
 // A step that the cache has kept can be resumed for the next request. It then replays only the entries that it lacks.
 
 import { CANCEL_ANSWER, Reply, askerOf } from "../agents/effects.js";
-import { Diverged, Refused, Stuck, Untraced, log } from "../base/errors.js";
+import { Diverged, Refused, RunFailed, Stuck, Untraced, log } from "../base/errors.js";
 import { REMEDY } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { within } from "../base/scope.js";
@@ -13,12 +13,13 @@ import { CHILDREN } from "./children.js";
 import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
 import { Execution } from "./execution.js";
 import { WITHDRAW, isWithdrawal } from "./gathers.js";
-import { execute } from "./job.js";
+import { execute, failureOf } from "./job.js";
 import { Journal } from "./journal.js";
 import { Lifecycle } from "./lifecycle.js";
 import { MESSAGE, offer, triggerOf } from "./messages.js";
 import { isolate } from "./runtime/patches.js";
 import { Scheduler } from "./scheduler.js";
+import { SKIP_UNDO } from "./undo.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
@@ -313,6 +314,11 @@ export class Step {
 
     const { type, data, form } = input;
     const types = this.reply.rules.admit(input);
+    // No other sender's input reaches a run that has paused at an undo.
+    if (type === SKIP_UNDO) {
+      const failed = execution.find("resume");
+      return failed !== undefined && data.op === failed ? resultEntry(failed, "skipped", null, "") : undefined;
+    }
     if (cancelled) {
       journal.next = undefined;
       return { kind: "cancel", reason: data.reason };
@@ -382,6 +388,9 @@ export class Step {
     const timer = setInterval(this.#heartbeat, HEARTBEAT_MS);
     try {
       this.journal.next = await execute(task, task.scope);
+    } catch (error) {
+      if (!task.retried || !(error instanceof RunFailed) || task.scope.misuse) throw error;
+      this.journal.next = failureOf(task, error.cause);
     } finally {
       clearInterval(timer);
       if (instances && instances !== json.canonicalText(task.args)) this.scheduler.flow.needsReplay = true;
@@ -446,12 +455,10 @@ export class Step {
     const waiting = this.#waiting();
     const state = journal.state({ pending_failure, waiting, pending_summary, unread, starts, ...leftover });
     const failed = execution.open.get(execution.find("resume") ?? "");
-    if (failed)
-      return {
-        state,
-        next: "continue",
-        pause: `the compensation ${failed.name} has failed; resume the run to retry it`,
-      };
+    if (failed) {
+      const remedy = `resume the run to retry it, or skip it with postrider runs resume ${this.request.run} --skip-undo`;
+      return { state, next: "continue", pause: `the compensation ${failed.name} has failed; ${remedy}` };
+    }
     if (pause) return { state, next: "continue", pause };
     if (defer) return { state, next: "continue", defer };
     return { state, next: journal.next || execution.find("run") || execution.find("turn") ? "continue" : "wait" };

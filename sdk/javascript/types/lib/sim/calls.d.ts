@@ -6,7 +6,7 @@ export class Calls {
      * @param {Run} run
      * @param {json.Fields} reply
      */
-    apply(run: Run, { cancel_calls, cancel_unapproved, withdraw, calls }: json.Fields): void;
+    apply(run: Run, { cancel_calls, cancel_unapproved, cancel_unstarted, withdraw, calls }: json.Fields): void;
     /** @param {SimCall[]} calls */
     cancel(calls: SimCall[]): void;
     /** @param {string} status */

@@ -40,6 +40,11 @@ export class SimNode {
     /** @param {Run} run */
     resume(run: Run): void;
     /**
+     * The input goes first, as a cancellation does.
+     * @param {Run} run
+     */
+    skipUndo(run: Run): void;
+    /**
      * @param {Run} run
      * @param {string} reason
      */

@@ -103,8 +103,14 @@ export class Sim {
     reconnect(): Promise<void>;
     /** Takes the steps that the constructor or deploy has made due. Every other action does that first. */
     settle(): Promise<void>;
-    /** @param {string} run */
-    resume(run: string): Promise<void>;
+    /**
+     * Resumes a paused run. With skipUndo, a workflow gives up the failed undo at which it has paused.
+     * @param {string} run
+     * @param {{ skipUndo?: boolean }} [options]
+     */
+    resume(run: string, options?: {
+        skipUndo?: boolean;
+    }): Promise<void>;
     /**
      * Cancels a workflow, as postrider runs cancel does. With force, it ends any run at once, without its undo.
      * @param {string} run

@@ -11,8 +11,8 @@ export let executionOf: (ctx: Workflow) => import("./execution.js").Execution;
  * @typedef {object} CallOptions
  * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
  *   In a concurrent workflow, a run throws Timeout if an attempt has not ended by then, and its function is interrupted.
- * @property {number} [retry] How often to repeat the operation after a Failure. In a concurrent workflow, any error of
- *   a run's function then counts as a Failure.
+ * @property {number} [retry] How often to repeat the operation after a Failure. Any error of a run's function then
+ *   counts as a Failure.
  * @property {time.Duration} [backoff] The first delay, 1s by default. It doubles up to 5 minutes.
  */
 /**
@@ -74,8 +74,9 @@ export class Workflow extends Effects {
      * @template {AnyFunction | string} T
      * @param {T} tool
      * @param {CallArguments<T>} args
+     * @returns {UndoHandle}
      */
-    undo<T extends AnyFunction | string>(tool: T, ...args: CallArguments<T>): void;
+    undo<T extends AnyFunction | string>(tool: T, ...args: CallArguments<T>): UndoHandle;
     /**
      * Executes a function that is harmless to repeat, such as a read or a model request, and records its result.
      *
@@ -224,8 +225,8 @@ export type CallOptions = {
      */
     timeout?: string | undefined;
     /**
-     * How often to repeat the operation after a Failure. In a concurrent workflow, any error of
-     * a run's function then counts as a Failure.
+     * How often to repeat the operation after a Failure. Any error of a run's function then
+     * counts as a Failure.
      */
     retry?: number | undefined;
     /**
@@ -251,6 +252,7 @@ export type Results<T> = { [I in keyof T]: Awaited<T[I]>; };
 import { Effects } from "../agents/effects.js";
 import type { AnyFunction } from "../agents/tool.js";
 import type { CallArguments } from "../agents/tool.js";
+import { UndoHandle } from "./undo.js";
 import * as json from "../base/json.js";
 import * as time from "../base/time.js";
 import type { Validator } from "../values/validators.js";

@@ -44,6 +44,10 @@ export class Execution {
     undo: import("./journal.js").Undo[];
     /** @type {import("./journal.js").Undo[]} The items that this step has added to undo. */
     registered: import("./journal.js").Undo[];
+    /** @type {import("./journal.js").Undo[]} Also has the withdrawn items, because older code may have performed them. */
+    allUndos: import("./journal.js").Undo[];
+    /** @type {WeakSet<import("./journal.js").Undo>} */
+    withdrawnUndos: WeakSet<import("./journal.js").Undo>;
     /** @type {string[]} The calls and asks that have succeeded, and that no undo has followed. */
     acted: string[];
     /** The compensation has left an action in place. */

@@ -17,6 +17,26 @@ export function execute({ id, agent, label, fn, args }: Task, scope: Scope): Pro
     data?: undefined;
 }>;
 /**
+ * Logs the exception of a function that has the option retry, and returns the entry for the Failure that it becomes.
+ * @param {Task} task
+ * @param {unknown} cause
+ */
+export function failureOf(task: Task, cause: unknown): {
+    exception: string;
+    kind: string;
+    op: string;
+    status: string;
+    data: unknown;
+} | {
+    exception: string;
+    failure?: json.Fields | undefined;
+    kind: string;
+    op: string;
+    status: string;
+    error: string;
+    data?: undefined;
+};
+/**
  * Sets a timer that does not keep the process alive, and returns a function that cancels it.
  * @param {number} ms
  * @param {() => void} action

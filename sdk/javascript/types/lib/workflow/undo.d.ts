@@ -1,3 +1,20 @@
+/**
+ * Returns the ID of the operation with which a state waits for an operator after a failed undo.
+ * @param {any} state
+ * @returns {string | undefined}
+ */
+export function failedUndo(state: any): string | undefined;
+/**
+ * @param {Execution} execution
+ * @param {Undo} undo
+ */
+export function withdrawUndo(execution: Execution, undo: Undo): void;
+/**
+ * Performs the list, latest first. An item stays on it until it has ended.
+ * @param {Execution} execution
+ * @param {UndoOptions} options
+ */
+export function performUndo(execution: Execution, { started, singly }: UndoOptions): Promise<void>;
 /** @import { Execution } from "./execution.js" */
 /** @import { Undo } from "./journal.js" */
 /** @import { Operation } from "./scheduler.js" */
@@ -6,12 +23,18 @@
  * @property {Operation} [started] The latest item's call, if that is already in flight.
  * @property {boolean} [singly] Each item starts in its own step, so that one which the node refuses blocks no other.
  */
-/**
- * Performs the list, latest first. An item stays on it until it has ended.
- * @param {Execution} execution
- * @param {UndoOptions} options
- */
-export function performUndo(execution: Execution, { started, singly }: UndoOptions): Promise<void>;
+/** The type of the input with which an operator gives up the undo at which a run has paused. */
+export const SKIP_UNDO: "postrider.run.skip_undo";
+/** An item of a workflow's undo list, as ctx.undo returns it. */
+export class UndoHandle {
+    /** @param {() => void} withdraw */
+    constructor(withdraw: () => void);
+    /** Takes the item off the list, for example because a capture has replaced an authorization. A repeat does nothing. */
+    withdraw(): void;
+    /** A handle can become a result by accident, as in then(() => ctx.undo(refund)). */
+    toJSON(): null;
+    #private;
+}
 export type UndoOptions = {
     /**
      * The latest item's call, if that is already in flight.
@@ -23,4 +46,5 @@ export type UndoOptions = {
     singly?: boolean | undefined;
 };
 import type { Execution } from "./execution.js";
+import type { Undo } from "./journal.js";
 import type { Operation } from "./scheduler.js";
