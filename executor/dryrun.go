@@ -82,7 +82,7 @@ func DryStep(
 	pl := planner{
 		node:       "doctor",
 		topics:     topics,
-		maxRecord:  maxBytes,
+		maxRecord:  record.MaxStepBytes,
 		hosted:     func(string) bool { return true },
 		unattended: func(string) bool { return false },
 	}

@@ -17,6 +17,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/runner"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -458,7 +459,7 @@ func TestStateCacheIsBoundedAndExact(t *testing.T) {
 
 func TestWorkflowMayHaveMoreEffects(t *testing.T) {
 	t.Parallel()
-	for state, limit := range map[string]int{`{}`: maxRecords, `{"postrider_journal":4}`: maxWorkflowRecords} {
+	for state, limit := range map[string]int{`{}`: record.MaxStepRecords, `{"postrider_journal":4}`: record.MaxWorkflowRecords} {
 		for _, n := range []int{limit, limit + 1} {
 			for _, e := range []agent.Effects{{Calls: make([]agent.Call, n)}, {Cancel: make([]string, n)}, {CancelCalls: make([]string, n)}} {
 				e.State = []byte(state)

@@ -20,14 +20,7 @@ import (
 	"postrider/internal/record/journal"
 )
 
-const (
-	maxState   = delta.MaxSize
-	maxRecords = 1000
-	maxBytes   = 8 << 20 // total data of one step's records
-
-	// maxWorkflowRecords leaves room for a question and its timer for each entry that a journal can have.
-	maxWorkflowRecords = 10_000
-)
+const maxState = delta.MaxSize
 
 // stepPlan holds a step's validated effects in the form that its transaction writes.
 type stepPlan struct {
@@ -72,7 +65,7 @@ func (p *stepPlan) continuesStop() bool { return p.resends || p.aborts }
 
 func (p *stepPlan) endsRun() bool { return p.next == agent.Done || p.next == agent.Fail }
 
-// dataSize returns the number of bytes that count toward maxBytes.
+// dataSize returns the number of bytes that count toward record.MaxStepBytes.
 func (p *stepPlan) dataSize() int {
 	total := 0
 	for i := range p.records {
@@ -144,7 +137,6 @@ type planner struct {
 // which the agent returned, in microseconds, and steady is the same moment in steady time.
 func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepPlan, error) {
 	p := &stepPlan{
-		state:       bytes.Clone(e.State),
 		next:        e.Next,
 		cancel:      e.Cancel,
 		pause:       e.Pause,
@@ -172,6 +164,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	if err := checkEffectLimits(&e, c.state); err != nil {
 		return nil, err
 	}
+	p.state = bytes.Clone(e.State)
 
 	for _, id := range e.Cancel {
 		p.freed = append(p.freed, inbox.CommandID(pl.node, c.tenant, c.name, id))
@@ -217,9 +210,9 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		p.records = append(p.records, r)
 	}
 
-	if total := p.dataSize(); total > maxBytes {
+	if total := p.dataSize(); total > record.MaxStepBytes {
 		return nil, fmt.Errorf("effects: records hold %d bytes; at most %d per step are allowed %s",
-			total, maxBytes, errcode.Fixed.Advice())
+			total, record.MaxStepBytes, errcode.Fixed.Advice())
 	}
 	return p, nil
 }
@@ -233,10 +226,10 @@ func checkEffectLimits(e *agent.Effects, previousState []byte) error {
 	}
 
 	// A workflow cannot spread a gather, or its cancellation, over several steps.
-	limit, records := maxRecords, len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Calls)
+	limit, records := record.MaxStepRecords, len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Calls)
 	ids := max(len(e.Cancel), len(e.CancelCalls), len(e.CancelUnapproved), len(e.CancelUnstarted))
 	if max(records, ids) > limit && journal.Is(e.State) {
-		limit = maxWorkflowRecords
+		limit = record.MaxWorkflowRecords
 	}
 
 	switch {

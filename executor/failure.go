@@ -141,15 +141,15 @@ func (e *Executor) announceFailure(ctx context.Context, c *claim, stepErr error,
 // forLog keeps the text of an exception out of the log. The message of an app's error names only the type and the line,
 // unless the exception has refused the input of an attended agent, whose dead letter has the text as its reason.
 func forLog(stepErr error, f failure) any {
-	if p, ok := errors.AsType[*panicError](stepErr); ok {
-		return secret.Private{Summary: "the agent has panicked", Text: p.message}
+	if _, ok := errors.AsType[*panicError](stepErr); ok {
+		return secret.Private{Summary: "the agent has panicked", Text: f.reason}
 	}
 
 	reported, ok := errors.AsType[*agent.Error](stepErr)
 	if ok && reported.Code == agent.Terminal && reported.Detail != "" && !f.unattended {
-		return secret.Private{Summary: "the agent has refused the input; inbox dead has the reason", Text: stepErr.Error()}
+		return secret.Private{Summary: "the agent has refused the input; inbox dead has the reason", Text: f.reason}
 	}
-	return stepErr
+	return f.reason
 }
 
 // outageFailure makes a run wait for the next probe of its agent's outage, without counting the attempt.

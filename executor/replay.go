@@ -63,7 +63,9 @@ func (replayRules) Resolve(node string, s agent.Step, e agent.Effects) (agent.Ef
 
 	// The node's agents, topic root and limits may have changed since the step, so nothing is rejected because of them. An
 	// effect that they would reject differs from the recorded one anyway.
-	pl := planner{node: node, topics: record.Topics{Root: "#"}, maxRecord: maxBytes, hosted: func(string) bool { return true }}
+	pl := planner{
+		node: node, topics: record.Topics{Root: "#"}, maxRecord: record.MaxStepBytes, hosted: func(string) bool { return true },
+	}
 	c := &claim{tenant: s.Tenant, name: s.Run, agent: s.Agent, branch: s.Branch, step: s.Number}
 	plan, err := pl.plan(c, e, s.Now.UnixMicro(), s.Now.UnixMicro())
 	if err != nil {
