@@ -27,6 +27,8 @@ type abortion struct {
 	leftover
 	sent    agent.Effects
 	handled bool // the code has registered an undo for the step's input
+
+	addedBytes int // the size of the undos that the step has registered
 }
 
 func (x *execution) mayAbort() bool {
@@ -95,9 +97,10 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 // keep takes the undos and unknown outcomes of a failed step, and the effects that leave nothing to wait for. items
 // and current are x.undo and x.undoing before that step.
 func (a *abortion) keep(x *execution, items []*undoItem, current *undoItem, refused bool) {
-	keepsEffects := !refused && !x.compensating
+	keepsEffects := !refused && !x.compensating && x.excessOfEffects() == nil
 	items = slices.DeleteFunc(append(items, x.registered...), func(u *undoItem) bool { return u.sent && keepsEffects })
 	a.Undo, a.handled = storedUndos(items, current), len(x.registered) > 0
+	a.addedBytes = sizeOfUndos(x.registered)
 	a.NotUndone = a.NotUndone || x.sawUncertain
 	if !keepsEffects {
 		return
@@ -154,7 +157,7 @@ func (x *execution) abort(a abortion, singly bool) {
 		e.Asker = start.Asker
 	}
 
-	if len(x.request.State) > delta.MaxSize/2 {
+	if len(x.request.State)+a.addedBytes > delta.MaxSize/2 {
 		x.state.replaceEntries(nil) // the earlier steps still have them
 	}
 	x.out, x.live, x.state.Next = a.sent, true, nil

@@ -187,6 +187,7 @@ func (x *execution) append(e *entry, salt string) {
 // apply ends the operations that an entry concerns, and lets the branches continue.
 func (x *execution) apply(e *entry, live bool) {
 	x.entry, x.position, x.live, x.refusals = e, 0, live, 0
+	x.growth = growth{}
 	x.incomplete = x.incomplete || e.NotUndone
 
 	switch op := x.byID(e.Op); {

@@ -82,7 +82,8 @@ func (x *execution) takeUnread(op *operation) bool {
 		if skip := fmt.Sprint("skip ", e.Step); x.decide(skip, err != nil) {
 			x.record(skip)
 			x.markRead(e)
-			x.emit("workflow.input_rejected", map[string]string{"type": e.Type, "error": fmt.Sprint("invalid input: ", err)})
+			reason := shorten(fmt.Sprint("invalid input: ", err))
+			x.emit("workflow.input_rejected", map[string]string{"type": e.Type, "error": reason})
 		} else if err != nil {
 			x.reject(err)
 		}
@@ -222,7 +223,7 @@ func (x *execution) offerMessage(in *agent.Input) *entry {
 		return e
 	}
 	if invalid != nil {
-		x.emit("workflow.message_rejected", map[string]string{"topic": m.Topic, "error": invalid.Error()})
+		x.emit("workflow.message_rejected", map[string]string{"topic": m.Topic, "error": shorten(invalid.Error())})
 	}
 	return nil
 }

@@ -174,7 +174,8 @@ func (x *execution) drain() {
 
 	for _, b := range x.futures {
 		if a, _ := publicForm(b.err); !b.waited && kindOf(b.err) != ErrCancelled { //nolint:errorlint // a sentinel
-			x.emit("workflow.unawaited_failure", map[string]string{"operation": b.latest, "error": a.Error})
+			text := record.Shorten(a.Error, maxErrorText) // thousands of branches may fail in one step
+			x.emit("workflow.unawaited_failure", map[string]string{"operation": b.latest, "error": text})
 			x.reportPlainError(b, b.err)
 		}
 	}

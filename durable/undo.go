@@ -71,6 +71,7 @@ func (w *Workflow) register(u undo) Undo {
 }
 
 func (x *execution) addUndo(item *undoItem) {
+	x.checkUndo(item)
 	if x.undo = append(x.undo, item); x.live {
 		x.registered = append(x.registered, item)
 	}
