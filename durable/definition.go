@@ -24,9 +24,10 @@ type workflowOptions struct {
 	// bind returns the workflow's function with the data of its start.
 	bind func(start content, isNew bool) (func(*Workflow) (any, error), error)
 
-	unattended, overlap bool
-	topics              []Topic
-	schedules, listen   []string
+	unattended        bool
+	startMode         string // ingress.ModeOverlap or ModeStart, if the app has chosen
+	topics            []Topic
+	schedules, listen []string
 }
 
 // NewWorkflow declares a workflow, which an input of the type start begins. If f returns an error, the undo list is
@@ -49,9 +50,9 @@ func (d WorkflowDef[In, Out]) Unattended() WorkflowDef[In, Out] {
 	return d
 }
 
-// OnTopic starts a run for each MQTT message on a filter, with the payload as its data. A message is skipped if it is
-// retained, if it has waited for longer than maxAge, or if the previous run of its topic is unfinished. A maxAge of 0
-// means no limit.
+// OnTopic starts a run for each MQTT message on a filter, with the payload as its data. It requires
+// [WorkflowDef.Overlap] or [WorkflowDef.NoOverlap]. A message is skipped if the broker had retained it, or if it has
+// waited for longer than maxAge. A maxAge of 0 means no limit.
 func (d WorkflowDef[In, Out]) OnTopic(filter string, maxAge time.Duration) WorkflowDef[In, Out] {
 	d.o.topics = append(slices.Clip(d.o.topics), Topic{Filter: filter, MaxAge: maxAge})
 	return d
@@ -66,7 +67,13 @@ func (d WorkflowDef[In, Out]) OnSchedule(spec string) WorkflowDef[In, Out] {
 
 // Overlap lets a message or a tick start a run although the previous one is unfinished.
 func (d WorkflowDef[In, Out]) Overlap() WorkflowDef[In, Out] {
-	d.o.overlap = true
+	d.o.startMode = ingress.ModeOverlap
+	return d
+}
+
+// NoOverlap skips a message while the previous run of its exact topic is unfinished. A schedule does that by default.
+func (d WorkflowDef[In, Out]) NoOverlap() WorkflowDef[In, Out] {
+	d.o.startMode = ingress.ModeStart
 	return d
 }
 
@@ -88,8 +95,8 @@ func (d WorkflowDef[In, Out]) declare(p *program) error {
 	if o.bind == nil {
 		return fmt.Errorf("the workflow %s has no function", o.name)
 	}
-	if o.overlap && len(o.topics)+len(o.schedules) == 0 {
-		return fmt.Errorf("the workflow %s has Overlap, but neither OnTopic nor OnSchedule", o.name)
+	if err := o.checkOverlap(); err != nil {
+		return err
 	}
 
 	p.hosted.Inputs[o.name] = []builtin.Input{describeInput[In](journal.Start)}
@@ -100,11 +107,25 @@ func (d WorkflowDef[In, Out]) declare(p *program) error {
 	)
 }
 
-func (o *workflowOptions) declareTriggers(p *program) error {
-	mode := ingress.ModeStart
-	if o.overlap {
-		mode = ingress.ModeOverlap
+func (o *workflowOptions) checkOverlap() error {
+	if o.startMode == ingress.ModeOverlap && len(o.topics)+len(o.schedules) == 0 {
+		return fmt.Errorf("the workflow %s has Overlap, but neither OnTopic nor OnSchedule", o.name)
 	}
+	if o.startMode != "" || len(o.topics) == 0 {
+		return nil
+	}
+
+	var note string
+	if len(o.schedules) > 0 {
+		note = "; the choice also applies to the schedule"
+	}
+	return fmt.Errorf("the workflow %s has OnTopic, so it needs Overlap or NoOverlap: with Overlap, every message "+
+		"starts a run, as an order should; with NoOverlap, a message is dropped while the previous run of its topic "+
+		"is unfinished, as a second press of a button should be%s", o.name, note)
+}
+
+func (o *workflowOptions) declareTriggers(p *program) error {
+	mode := cmp.Or(o.startMode, ingress.ModeStart)
 	for _, spec := range slices.Compact(slices.Sorted(slices.Values(o.schedules))) {
 		_, tickErr := o.bind(sampleTick, true)
 		if err := p.schedule(node.Schedule{Spec: spec, Agent: o.name, Run: mode}, tickErr); err != nil {

@@ -136,7 +136,7 @@ func TestRawJSONKeepsItsBytesInAReplay(t *testing.T) {
 		err := w.Sleep(time.Second)
 		w.Publish(durable.Message{Topic: "after", Payload: data})
 		return none{}, err
-	}).OnTopic("in", 0)}, func(t *testing.T, n *Node) {
+	}).OnTopic("in", 0).NoOverlap()}, func(t *testing.T, n *Node) {
 		n.Publish("in", raw)
 		n.Advance(time.Second)
 		if got := n.Messages(); !slices.Equal(got, []string{"before " + raw, "after " + raw}) {

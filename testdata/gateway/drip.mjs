@@ -13,7 +13,7 @@ const setPin = app.tool("set_pin", { idempotent: true }, (/** @type {string} */ 
 const valves = app.devices("valve", ["drip"], { command: "devices/{}", report: "{}/state", rest: "close", retry: "500ms" });
 const pumps = app.devices("pump", ["17"], { command: setPin, rest: 0, retry: "500ms" });
 
-app.workflow("water", { topic: "garden/water", maxAge: "1m", unattended: true }, async (ctx) => {
+app.workflow("water", { topic: "garden/water", overlap: false, maxAge: "1m", unattended: true }, async (ctx) => {
   valves.hold(ctx, "drip", "open", "1h");
   pumps.hold(ctx, "17", 1, "1h");
   await ctx.sleep("1h");

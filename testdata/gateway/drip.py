@@ -18,7 +18,7 @@ valves = app.devices("valve", ["drip"], command="devices/{}", report="{}/state",
 pumps = app.devices("pump", ["17"], command=set_pin, rest=0, retry="500ms")
 
 
-@app.workflow(topic="garden/water", max_age="1m", unattended=True)
+@app.workflow(topic="garden/water", overlap=False, max_age="1m", unattended=True)
 async def water(ctx: Workflow) -> None:
     valves.hold(ctx, "drip", "open", "1h")
     pumps.hold(ctx, "17", 1, "1h")

@@ -152,8 +152,11 @@ func withOptions(def durable.WorkflowDef[any, any], options object) durable.Work
 	if spec := options["schedule"]; spec != nil {
 		def = def.OnSchedule(text(spec))
 	}
-	if options["overlap"] == true {
+	switch options["overlap"] {
+	case true:
 		def = def.Overlap()
+	case false:
+		def = def.NoOverlap()
 	}
 	return def
 }

@@ -68,8 +68,6 @@ var exceptions = map[string][]string{
 	},
 	"a subscription gets the retained messages always or never, and has one run": {
 		"declarations: the options of a subscription are declared #1",
-		"downtime: a rule that is added to a stopped node has no queue",
-		"downtime: only a new rule gets the retained messages, and only once",
 		"handlers: one handler may have a schedule or overlapping filters for several runs",
 	},
 	"the API lacks the option: an event's subject, a failure's data or a timer's date": {

@@ -41,7 +41,7 @@ func newGarden(version int, log logFunc) durable.App {
 		durable.NewWorkflow("meter", func(w *workflow, variant string) (any, error) {
 			return readMeters(w, prime, variant)
 		}).Listen("meters/#").Listen("meters/+").Unattended(),
-		durable.NewWorkflow("tap", tap).OnTopic("taps/+", time.Minute).OnTopic("taps/#", time.Minute).Listen("taps/+"),
+		durable.NewWorkflow("tap", tap).OnTopic("taps/+", time.Minute).OnTopic("taps/#", time.Minute).Listen("taps/+").NoOverlap(),
 		durable.NewWorkflow("bell", func(w *workflow, _ struct{}) (none, error) {
 			seen(w, w.Topic())
 			return nil, w.Sleep(time.Hour)

@@ -141,7 +141,7 @@ func TestPinGateway(t *testing.T) {
 	b := current(t, t.TempDir())
 	devices := startBroker(t)
 	publish(t, devices, "hall/east", true, "1")
-	p := b.start("serve --node n1 --agent a=go:counter --pure a --subscribe hall/+=a/{1} --ignore hall/lamp " +
+	p := b.start("serve --node n1 --agent a=go:counter --pure a --subscribe hall/+=a/{1} --ignore hall/lamp --retained hall/+ " +
 		"--latest hall/+ --max-age hall/+=1h --route b=n2 --batch 100ms --public-url https://n1.example " +
 		"--broker " + startBroker(t) + " --device-broker " + devices)
 	b.awaitStep("east", 1)

@@ -34,6 +34,8 @@ var newExports = map[string]string{
 	"durable.Undo.Withdraw":             "See durable.Undo.",
 	"durable.UndoEffects: Publish Send": "See durable.Undo.",
 
+	"durable.WorkflowDef.NoOverlap": "A workflow with a topic must choose, and may drop a message while its previous run is unfinished.",
+
 	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
 	"query.CallInfo.Version":     "A program needs it for admin.Deciding.ExpectVersion.",
 	"query.CallInfo.Replaceable": "A program that has resolved a call learns that the result did not fit.",

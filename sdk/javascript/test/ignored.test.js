@@ -30,7 +30,7 @@ test("declarations that cannot take effect are named with their line", (t) => {
     [(app, a) => a.on("0 22 * * *", f), /schedule:/],
     [(app, a) => a.on("x/#", f).on("x/+/z", g), /x\/\+\/z.*x\/#/],
     [(app, a) => a.on("x/+", f).on("x/#", g)],
-    [(app, a) => a.on({ topic: "x/+", retained: false }, f).on("x/y", g)],
+    [(app, a) => a.on("x/+", f).on({ topic: "x/y", retained: true }, g)],
     [(app, a) => a.on(["x/+", "x/y"], f)],
     [
       (app) =>

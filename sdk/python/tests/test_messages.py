@@ -67,7 +67,7 @@ def test_a_replay_gets_the_same_generated_defaults(payload):
         ctx.publish("seen", await ctx.gather(ctx.message("b"), ctx.message("b", Report), ctx.message("b", Report)))
         await ctx.sleep(1)
 
-    sim = Shop(flow, topic="a", listen="b").sim
+    sim = Shop(flow, topic="a", overlap=False, listen="b").sim
     sim.publish("a", payload)
     sim.publish("b", payload)
     sim.advance(1)
@@ -78,7 +78,7 @@ def test_an_empty_payload_starts_with_the_default():
     async def flow(ctx, minutes: int = 5):
         return minutes
 
-    sim = Shop(flow, topic="a").sim
+    sim = Shop(flow, topic="a", overlap=False).sim
     sim.publish("a", "")
     assert sim.result(*sim.runs("flow")) == 5
 

@@ -25,7 +25,7 @@ def charge(order: str, cents: int, timeout: bool = False) -> str:
 async def count(item: str) -> int:
     return 1
 
-@app.workflow(topic=["a"], listen="b")
+@app.workflow(topic=["a"], overlap=False, listen="b")
 async def flow(ctx: Workflow) -> None:
     (await ctx.tool(charge, retry=3, timeout="1m", backoff=2)("o", cents=12, timeout=True)).upper()
     (await ctx.tool(count)("lamp")).bit_length()

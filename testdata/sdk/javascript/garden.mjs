@@ -47,7 +47,7 @@ export function build(version, log) {
     return kind === "early" ? [await wait, await ctx.message("meters/1")] : null;
   });
 
-  app.workflow("tap", { topic: ["taps/+", "taps/#"], listen: "taps/+", maxAge: "1m" }, z.int(), async (ctx, liters) => {
+  app.workflow("tap", { topic: ["taps/+", "taps/#"], overlap: false, listen: "taps/+", maxAge: "1m" }, z.int(), async (ctx, liters) => {
     ctx.publish("seen", [ctx.topic, liters]);
     if (liters < 0) ctx.restart(-liters);
     ctx.publish("seen", await ctx.message(ctx.topic || "taps/manual", { timeout: "1h" }));

@@ -52,7 +52,7 @@ def build(version: int, log: Log) -> App:
             raise ValueError
         return [await wait, await ctx.message("meters/1")] if case == "early" else None
 
-    @app.workflow(topic=["taps/+", "taps/#"], listen="taps/+", max_age="1m")
+    @app.workflow(topic=["taps/+", "taps/#"], overlap=False, listen="taps/+", max_age="1m")
     async def tap(ctx: Workflow, liters: int) -> None:
         ctx.publish("seen", [ctx.topic, liters])
         if liters < 0:

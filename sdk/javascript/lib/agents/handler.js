@@ -33,8 +33,8 @@ export const EVERY_RUN = "*";
  * filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
  *
  * maxAge skips a message that has waited for longer, and latest skips one if a newer message on its topic is waiting.
- * retained: true marks a state: the handler gets the broker's retained value after every connection. retained: false
- * marks an event: the handler never gets a value that the broker had retained.
+ * retained: true marks a state: the handler gets the broker's retained value after every connection. Otherwise the
+ * topic carries events, and a value that the broker had retained is ignored.
  * @typedef {string | { topic: string, run?: string, maxAge?: time.Duration, latest?: boolean, retained?: boolean } |
  *   { schedule: string, run?: string } | { connect: true, run?: string }} Trigger
  */

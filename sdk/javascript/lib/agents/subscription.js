@@ -26,6 +26,7 @@ import { checkFilter } from "../base/topics.js";
  * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
  * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
  * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
+ *   Otherwise that start is skipped. A topic requires true or false.
  * @property {import("../base/time.js").Duration} [maxAge] A message that has waited for longer starts no run.
  * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
  * @property {unknown} [example] The data of a start, for the command that postrider dev suggests.
@@ -46,8 +47,10 @@ export function readOptions({ maxAge, latest = false, retained }) {
 }
 
 /** @param {WorkflowOptions} options */
-export function readTriggers({ schedule, topic, listen, overlap = false, maxAge }) {
-  if (typeof overlap !== "boolean") throw new TypeError(`overlap must be true or false, not ${inspect(overlap)}`);
+export function readTriggers({ schedule, topic, listen, overlap, maxAge }) {
+  if (overlap !== undefined && typeof overlap !== "boolean") {
+    throw new TypeError(`overlap must be true or false, not ${inspect(overlap)}`);
+  }
   if (overlap && schedule == null && topic == null) throw new TypeError("overlap applies only to schedule and topic");
   if (maxAge != null && topic == null) {
     throw new TypeError("maxAge applies only to topic; for a schedule, check ctx.late");
@@ -61,6 +64,14 @@ export function readTriggers({ schedule, topic, listen, overlap = false, maxAge 
     options: readOptions({ maxAge }),
   };
   [...triggers.topics, ...triggers.listen].forEach(checkFilter);
+
+  if (topic != null && overlap === undefined) {
+    throw new TypeError(
+      "topic needs the choice of overlap. With overlap: true, every message starts a run, as an order should. " +
+        "With overlap: false, a message is dropped while the previous run of its topic is unfinished, as a second " +
+        `press of a button should be.${schedule == null ? "" : " The choice also applies to the schedule."}`,
+    );
+  }
   return triggers;
 }
 

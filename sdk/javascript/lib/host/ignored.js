@@ -84,8 +84,7 @@ export class Ignored {
  * @param {Handler} second
  */
 function shadows(first, second) {
-  const [a, b] = [first.options?.retained, second.options?.retained];
-  const getsRetained = (a === false && b !== false) || (b === true && a !== true);
+  const getsRetained = second.options?.retained && !first.options?.retained;
   const alike = first.fn === second.fn && first.validator === second.validator;
   const sameEffect = alike && (first.run !== second.run || same(first.options, second.options));
   return covers(first.key, second.key) && !getsRetained && !sameEffect;

@@ -48,13 +48,12 @@ export class Broker {
    * @param {Subscription[]} rules
    */
   connect(rules) {
-    const known = new Set(this.#rules.map(identity));
     this.#rules = rules;
     const all = this.#queue.splice(0).flatMap((message) => this.route(message));
 
     for (const [topic, message] of this.#retained) {
       const matching = this.#matching(topic);
-      const selected = matching.filter((rule) => !rule.mode && (rule.retained ?? !known.has(identity(rule))));
+      const selected = matching.filter((rule) => rule.retained);
       for (const delivery of deliveries(selected, message)) {
         if (matching.some((rule) => rule.agent === delivery.agent && !selected.includes(rule))) {
           delivery.message.filters = selected.filter(({ agent }) => agent === delivery.agent).map((rule) => rule.filter);
@@ -88,11 +87,6 @@ export class Broker {
   #matching(topic) {
     return this.#rules.filter((rule) => overlap(rule.filter, topic));
   }
-}
-
-/** @param {Subscription} rule */
-function identity({ filter, agent, run }) {
-  return JSON.stringify([filter, agent, run]);
 }
 
 /**

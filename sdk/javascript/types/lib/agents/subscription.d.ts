@@ -34,6 +34,7 @@ export function readTriggers({ schedule, topic, listen, overlap, maxAge }: Workf
  * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
  * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
  * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
+ *   Otherwise that start is skipped. A topic requires true or false.
  * @property {import("../base/time.js").Duration} [maxAge] A message that has waited for longer starts no run.
  * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
  * @property {unknown} [example] The data of a start, for the command that postrider dev suggests.
@@ -86,6 +87,7 @@ export type WorkflowOptions = {
     topic?: string | readonly string[] | undefined;
     /**
      * Starts a run even while the previous one of that schedule or topic is unfinished.
+     * Otherwise that start is skipped. A topic requires true or false.
      */
     overlap?: boolean | undefined;
     /**

@@ -271,7 +271,7 @@ betweenActions(
 );
 
 // The message that ends its wait must not start another run.
-app.workflow("tap", { topic: "taps/+", listen: "taps/+" }, Reading, async (ctx, reading) => {
+app.workflow("tap", { topic: "taps/+", overlap: false, listen: "taps/+" }, Reading, async (ctx, reading) => {
   ctx.publish("seen", [ctx.topic, reading, ctx.late]);
   return [ctx.topic, reading, await ctx.message(ctx.topic)];
 });
@@ -281,7 +281,7 @@ app.workflow("bell", { topic: "bells/+", overlap: true }, integer, async (ctx, r
   return [ctx.topic, rings, await ctx.receive("go")];
 });
 
-app.workflow("button", { topic: "buttons/+" }, z.string(), async (ctx, text) => {
+app.workflow("button", { topic: "buttons/+", overlap: false }, z.string(), async (ctx, text) => {
   pauseRecording();
   return [ctx.topic, await ctx.call(act, text)];
 });

@@ -292,7 +292,7 @@ async def payloads(ctx: Workflow, _: None) -> Any:
     return [both, texts, raw.hex(), await early]
 
 
-@app.workflow(topic="taps/+", listen="taps/+")
+@app.workflow(topic="taps/+", overlap=False, listen="taps/+")
 async def tap(ctx: Workflow, reading: Reading) -> Any:
     """The message that ends its wait must not start another run."""
     ctx.publish("seen", [ctx.topic, reading, ctx.late.total_seconds()])
@@ -306,7 +306,7 @@ async def bell(ctx: Workflow, rings: int) -> Any:
     return [ctx.topic, rings, await ctx.receive("go")]
 
 
-@app.workflow(topic="buttons/+")
+@app.workflow(topic="buttons/+", overlap=False)
 async def button(ctx: Workflow, text: str) -> Any:
     pause_recording()
     return [ctx.topic, await ctx.call(act, text)]

@@ -366,7 +366,7 @@ func main() {
 		betweenActions("alone", alone).Unattended(),
 		betweenActions("panicking", panicking),
 		betweenActions("history", history),
-		durable.NewWorkflow("tap", tap).OnTopic("taps/+", 0),
+		durable.NewWorkflow("tap", tap).OnTopic("taps/+", 0).NoOverlap(),
 		durable.NewWorkflow("large", large),
 		durable.NewWorkflow("holder", holder),
 		durable.NewWorkflow("locker", locker),
