@@ -174,6 +174,11 @@ func (a *API) dropAndResume(q *request) action {
 	return a.restart(q, r)
 }
 
+func (a *API) skipUndo(q *request) action {
+	q.body.require("expect_step")
+	return a.restart(q, ops.Restart{SkipUndo: true, ExpectStep: new(q.body.step("expect_step"))})
+}
+
 func (a *API) reopenRun(q *request) action { return a.restart(q, ops.Restart{Reopen: true}) }
 
 func (a *API) restart(q *request, r ops.Restart) action {

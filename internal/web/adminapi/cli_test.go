@@ -69,6 +69,8 @@ func (s sample) actions() []action {
 		{"DELETE", runs + "ended?reason=old", "", "runs rm ended --reason old"},
 		{"POST", "/v1/tenants/other/agents/a/runs/ended/reopen", `{"reason":"back"}`, "runs reopen ended --tenant other --reason back"},
 		{"POST", "/v1/tenants/default/agents/b/runs/paused-x/resume", "", "runs resume paused-x"},
+		{"POST", "/v1/tenants/shop/agents/a/runs/void/skip-undo", `{"expect_step":1,"reason":"captured"}`,
+			"runs resume void --tenant shop --skip-undo --expect-step 1 --reason captured"},
 		{"POST", "/v1/tenants/default/agents/b/runs/stale/drop-and-resume", `{"drop_older":"0s"}`,
 			"runs resume stale --drop-older 0s"},
 		{"POST", "/v1/tenants/default/runs/resume", `{"agents":["a","b"],"reason":"fixed"}`, "runs resume --all --agent a --agent b --reason fixed"},

@@ -65,6 +65,9 @@ func step(_ context.Context, s agent.Step) (agent.Effects, error) {
 		}
 	case "child":
 		e.Commands = []agent.Command{{ID: "ask:t.0", Agent: "b", Run: "secret", Type: "start", Data: []byte("1")}}
+	case "undo":
+		e.State = []byte(`{"postrider_journal":4,"journal":[{"step":1,"tag":"t","kind":"start","ops":["fail","resume void"]}]}`)
+		e.Pause = "the compensation void has failed"
 	case "quiet":
 		e = agent.Effects{}
 	case "everything":
@@ -193,6 +196,7 @@ func newSample(t *testing.T) sample {
 			d.send(node.Input{Tenant: tenant, Run: "paused-" + run, Agent: "b", Type: "retryable"})
 		}
 	}
+	d.send(node.Input{Tenant: "shop", Run: "void", Type: "undo"})
 	d.send(node.Input{Run: "stale", Agent: "b", Type: "retryable"})
 	for _, run := range []string{"paid", "pay-x", "pay-y"} {
 		d.send(node.Input{Run: run, Type: "pay", Data: []byte(odd)})

@@ -44,7 +44,8 @@ var document = sync.OnceValues(func() ([]byte, error) {
 // requestSchemas describe bodies, in which unknown fields are refused. Responses allow further fields, so that a generated client
 // keeps working when a later version adds one.
 var requestSchemas = []string{
-	"Reason", "Cancel", "Decision", "Rejection", "Resolution", "DropAndResume", "ResumeAll", "Selection", "Rewind",
+	"Reason", "Cancel", "Decision", "Rejection", "Resolution", "DropAndResume", "SkipUndo", "ResumeAll", "Selection",
+	"Rewind",
 }
 
 // expandObjects expands the shorthand of openapi_schemas.yaml. A schema with properties is an object. All of them are required,

@@ -323,6 +323,17 @@ paths:
       responses:
         <<: *actionErrors
         "200": {description: The run was resumed., content: {application/json: {schema: {$ref: "#/components/schemas/Resumed"}}}}
+  /v1/tenants/{tenant}/agents/{agent}/runs/{run}/skip-undo:
+    parameters: [*tenant, *agent, *run]
+    post:
+      operationId: skipUndo
+      tags: [runs]
+      summary: Resume a workflow without the failed undo at which it has paused
+      parameters: [*idempotencyKey]
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/SkipUndo"}}}}
+      responses:
+        <<: *actionErrors
+        "200": {description: The run was resumed., content: {application/json: {schema: {$ref: "#/components/schemas/Resumed"}}}}
   /v1/tenants/{tenant}/agents/{agent}/runs/{run}/drop-pending:
     parameters: [*tenant, *agent, *run]
     post:

@@ -392,6 +392,16 @@ DropAndResume:
         call results and the inputs that a workflow waits for.
     reason: *reason
 
+SkipUndo:
+  optional: [reason]
+  properties:
+    expect_step:
+      type: integer
+      format: int64
+      minimum: 0
+      description: Fail with 409 unless the run is at this step, so that a repeated request does not skip the next undo.
+    reason: *reason
+
 ResumeAll:
   optional: [agents, drop_older, reason]
   properties:
@@ -468,8 +478,16 @@ Rewound:
 
 Resumed:
   description: A run that was resumed or reopened. The field was has its previous status. The field dropped counts the inputs that drop_older dropped, if any.
-  optional: [dropped]
-  properties: {tenant: *text, run: *text, branch: *text, step: *integer, lsn: *lsn, was: *runStatus, dropped: *integer}
+  optional: [dropped, skipped_undo]
+  properties:
+    tenant: *text
+    run: *text
+    branch: *text
+    step: *integer
+    lsn: *lsn
+    was: *runStatus
+    dropped: *integer
+    skipped_undo: {type: string, description: The name of the undo that was skipped.}
 
 DroppedInputs:
   description: The number of inputs that were dropped, and of those that the run still has.

@@ -30,7 +30,7 @@ func TestPagesHaveEachItemOnce(t *testing.T) {
 			}
 		}
 	}
-	for filter, want := range map[string]int{"status=paused": 5, "agent=b&search=-X": 2, "search=" + device: 1} {
+	for filter, want := range map[string]int{"status=paused": 6, "agent=b&search=-X": 2, "search=" + device: 1} {
 		if got := api.all("/v1/runs?limit=1&" + filter); len(got) != want {
 			t.Errorf("%s selects %d runs, want %d", filter, len(got), want)
 		}

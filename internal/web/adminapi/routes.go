@@ -49,6 +49,7 @@ func (a *API) newRoutes() []route {
 		{method: post, path: run + "/pause", act: a.pauseRun},
 		{method: post, path: run + "/cancel", act: a.cancelRun},
 		{method: post, path: run + "/resume", act: a.resumeRun},
+		{method: post, path: run + "/skip-undo", act: a.skipUndo},
 		{method: post, path: run + "/drop-and-resume", act: a.dropAndResume, batches: true, timeout: scanTimeout},
 		{method: post, path: run + "/drop-pending", act: a.dropPending, batches: true, timeout: scanTimeout},
 		{method: post, path: run + "/drop-messages", act: a.dropMessages, batches: true, timeout: scanTimeout},

@@ -82,7 +82,7 @@ func isMonitoring(path string) bool {
 func TestReadOnlySessionIsRefusedEveryAction(t *testing.T) {
 	alice, bob := newTeamSite(t)
 	alice.send("private-run", "retryable", "1")
-	more := []string{"pause", "cancel", "force-cancel", "drop-pending", "drop-messages"}
+	more := []string{"pause", "cancel", "force-cancel", "drop-pending", "drop-messages", "skip-undo"}
 	paths := slices.Clone(actionPaths)
 	for _, action := range more {
 		paths = append(paths, "/runs/default/private-run/"+action)

@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -44,6 +45,25 @@ func TestPauseAndCancel(t *testing.T) {
 	p.submit("Pause").wantStatus(409).wantText("has ended as failed")
 
 	if got := s.get("/audit").column("Action"); !slices.Equal(got, []string{"force-cancel", "cancel", "pause"}) {
+		t.Errorf("the audit log has %v", got)
+	}
+}
+
+func TestStalePageSkipsNoOtherUndo(t *testing.T) {
+	s := newSite(t, func(o *node.Options) {
+		o.Agents["a"] = agent.Func(func(_ context.Context, step agent.Step) (agent.Effects, error) {
+			const state = `{"postrider_journal":4,"journal":[{"tag":"t","kind":"start","ops":["fail","resume void%d"]}]}`
+			return agent.Effects{State: fmt.Appendf(nil, state, step.Number), Pause: "an undo has failed"}, nil
+		})
+	})
+	s.send("r", "t", "1")
+
+	first, second := s.await("/runs/default/r", "The undo void1"), s.get("/runs/default/r")
+	first.submit("Skip the undo", "reason", "captured").wantText("The run was resumed without the undo.")
+	s.await("/runs/default/r", "The undo void2")
+	second.submit("Skip the undo").wantStatus(409).wantText("is at step 2, not 1")
+
+	if got := s.get("/audit").wantText("skipped the undo void1: captured").column("Action"); !slices.Equal(got, []string{"skip-undo"}) {
 		t.Errorf("the audit log has %v", got)
 	}
 }
