@@ -21,7 +21,6 @@ import { z } from "zod";
 import { durable } from "./postrider/ai.js";
 import { App, Failure, Sim } from "./postrider/index.js";
 import { unpackResult } from "./postrider/lib/adapters/results.js";
-import { warned } from "./postrider/lib/base/warnings.js";
 
 // A reply is a status, a text, or arguments by tool. After the last one, the model repeats the last message.
 let replies, requests;
@@ -80,7 +79,7 @@ test("a transform applies once, and a random default does not break a replay", a
   assert.equal((await run({ tools: { pay: { ...pay, inputSchema } } }, [PAY])).result("r"), "paid 100");
 });
 
-test("a strict app converts a model's arguments once, whichever schema has the transform", async () => {
+test("a model's arguments are converted once, whichever schema has the transform", async () => {
   const cents = () => z.object({ euros: z.number().transform((n) => n * 100) });
   for (const [inputSchema, param] of [
     [cents(), undefined],
@@ -88,7 +87,7 @@ test("a strict app converts a model's arguments once, whichever schema has the t
     [cents(), cents()],
     [pay.inputSchema, cents()],
   ]) {
-    const app = new App({ strict: true });
+    const app = new App();
     const execute = param ? app.tool("pay", { params: [["o", param]], approve: true }, pay.execute) : pay.execute;
     const sim = await run({ tools: { pay: { inputSchema, execute } } }, [PAY], { app, approve: ["pay"] });
     await sim.deploy(app, { force: false });
@@ -299,7 +298,7 @@ test("a tool cannot read the messages, and its result keeps its dates", async ()
 /** Returns a tool's result as toModelOutput and the workflow get it, and the text that the model gets. */
 async function roundTrip(value, convert) {
   const seen = {};
-  const app = new App({ strict: true });
+  const app = new App();
   const toModelOutput = convert && (({ output }) => convert((seen.converted = output)));
   const agent = agentOf(app, { tools: { pay: { ...pay, execute: () => value, toModelOutput } } });
   app.workflow("support", async (_, prompt) => {
@@ -320,21 +319,6 @@ test("a tool's result keeps the types that JSON would change", async () => {
     const { converted, output } = await roundTrip(value, () => ({ type: "text", value: "ok" }));
     assert.deepEqual([converted, output], [value, value]);
   }
-});
-
-test("an app that is not strict warns once of each type that 0.4.0 converted", async (t) => {
-  const write = t.mock.method(process.stderr, "write", () => true);
-  const warnedTypes = async (strict, result) => {
-    warned.clear();
-    write.mock.resetCalls();
-    await run({ tools: { pay: { ...pay, execute: () => result } } }, [PAY, PAY], { app: new App({ strict }) });
-    return write.mock.calls.flatMap((call) => /get the (\w+) in a result of pay/.exec(call.arguments[0])?.[1] ?? []);
-  };
-
-  const converted = [Buffer.from("a"), { again: Buffer.from("b") }, Uint8Array.of(1), new URL("a:b"), 1n];
-  assert.deepEqual(await warnedTypes(false, converted), ["Buffer", "Uint8Array", "URL", "bigint"]);
-  assert.deepEqual(await warnedTypes(true, converted), []);
-  assert.deepEqual(await warnedTypes(false, [new Date(1), 2n ** 70n, new Set([1]), Float32Array.of(1), "a"]), []);
 });
 
 test("the model gets bytes as base64", async () => {

@@ -78,7 +78,7 @@ export class Chat {
 
   constructor(way, settings, replies, more = {}) {
     const { workflow = answer, concurrent = true, unattended = true, app, fakes, simOptions, ...options } = more;
-    this.app = app ?? new App({ strict: way.startsWith("agent.") });
+    this.app = app ?? new App();
     const generate = declare(way, this.app, { model: scripted(replies, this.requests), ...settings }, options);
     this.app.workflow("turn", { concurrent, unattended }, (ctx, messages) => workflow(ctx, messages, generate));
     this.sim = new Sim(this.app, fakes, simOptions);

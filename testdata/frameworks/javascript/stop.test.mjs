@@ -5,9 +5,9 @@ import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { z } from "zod";
-import { Chat, PAY, decided, partsOf, payment, scripted, testAll, user } from "./chat.mjs";
+import { Chat, PAY, decided, outage, partsOf, payment, scripted, testAll, user } from "./chat.mjs";
 import { durable } from "./postrider/ai.js";
-import { App } from "./postrider/index.js";
+import { App, Failure } from "./postrider/index.js";
 import { warned } from "./postrider/lib/base/warnings.js";
 
 const NOT_CALLED = /stopped before this call started/;
@@ -247,4 +247,89 @@ testAll("a signal that outlives the runs keeps none of them in memory", async (c
   setFlagsFromString("--expose-gc");
   await runInNewContext("gc")({ type: "major", execution: "async" });
   assert.deepEqual([first.filter((ref) => ref.deref()).length, getEventListeners(signal, "abort").length], [0, 1]);
+});
+
+const ENDS = {
+  done: () => "late",
+  failed: () => Promise.reject(new Failure("late")),
+  idle: (ctx) => ctx.restart(null),
+};
+const LOSERS = [(ctx, ask) => ask(), (ctx, ask) => ctx.gather(ask())];
+
+/** Returns a workflow that ends after a wait. Its agent has no signal, and any error of it causes a refund. */
+const endingWith = (end, loser, wait = (ctx) => ctx.receive("stop")) => async (ctx, messages, generate) => {
+  if (messages === null) return await ctx.receive("never");
+
+  const ask = async () => {
+    try {
+      return await (await generate({ messages })).text;
+    } catch {
+      return await ctx.call("fallback");
+    }
+  };
+  await Promise.race([loser(ctx, ask), wait(ctx)]);
+  return end(ctx);
+};
+
+for (const [status, end] of Object.entries(ENDS)) {
+  const fakes = { fallback: () => {} };
+
+  testAll(`an end (${status}) aborts the request of an agent without a signal`, async (chatOf) => {
+    for (const loser of LOSERS) {
+      const { promise: hanging, resolve } = Promise.withResolvers();
+      let aborted;
+      const hang = (signal) => {
+        aborted = once(signal, "abort");
+        resolve();
+        return aborted.then(() => PAY);
+      };
+      const workflow = endingWith(end, loser, (ctx) => ctx.run(() => hanging));
+      const chat = chatOf({ tools: tools() }, [PAY, hang, PAY], { workflow, fakes });
+
+      await chat.turn();
+      await aborted;
+      assert.deepEqual([chat.sim.status(chat.run), chat.sim.calls, chat.requests.length], [status, ["pay"], 2]);
+    }
+  });
+
+  testAll(`an end (${status}) withdraws the call and the retry of an agent without a signal`, async (chatOf) => {
+    for (const [i, reply] of [() => PAY, outage, () => PAY, outage].entries()) {
+      const options = { workflow: endingWith(end, LOSERS[i >> 1]), fakes, approve: ["pay"], concurrent: i % 3 === 0 };
+      const chat = chatOf({ tools: tools() }, [reply(), PAY], options);
+
+      await chat.turn();
+      await chat.stop();
+      await chat.sim.advance("1h");
+      const { sim, run, requests } = chat;
+      assert.deepEqual([sim.status(run), sim.calls, sim.awaitingApproval, requests.length], [status, [], [], 1], `${i}`);
+    }
+  });
+}
+
+testAll("the end waits for an agent's started call, and no request follows", async (chatOf) => {
+  const pay = payment({ execute: () => Promise.reject(new Error("read timed out")) });
+  const chat = chatOf({ tools: { pay } }, [PAY, PAY], { workflow: endingWith(ENDS.done, LOSERS[0]), unattended: false });
+  await chat.turn();
+  assert.equal(await chat.stop(), undefined);
+
+  await chat.sim.resolve("pay", "paid");
+  assert.deepEqual([chat.result, chat.sim.calls, chat.requests.length], ["late", ["pay"], 1]);
+});
+
+testAll("no agent begins after the end", async (chatOf) => {
+  const later = [
+    (ctx, ask) => ask(),
+    (ctx, ask) => ctx.run(() => {}).then(ask),
+    (ctx, ask) => ctx.gather(ctx.sleep("1m").then(ask)),
+  ];
+  for (const begin of later) {
+    const workflow = async (ctx, messages, generate) => {
+      begin(ctx, async () => (await generate({ messages })).text);
+      return "early";
+    };
+    const chat = chatOf({ tools: tools() }, [PAY], { workflow });
+    await chat.turn();
+    await chat.sim.advance("1h");
+    assert.deepEqual([chat.result, chat.requests], ["early", []], String(begin));
+  }
 });

@@ -66,7 +66,7 @@ const caught = (read) => (result) => read(result).catch((error) => [error instan
 function testBoth(name, body) {
   for (const concurrent of [false, true]) {
     async function run(replies, read = READERS.text, { settings, args, ...options } = {}) {
-      const app = new App({ strict: true });
+      const app = new App();
       const tools = {
         pay: tool(() => "paid"),
         refund: tool(() => "ok"),
@@ -104,7 +104,7 @@ testBoth("a replay reads the same parts from a compact record", async (run) => {
 });
 
 test("streamText returns at once, and streams overlap after an input", async () => {
-  const [app, tools] = [new App({ strict: true }), { pay: tool(() => "paid") }];
+  const [app, tools] = [new App(), { pay: tool(() => "paid") }];
   const stream = durable(app, streamText, { tools });
   const models = [1, 2].map(() => scripted([calling("pay"), ANSWER]));
   app.workflow("support", { concurrent: true }, async (ctx) => {
@@ -177,7 +177,11 @@ testBoth("an uncertain call is reported unless a reader gets it", async (run) =>
     for await (const { type } of result.fullStream) if (type === "tool-result") break;
   };
   for (const read of [() => {}, (result) => void result.textStream, leave]) {
-    const sim = await run([calling("pay", "lose")], read);
+    const sim = await run([calling("pay", "lose")], async (result, ctx) => {
+      await read(result);
+      await ctx.sleep("1h");
+    });
+    await sim.advance("1h");
     assert.deepEqual(eventsOf(sim), ["unawaited_failure", "done"]);
     assert.match(sim.events[0].data.error, /call lose is unknown/);
   }
@@ -298,7 +302,7 @@ test("the end of a workflow aborts a stream that has lost a race", async () => {
   for (const read of [READERS.text, READERS.textStream]) {
     const { promise: hanging, resolve: hang } = Promise.withResolvers();
     const model = scripted([calling("pay"), [text("so"), hang, () => new Promise(() => {})]]);
-    const app = new App({ strict: true });
+    const app = new App();
     const agent = durable(app, new ToolLoopAgent({ model, tools: { pay: tool(() => "paid") } }));
     const ask = async () => read(await agent.stream({ prompt: "hi" }));
     app.workflow("support", { concurrent: true }, (ctx) => Promise.race([ask(), ctx.run(() => hanging)]));

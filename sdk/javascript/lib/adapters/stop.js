@@ -1,9 +1,12 @@
-// Stops an agent when its abortSignal is aborted. The journal records the stop, so that a replay stops at the same place.
+// Stops an agent when its abortSignal is aborted, or its workflow ends. The journal records the stop, so that a replay
+// stops at the same place.
 
 import { Failure } from "../base/errors.js";
 import { replace } from "../base/guard.js";
 import { currentScope, within } from "../base/scope.js";
 import { warn } from "../base/warnings.js";
+import { ENDED } from "../workflow/branches.js";
+import { Withdrawn } from "../workflow/scheduler.js";
 import { withFields } from "./requests.js";
 import { refusal } from "./tools.js";
 
@@ -29,26 +32,34 @@ for (const name of ["timeout", "any"]) {
 }
 
 export class Stop {
-  /** @type {Failure | undefined} Set once the agent has to stop. */
+  /** @type {Failure | Withdrawn | undefined} Set once the agent has to stop. */
   error;
+  /** @type {PromiseLike<unknown> | undefined} If the workflow's end has stopped the agent, it throws what the caller gets. */
+  outcome;
   #execution;
 
   /**
    * @param {import("../workflow/execution.js").Execution} execution
-   * @param {AbortSignal} signal
+   * @param {AbortSignal} [signal]
    */
   constructor(execution, signal) {
-    if (timed.has(signal)) throw refusal("AbortSignal.timeout", REMEDY);
     this.#execution = execution;
     this.signal = signal;
+    if (!signal) return;
+    if (timed.has(signal)) throw refusal("AbortSignal.timeout", REMEDY);
 
     stops.set(execution.scheduler, (stops.get(execution.scheduler) ?? new Set()).add(this));
     signal.addEventListener("abort", onAbort); // a signal gets this function only once
   }
 
-  /** Is called before each operation. It notices a signal that was aborted before the agent began, or by other code. */
+  /**
+   * Is called before each operation, and at the workflow's end. It also notices a signal that was aborted before the agent
+   * began, or by other code.
+   */
   poll() {
-    if (!this.error && this.#execution.journal.adopt("signal aborted", this.signal.aborted)) this.#withdraw();
+    const { journal, branches } = this.#execution;
+    if (!this.error && journal.adopt("signal aborted", Boolean(this.signal?.aborted))) this.#withdraw();
+    if (!this.error && journal.adopt("stop agent", branches.hasEnded)) this.#end();
     return this.error;
   }
 
@@ -63,8 +74,15 @@ export class Stop {
   }
 
   #withdraw() {
-    const failure = new Failure("the agent was stopped", { code: ABORTED, retry: false, cause: this.signal.reason });
+    const failure = new Failure("the agent was stopped", { code: ABORTED, retry: false, cause: this.signal?.reason });
     this.error = withFields(failure, { name: ABORTED });
+    this.#execution.withdraw(this, this.error);
+  }
+
+  #end() {
+    warn("the end of the workflow has stopped an agent; await the agent if it must finish, or else abort its abortSignal");
+    this.error = new Withdrawn(ENDED);
+    this.outcome = this.#execution.branches.stopAgent();
     this.#execution.withdraw(this, this.error);
   }
 }

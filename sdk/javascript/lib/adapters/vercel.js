@@ -164,7 +164,7 @@ class AgentRun {
     this.#declaration = declaration;
     this.#toolbox = declaration.toolbox;
     this.#playback = streamed ? new Playback(scheduler) : undefined;
-    this.#stop = abortSignal ? new Stop(executionOf(ctx), abortSignal) : undefined;
+    this.#stop = new Stop(executionOf(ctx), abortSignal);
     this.#controller = abortSignal ? new AbortController() : undefined;
   }
 
@@ -181,7 +181,8 @@ class AgentRun {
         generate().then(resolve, reject);
       });
       if (this.#fatal) throw this.#fatal;
-      if (this.#stop?.error) {
+      if (this.#stop.outcome) throw this.#stop.error;
+      if (this.#stop.error instanceof Failure) {
         const responseMessages = this.signal?.aborted ? this.#history : completed(await result.responseMessages);
         throw withFields(this.#stop.error, { responseMessages });
       }
@@ -189,9 +190,11 @@ class AgentRun {
       this.#declaration.ledger?.open(this.#ctx, result.content);
       return result;
     } catch (error) {
-      throw (this.#fatal ??= asFailure(error));
+      this.#fatal ??= asFailure(error);
+      if (this.#stop.outcome && !(this.#fatal instanceof Uncertain)) await this.#stop.outcome;
+      throw this.#fatal;
     } finally {
-      this.#stop?.close();
+      this.#stop.close();
     }
   }
 
@@ -210,7 +213,7 @@ class AgentRun {
         const durations = part.performance?.toolExecutionMs ?? {};
         for (const id of Object.keys(durations)) durations[id] = 0;
       }
-      return { content, responseMessages: this.#stop?.error && !this.signal?.aborted && result.responseMessages };
+      return { content, responseMessages: this.#stop.error && !this.signal?.aborted && result.responseMessages };
     });
     return this.#playback?.expose(result, outcome, (options) => this.#toolbox.checkSettings(options), this.#stop);
   }
@@ -314,7 +317,7 @@ class AgentRun {
    */
   #onFailure(failure) {
     withFields(failure, { responseMessages: this.#history });
-    if (failure === this.#stop?.error) this.#controller?.abort(failure);
+    if (failure === this.#stop.error) this.#controller?.abort(failure);
   }
 
   /**
@@ -349,15 +352,15 @@ class AgentRun {
     const execute = async (/** @type {unknown} */ input, /** @type {Fields} */ options) => {
       if (ledger) await this.#decide(options.messages);
       if (this.#fatal) throw this.#fatal;
-      if (this.#stop?.error) throw new Failure(NOT_CALLED);
+      if (this.#stop.error) throw new Failure(NOT_CALLED);
       try {
-        if (!call) return await tool.execute(input, Object.assign(options, { abortSignal: this.#stop?.signal }));
+        if (!call) return await tool.execute(input, Object.assign(options, { abortSignal: this.#stop.signal }));
 
         const result = call(this.#ctx, input, options, this.#stop);
         this.#tracer?.call(name, options.toolCallId, input, result);
         return await result;
       } catch (error) {
-        if (this.#stop?.error && error instanceof Failure && error.code === ABORTED) throw interrupted(error);
+        if (this.#stop.error && error instanceof Failure && error.code === ABORTED) throw interrupted(error);
 
         // A replayed tool may have made calls before it failed.
         if (!call || !(error instanceof Failure) || error.code === CONTEXT_LOST) this.#fatal ??= error;

@@ -1,8 +1,9 @@
 // What a workflow has started in parallel, and what becomes of it at the end.
 
-import { Misled, isFailed } from "../base/errors.js";
+import { Cancelled, Misled, isFailed } from "../base/errors.js";
+import { Operation, Withdrawn } from "./scheduler.js";
 
-/** @import { Operation } from "./scheduler.js" */
+export const ENDED = "the workflow has ended";
 
 export class Branches {
   /** @type {{ name: string, operation: Operation }[]} What the end of the workflow waits for. */
@@ -16,6 +17,11 @@ export class Branches {
   /** How many items of the work the end has reached. */
   #drained = 0;
   #hasLeftLoser = false;
+  /** The workflow's function has ended. */
+  hasEnded = false;
+  /** @type {Operation[]} The outcomes of the agents that this end has stopped. */
+  #stoppedAgents = [];
+  #awaitsGather = false;
   #execution;
 
   /** @param {import("./execution.js").Execution} execution */
@@ -56,12 +62,17 @@ export class Branches {
 
   /** Waits for all calls and branches, and reports the failures that the workflow has never awaited. */
   async drain() {
+    this.#endAgents();
     await this.#execution.scheduler.idle();
     while (this.#work.length > 0) {
       const work = this.#work.splice(0);
       for (const { name, operation } of work) {
         this.#drained++;
-        if (!operation.done && !this.#leaves(name, operation)) await operation.settled();
+        if (operation.done || this.#leaves(name, operation)) continue;
+
+        this.#awaitsGather = name === "gather";
+        await operation.settled();
+        this.#awaitsGather = false;
       }
       await this.#execution.scheduler.idle();
 
@@ -71,9 +82,30 @@ export class Branches {
     }
   }
 
+  /** Lets each adapter withdraw its operations. Once the workflow has stopped, their callers get Cancelled. */
+  #endAgents() {
+    const { open, stopped } = this.#execution;
+    this.hasEnded = true;
+    for (const { stop } of open.values()) stop?.poll();
+    if (stopped !== undefined) for (const outcome of this.#stoppedAgents.splice(0)) outcome.reject(new Cancelled(stopped));
+  }
+
   /**
-   * Reports whether the end does not wait for a function that has lost a race, or for a gather around it. Before the end,
-   * the code could still await the loser.
+   * Returns the outcome of an agent that the end has stopped. It is held back until new calls are refused, or a catch block
+   * would take it for a failure, and act. Only a gather that the end already waits for cannot be kept waiting.
+   */
+  stopAgent() {
+    const { scheduler, stopped } = this.#execution;
+    const outcome = new Operation(scheduler);
+    if (stopped !== undefined) outcome.reject(new Cancelled(stopped));
+    else if (this.#awaitsGather) outcome.reject(new Withdrawn(ENDED));
+    else this.#stoppedAgents.push(outcome);
+    return outcome;
+  }
+
+  /**
+   * Reports whether the end does not wait for a function that has lost a race, or for a gather that may wait for such a
+   * function or a stopped agent. Before the end, the code could still await the loser.
    * @param {string} name
    * @param {Operation} operation
    */
@@ -83,7 +115,8 @@ export class Branches {
       name.startsWith("run") ||
       [...open.values()].some((part) => part.kind === "run" && operation.trace.extent?.has(part.operation.trace));
 
-    const wanted = stopped === undefined && races.hasLost(operation) && hasFunction();
+    const mayAwaitAgent = name === "gather" && this.#stoppedAgents.length > 0;
+    const wanted = mayAwaitAgent || (stopped === undefined && races.hasLost(operation) && hasFunction());
     const leaves = journal.adopt(`leave ${this.#drained}`, wanted);
     this.#hasLeftLoser ||= leaves;
     return leaves;
@@ -94,7 +127,7 @@ export class Branches {
     const { open, races } = this.#execution;
     const awaited = [...open.values()].filter(({ operation }) => operation.waiters > 0);
     this.#cutOff = awaited.filter(({ operation }) => !(this.#hasLeftLoser && races.hasLost(operation)));
-    this.#execution.stop("the workflow has ended", { children: false });
+    this.#execution.stop(ENDED, { children: false });
   }
 
   /** Reports forgotten awaits. Before the end, they cannot be told from an operation that is awaited later. */

@@ -1,4 +1,4 @@
-/** @import { Operation } from "./scheduler.js" */
+export const ENDED: "the workflow has ended";
 export class Branches {
     /** @param {import("./execution.js").Execution} execution */
     constructor(execution: import("./execution.js").Execution);
@@ -7,6 +7,8 @@ export class Branches {
         label: string;
         operation: Operation;
     }[];
+    /** The workflow's function has ended. */
+    hasEnded: boolean;
     /**
      * Halts a retry loop that has taken its own mistake, such as a missing await, for a failed call.
      * @param {string} tool
@@ -23,6 +25,11 @@ export class Branches {
     unawaitedErrors(): unknown[];
     /** Waits for all calls and branches, and reports the failures that the workflow has never awaited. */
     drain(): Promise<void>;
+    /**
+     * Returns the outcome of an agent that the end has stopped. It is held back until new calls are refused, or a catch block
+     * would take it for a failure, and act. Only a gather that the end already waits for cannot be kept waiting.
+     */
+    stopAgent(): Operation;
     /** Ends the branches that still wait after the function has returned or restarted. */
     cutOff(): void;
     /** Reports forgotten awaits. Before the end, they cannot be told from an operation that is awaited later. */
@@ -34,4 +41,4 @@ export class Branches {
     warnUnawaited(operation: string, failure: Error): void;
     #private;
 }
-import type { Operation } from "./scheduler.js";
+import { Operation } from "./scheduler.js";
