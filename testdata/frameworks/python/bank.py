@@ -2,8 +2,7 @@
 
 import os
 import threading
-from collections.abc import Awaitable
-from typing import Callable
+from collections.abc import Awaitable, Callable
 
 from postrider import App, Workflow, current_call
 

@@ -40,6 +40,29 @@ def test_handoffs_in_a_circle(scene):
     assert (sim.result("r"), sim.calls, len(scene.requests)) == ("bye", ["pay"], 5)
 
 
+@pytest.mark.parametrize("replayed", [[], ["transfer_to_billing"]])
+def test_on_handoff_runs_once_unless_it_is_replayed(scene, replayed):
+    seen = []
+
+    def note(wrapper, cents: int):
+        seen.append(cents)
+        wrapper.context["cents"] = cents
+
+    target = handoff(Agent("billing"), on_handoff=note, input_type=int, failure_error_function=lambda *_: "try again")
+    agent = durable(scene.app, Agent("triage", handoffs=[target]), replayed=replayed)
+
+    async def body(ctx):
+        context = {}
+        await Runner.run(agent, "hello", context=context)
+        await ctx.receive("end")
+        return context
+
+    sim = scene.run(body, {"transfer_to_billing": "many"}, {"transfer_to_billing": 5}, "ok")
+    sim.deploy(scene.app)  # which forces a replay
+    sim.send("support", "r", "end")
+    assert (sim.result("r"), len(seen) > 1) == ({"cents": 5}, bool(replayed))
+
+
 @pytest.mark.parametrize(("reply", "status", "requests"), [("ok", "done", 4), (400, "failed", 3)])
 def test_an_agent_as_a_tool_does_not_hide_its_failure(scene, reply, status, requests):
     agent = durable(scene.app, Agent("a", tools=[Agent("billing", tools=[pay]).as_tool("bill", "")]))
@@ -78,7 +101,7 @@ def test_a_tool_with_its_own_schema_and_a_guardrail(scene):
         ({"tools": [agents.WebSearchTool()]}, "tool web_search"),
         ({"tools": [Agent("b").as_tool("b", "", needs_approval=True)]}, "approval of the agent b"),
         ({"hooks": agents.AgentHooks()}, "replayed="),
-        ({"handoffs": [handoff(Agent("b"), on_handoff=repr)]}, "on_handoff function repr"),
+        ({"handoffs": [agents.Handoff("route", "", {}, repr, "b")]}, "handoff route"),
     ],
 )
 def test_refusals_at_start_up_and_in_a_run(scene, fields, error):

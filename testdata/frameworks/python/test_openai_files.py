@@ -10,7 +10,7 @@ from agents import Agent, RunConfig, Runner, ToolOutputFileContent, ToolOutputIm
 from agents.mcp import MCPServerStdio
 from agents.models.openai_provider import OpenAIProvider
 
-from postrider import App, Files
+from postrider import Files
 from postrider.openai_agents import durable
 
 DATA = b"%PDF" + bytes(3_000_000)
@@ -63,10 +63,8 @@ def plain():
     return {"type": "file", "file_data": PDF}
 
 
-@pytest.mark.parametrize("strict", [False, True])
 @pytest.mark.parametrize(("function", "url"), [(bare, PDF), (several, PNG), (plain, PDF)], ids=["bare", "list", "dict"])
-def test_a_tools_file_becomes_a_reference(scene, tmp_path, function, url, strict):
-    scene.app = App(strict=strict)
+def test_a_tools_file_becomes_a_reference(scene, tmp_path, function, url):
     agent = durable(scene.app, Agent("a", tools=[function_tool(function)]), files=Files(tmp_path))
     sim = scene.run(ask(agent), {function.__name__: {}}, "ok")
     assert (json.dumps(scene.requests[1]).count(url), len(json.dumps(sim.result("r"))) < 2000) == (1, True)

@@ -1,4 +1,4 @@
-"""Validators in the durable agents of a strict app."""
+"""Validators in the durable agents."""
 
 from dataclasses import dataclass
 from typing import Annotated
@@ -23,7 +23,7 @@ class Price:
 
 @pytest.fixture(params=[Pydantic, OpenAI])
 def framework(request, scene):
-    scene.app = App(strict=True)
+    scene.app = App()
     conversions.clear()
     return request.param
 
