@@ -2,9 +2,9 @@
 
 import asyncio
 import contextlib
-import sys
 from asyncio import wait_for
 
+import anyio
 import pytest
 from conftest import Shop
 
@@ -28,13 +28,6 @@ async def result(awaitable):
     return await awaitable
 
 
-def needs(feature):
-    if feature == "anyio":
-        return pytest.importorskip("anyio")
-    if sys.version_info < (3, 11):
-        pytest.skip(f"{feature} needs Python 3.11")
-
-
 async def task_group(*branches):
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(branch) for branch in branches]
@@ -47,7 +40,7 @@ async def anyio_group(*branches):
     async def store(i):
         results[i] = await branches[i]
 
-    async with needs("anyio").create_task_group() as group:
+    async with anyio.create_task_group() as group:
         for i in range(len(branches)):
             group.start_soon(store, i)
     return results
@@ -55,8 +48,6 @@ async def anyio_group(*branches):
 
 @pytest.fixture(params=["gather", "nested", "ctx.gather", "TaskGroup", "anyio"])
 def join(request):
-    if request.param in ("TaskGroup", "anyio"):
-        needs(request.param)
     return {
         "gather": lambda ctx, *branches: asyncio.gather(*branches),
         "nested": lambda ctx, a, *others: asyncio.gather(asyncio.create_task(wait_for(a, 99)), asyncio.gather(*others)),
@@ -74,11 +65,9 @@ def limit(request):
         if request.param == "timeout":
             async with asyncio.timeout(seconds):
                 return await block()
-        with needs("anyio").fail_after(seconds):
+        with anyio.fail_after(seconds):
             return await block()
 
-    if request.param != "wait_for":
-        needs(request.param)
     return limit
 
 
@@ -161,7 +150,6 @@ def test_a_started_call_returns_from_a_task_group_in_a_generator(limit):
         async with workers() as group:
             group.create_task(undoable(ctx, "lose"))
 
-    needs("TaskGroup")
     shop = retrying(limit, block)
     shop.sim.resolve("act", None)
     assert shop.log == ["lose", "after"]
@@ -333,7 +321,6 @@ def test_shield_keeps_a_call_from_a_timeout(limit):
 
 
 def test_a_shielded_scope_cleans_up_after_a_started_call():
-    anyio = needs("anyio")
 
     async def flow(ctx):
         with anyio.move_on_after(5):

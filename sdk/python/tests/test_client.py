@@ -39,8 +39,8 @@ def test_the_guide(tmp_path, monkeypatch):
     assert asyncio.run(sys.modules["web"].order("18", 0)).status_code == 422
 
 
-def test_an_app_imports_neither_the_client_nor_openssl():
-    code = "import sys, postrider; assert not {'postrider._client', 'http.client', 'hashlib'} & set(sys.modules)"
+def test_an_app_imports_neither_the_client_nor_asyncio():
+    code = "import sys, postrider; assert not {'postrider._client', 'http.client', 'asyncio'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], cwd=ROOT / "sdk/python", check=True)
 
 
@@ -100,13 +100,11 @@ def test_a_run_that_pauses_in_its_first_step_is_cancelled_by_force():
     assert client.status(job, run).status == "cancelled"
 
 
-@pytest.mark.parametrize("problem", [b'{"code":"not_started"}', b'{"detail":"run r has not completed a step yet"}'])
-def test_cancel_waits_for_the_first_step(problem):
-    requests, early = [], b"HTTP/1.1 409 Conflict\r\n\r\n" + problem
+def test_cancel_waits_for_the_first_step():
+    requests, early = [], b'HTTP/1.1 409 Conflict\r\n\r\n{"code":"not_started"}'
     handle = answering(requests, early, b'HTTP/1.1 200 OK\r\n\r\n{"status":"running"}', OK)
     with_server(handle, lambda url: AsyncClient(url).cancel("job", "r"))
     assert requests[0] == requests[2]
-    assert "has not completed a step" in (ROOT / "internal/errcode/errcode.go").read_text()
 
 
 def test_waits_need_no_threads_and_close_when_cancelled():

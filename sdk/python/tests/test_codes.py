@@ -1,4 +1,4 @@
-"""The node's codes decide, and its words only where an older node sends no code."""
+"""The node's codes decide, and not its words."""
 
 import pytest
 from conftest import app_of, step
@@ -8,13 +8,13 @@ START = {"type": "start", "data": None}
 
 @pytest.mark.parametrize(
     ("text", "code", "aborts"),
-    [("no", "refused_reply", True), ("invalid reply of the meter", "other", False), ("invalid effects", None, True)],
+    [("no", "refused_reply", True), ("invalid reply of the meter", "other", False)],
 )
 def test_only_a_refused_reply_aborts(text, code, aborts):
     async def flow(ctx):
         await ctx.call("pay")
 
-    fields = {"last_error": text, **({"last_error_code": code} if code else {})}
+    fields = {"last_error": text, "last_error_code": code}
     reply = step(app_of(flow), "flow", input=START, unattended=True, attempt=2, **fields)
     assert (reply.get("next") == "fail", "calls" in reply) == (aborts, not aborts)
 

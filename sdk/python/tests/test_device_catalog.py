@@ -99,7 +99,7 @@ def guide():
             return super().devices(name, devices, **options)
 
     page = (TESTDATA.parents[1] / "docs" / "device-makes.md").read_text()
-    names = {"__name__": __name__, "app": RecordingApp(strict=True)}
+    names = {"__name__": __name__, "app": RecordingApp()}
     exec("".join(re.findall(r"```python\n(.*?)```", page, re.S)), names)
     return declared, names
 

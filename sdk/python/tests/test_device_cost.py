@@ -23,7 +23,7 @@ def lines_run(work):
 
 
 def start(devices):
-    app = App(strict=True)
+    app = App()
     app.devices("lamp", map(str, range(devices)), command="lamps/{}/set", report="lamps/{}/state", rest="OFF")
     return app
 

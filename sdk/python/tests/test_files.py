@@ -44,7 +44,7 @@ def test_a_failed_save_leaves_nothing(tmp_path, monkeypatch):
 
 
 def test_a_workflow_leaves_files_to_its_functions(tmp_path):
-    app, files = App(strict=True), Files(tmp_path)
+    app, files = App(), Files(tmp_path)
 
     @app.workflow
     async def size(ctx, reference: str):

@@ -12,14 +12,19 @@ from conftest import TESTDATA, app_of, line_of, step
 
 from postrider import App, Failure, Paused, Sim
 from postrider._base import json as _json
+from postrider._host.program import FEATURES
 
 
 def as_version(version, reply):
     """Leaves out what only Python records, and what is newer than a version of the journal."""
     state = reply.get("state", {})
+    for command in reply.get("commands", []):
+        command.pop("types", None)
     for entry in state.get("journal", []):
         entry.pop("field_defaults", None)
         entry.pop("functions", None)
+        entry.pop("strict", None)
+        entry.get("types", {}).get("py", {}).pop("outside", None)
     if version < 4 and "error" in state.get("outcome", {}):
         state["outcome"] = {"error": state["outcome"]["error"]}
     if state:
@@ -33,8 +38,10 @@ def as_version(version, reply):
 @pytest.mark.parametrize("path", sorted(TESTDATA.parent.glob("stored/journals/*.json")), ids=lambda path: path.name)
 def test_stored_journals_continue(path):
     for name, case in json.loads(path.read_text()).items():
+        if case["reply"].get("state", {}).get("next") == {"kind": "doomed"}:
+            continue  # only an SDK before 0.7.0 begins such an interruption; the other cases continue it
         app = shop.build(case["app"], lambda line: pytest.fail(f"{line} was executed"))
-        reply = json.loads(app._program.step(case["request"]))
+        reply = json.loads(app._program.step({**case["request"], "features": sorted(FEATURES)}))
         assert as_version(int(path.stem), reply) == case["reply"], name
 
 
@@ -89,7 +96,7 @@ def test_a_mismatch_names_the_line():
 
 
 def test_an_old_node_is_refused():
-    assert "0.3.0" in step(App(), "flow", features=[])["error"]["message"]
+    assert "0.6.0" in step(App(), "flow", features=[])["error"]["message"]
 
 
 @pytest.mark.parametrize("kind", ["dataclass", "pydantic"])

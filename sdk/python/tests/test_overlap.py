@@ -16,7 +16,7 @@ from postrider._workflow._cache import memory as _memory
 
 
 def app_of(flow, **options):
-    app = App(strict=True)
+    app = App()
     app.workflow(name="flow", **{"concurrent": True, **options})(flow)
     return app
 
@@ -61,7 +61,7 @@ def test_a_timeout_interrupts_a_function(retry, as_lambda):
     async def flow(ctx):
         try:
             await asyncio.wait_for(ctx.run((lambda: hang.run()) if as_lambda else hang.run, retry=retry), 3600)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             return "timeout"
 
     sim = start(flow, wait=0)
@@ -318,7 +318,7 @@ def test_sim_returns_although_timers_keep_starting_functions():
     assert len(start(flow, wait=0.2).state("r")["journal"]) < 15
 
 
-def test_functions_start_after_a_gather_has_failed_in_an_app_that_is_not_strict():
+def test_functions_start_after_a_gather_has_failed():
     def refuse():
         raise Failure("no")
 

@@ -2,7 +2,7 @@
 
 import json
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from conftest import TESTDATA, app_of
@@ -64,13 +64,13 @@ def test_ticks(local_zone, case):
         return
 
     sim = Sim(app, now=_time.parse(times[0]))
-    sim.advance(_time.parse(times[-1].replace(".75Z", ".750Z")) - sim.now)  # Python 3.9 needs three digits
+    sim.advance(_time.parse(times[-1]) - sim.now)
     assert [event.data["time"] for event in sim.events] == times[1:]
 
 
 def test_time_starts_at_local_midnight_only_for_a_local_schedule(local_zone):
     interval, nightly = agent(on(schedule="@every 12h")), agent(on(schedule="0 22 * * *"), name="b")
-    assert Sim(interval).now == datetime(2030, 1, 1, tzinfo=timezone.utc)
+    assert Sim(interval).now == datetime(2030, 1, 1, tzinfo=UTC)
 
     sim = Sim(interval, nightly)
     sim.advance("22h")

@@ -57,7 +57,7 @@ def test_a_checker_reports_exactly_the_wrong_uses(checker, tmp_path):
     bundled = Path(package.origin).with_name("dist") / "index.js"  # pyright's own launcher looks for updates
     commands = {
         "mypy": [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "--no-site-packages"],
-        "pyright": ["node", bundled, "--pythonversion", "3.9"],
+        "pyright": ["node", bundled, "--pythonversion", "3.15"],
     }
     (tmp_path / "postrider").symlink_to(Path(__file__).parents[1] / "postrider")
     (tmp_path / "uses.py").write_text(USES)

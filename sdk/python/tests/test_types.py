@@ -3,7 +3,7 @@ import json
 import random
 import sys
 from dataclasses import dataclass, field
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any, Literal, NewType, Optional, TypedDict, Union
 from uuid import UUID
@@ -68,7 +68,7 @@ VALID = [
     (tuple[int, str], [1, "a"], (1, "a")),
     (frozenset[Item], [{"name": "a"}], frozenset({Item("a")})),
     (dict[int, list[date]], {"7": ["2030-01-02"]}, {7: [date(2030, 1, 2)]}),
-    (datetime, "2030-01-01T00:00:00.5Z", datetime(2030, 1, 1, 0, 0, 0, 500000, timezone.utc)),
+    (datetime, "2030-01-01T00:00:00.5Z", datetime(2030, 1, 1, 0, 0, 0, 500000, UTC)),
     (Decimal, 12.1, Decimal("12.1")),
     (UUID, str(UUID(int=1)), UUID(int=1)),
     (bytes, "/w==", b"\xff"),
@@ -169,7 +169,7 @@ def test_random_input_is_decoded_or_invalid():
 
 def test_random_durations_and_schedules_are_parsed_or_refused():
     rng, outcomes = random.Random(1), set()
-    now = datetime(2030, 1, 1, tzinfo=timezone.utc)
+    now = datetime(2030, 1, 1, tzinfo=UTC)
     for _ in range(3000):
         duration = "".join(rng.choices(["1", "30", ".", " ", "m", "s", "h", "-", "e"], k=rng.randrange(5)))
         spec = " ".join(

@@ -30,7 +30,7 @@ class Player:
         self._install()
 
     def _install(self):
-        app = App(strict=True)
+        app = App()
         devices = app.devices("d", [DEVICE], **self._options)
 
         @app.agent(unattended=True)

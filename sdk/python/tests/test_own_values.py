@@ -1,14 +1,13 @@
-"""In a strict app, validators convert only data from outside, and a dict that stands for an instance."""
+"""Validators convert only data from outside, and a dict that stands for an instance."""
 
 import enum
 import functools
-import sys
 import threading
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
-from typing import Annotated, NamedTuple, Optional, Union
+from typing import Annotated, NamedTuple
 from urllib.parse import unquote_plus
 
 import pydantic
@@ -16,20 +15,13 @@ import pytest
 from conftest import step
 from hops import exactly, travel
 from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, field_validator, model_validator
-from test_values import CASES, MORNING, Box, Price, perform
+from test_values import MORNING, Box, Price, perform
 
-from postrider import App, Failure, Paused, Sim, on
+from postrider import App, Paused, Sim, on
 from postrider._agents.tool import Call, ModelArguments
-from postrider._host.program import FEATURES
 from postrider._values import types as _types
 
 calls = []
-
-
-@pytest.fixture
-def app():
-    calls.clear()
-    return App(strict=True)
 
 
 def to_cents(euros):
@@ -137,7 +129,7 @@ class Text(BaseModel):
 class Tree(BaseModel):
     amount: Cents
     name: pydantic.constr(pattern="^a", to_upper=True) = "a"
-    children: list["Tree"] = []
+    children: list[Tree] = []
 
 
 class Unusual(BaseModel):
@@ -176,27 +168,16 @@ INSTANCES = [
     [
         *((type(value), value) for value in INSTANCES),
         (Box[Cents], Box(1200)),
-        (list[Optional[Plain]], [Plain(12), None] * 20),
-        (list[Union[Plain, Model]], [Model(amount=12), Plain(12)] * 8),
+        (list[Plain | None], [Plain(12), None] * 20),
+        (list[Plain | Model], [Model(amount=12), Plain(12)] * 8),
         (Annotated[list[Plain], BeforeValidator(lambda items: items)], [Plain(12)]),
     ],
 )
 def test_an_instance_arrives_as_it_was_sent_and_no_validator_runs(hint, value, warnings):
     calls.clear()
-    for place, got in travel(hint, value, strict=True):
+    for place, got in travel(hint, value):
         assert (got, exactly(got), getattr(got, "tax", 0)) == (value, exactly(value), getattr(value, "tax", 0)), place
     assert (calls, warnings()) == ([], [])
-
-
-@pytest.mark.parametrize("strict", [True])
-def test_only_an_app_that_is_not_strict_runs_the_guesses(strict):
-    files = set()
-    sys.setprofile(lambda frame, *_: files.add((frame.f_code.co_filename, frame.f_code.co_name)))
-    try:
-        travel(tuple[Plain, Model], (Plain(12), Model(amount=12)), strict)
-    finally:
-        sys.setprofile(None)
-    assert bool([name for file, name in files if Path(file).parent.name == "_guesses"]) != strict
 
 
 def paying(app, hint, workflow, data=None):
@@ -208,7 +189,7 @@ def paying(app, hint, workflow, data=None):
         got.append(what)
 
     @app.workflow
-    async def flow(ctx, data: Optional[hint]):
+    async def flow(ctx, data: hint | None):
         await workflow(ctx, pay, data)
 
     Sim(app).send("flow", "r", "start", data)
@@ -291,8 +272,8 @@ def test_a_validator_must_not_change_any_other_value(app, hint, value, place):
     with pytest.raises(Paused, match=f"{place}: would be changed by its validator"):
         paying(app, hint, lambda ctx, pay, _: ctx.call(pay, value))
     with pytest.raises(Paused, match=r"result.*: would be changed by its validator"):
-        travel(hint, value, strict=True)
-    assert paying(App(strict=True), hint, lambda ctx, *_: ctx.call("pay", what=value)) == []
+        travel(hint, value)
+    assert paying(App(), hint, lambda ctx, *_: ctx.call("pay", what=value)) == []
 
 
 @pytest.mark.parametrize(
@@ -337,7 +318,7 @@ class Guarded:
 def test_an_attribute_that_cannot_be_stored_is_an_error(app):
     @app.agent
     class Till:
-        last: Optional[Guarded] = None
+        last: Guarded | None = None
 
         @on("go")
         def go(self, ctx):
@@ -380,10 +361,9 @@ def test_no_note_from_outside_switches_a_validator_off(app, hint, sender):
     assert [getattr(what, "amount", what) for what in got] == [300] * 3
 
 
-@pytest.mark.parametrize("strict", [True])
 @pytest.mark.parametrize("style", STYLES)
-def test_an_instance_from_another_app_is_refused_rather_than_converted_again(app, strict, style):
-    got, other = receiving(app, outer(style, Plain)), App(strict=strict)
+def test_an_instance_from_another_app_is_refused_rather_than_converted_again(app, style):
+    got, other = receiving(app, outer(style, Plain)), App()
 
     @other.workflow
     async def sender(ctx):
@@ -447,76 +427,6 @@ def test_a_replay_gives_each_wait_its_own_validation(app):
     assert (sim.result("r"), calls) == ([1, 300], [3])
 
 
-@pytest.mark.parametrize("hint, value", CASES, ids=[type(value).__name__ for _, value in CASES])
-@pytest.mark.parametrize("strict, aborts", [(True, False), (True, True), (False, False)])
-def test_stored_values_survive_a_change_of_the_declaration(hint, value, strict, aborts):
-    def build(strict, broken=False):
-        app = App(strict=strict)
-
-        @app.tool
-        def echo(what: hint) -> hint:
-            got.append(what)
-            return what
-
-        @app.tool(approve=True)
-        def held(what: hint):
-            got.append(what)
-
-        @app.agent
-        class Keeper:
-            kept: Optional[hint] = None
-
-            @on("keep")
-            def keep(self, ctx, what: hint):
-                self.kept = what
-                ctx.call(held, what)
-                ctx.timer("later", "1s", what)
-                ctx.timer("last", "2s", what)
-
-            @on("later")
-            @on("last")
-            def later(self, ctx, what: hint):
-                got.extend([what, self.kept])
-
-        @app.workflow
-        async def flow(ctx, what: hint):
-            if broken:
-                raise Failure("edited")
-            ctx.send("keeper", "k", "keep", what)
-            ctx.undo(echo, await ctx.call(echo, what))
-            await ctx.receive("never")
-
-        return app
-
-    got, sim = [], Sim(build(not strict))
-    sim.send("flow", "r", "start", value)
-    state = sim.state("k")
-
-    sim.deploy(build(strict, broken=aborts))
-    sim.approve("held")
-    sim.advance("1m")
-    sim.cancel("r")
-    assert (list(map(exactly, got)), sim.state("k")) == ([exactly(value)] * 7, state)
-
-
-def test_a_check_refuses_an_undo_that_a_validator_would_now_change():
-    def build(strict):
-        app = App(strict=strict)
-
-        @app.tool
-        def refund(amount: Cents): ...
-
-        @app.workflow
-        async def flow(ctx):
-            ctx.undo(refund, 3)
-            await ctx.receive("never")
-
-        return app
-
-    state = step(build(False), "flow", input={"type": "start", "data": None})["state"]
-    assert "amount: would be changed" in step(build(True), "flow", state, replay="check")["error"]["message"]
-
-
 def test_the_agents_own_post_init_prepares_each_step_and_keeps_the_stored_fields(app):
     @app.agent
     class Till:
@@ -550,8 +460,8 @@ def test_migrate_keeps_each_attribute_with_its_record(app):
     @app.agent
     class Till:
         all: list[Named] = field(default_factory=lambda: [Named("a"), Named("b")])
-        price: Optional[Price] = None
-        plain: Optional[Plain] = None
+        price: Price | None = None
+        plain: Plain | None = None
 
         @staticmethod
         def migrate(old):
@@ -583,22 +493,6 @@ def test_a_large_state_with_validators_is_not_read_item_by_item(app, monkeypatch
     (sim := Sim(app)).send("till", "t", "add", {"amount": 1})
     sim.send("till", "t", "add", {"amount": 2})
     assert (sim.state("t"), calls) == ({"all": [{"amount": 100}, {"amount": 200}]}, [1, 2])
-
-
-def test_a_warning_about_a_guess_names_the_declaration(warnings):
-    paying(App(), Cents, lambda ctx, pay, data: ctx.call(pay, data), 3)
-    assert "App(strict=True)" in warnings()[0]
-
-
-def test_a_strict_app_refuses_a_node_without_notes(app):
-    @app.agent
-    class Till:
-        @on("go")
-        def go(self, ctx):
-            ctx.timer("go", "1s", Plain(3))
-
-    reply = step(app, "till", input={"type": "go", "data": None}, features=sorted(FEATURES))
-    assert reply["error"]["message"] == "the app needs Postrider 0.4.0 or later, because it uses strict"
 
 
 @pytest.mark.parametrize("declared", [Marked, Model, Whole, Hybrid])
