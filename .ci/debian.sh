@@ -1,25 +1,25 @@
-# The Debian packages that the stages of .ci/run need. .ci/install provides all other tools.
+# The Debian packages that the stages of .ci/run need. Debian's Python and Node.js are too old, so the machine must
+# have Python 3.15 and Node.js 26 in PATH. .ci/install provides all other tools.
 
 packages_of() {
-	local interpreters='python3 python3-venv nodejs npm' broker='mosquitto mosquitto-clients'
+	local broker='mosquitto mosquitto-clients'
 	echo make
 
 	case $1 in
-	lint) echo "$interpreters shellcheck prometheus" ;;
+	lint) echo "shellcheck prometheus" ;;
 	race | race-rest) echo gcc libc6-dev ;;
-	interpreters | mcp | site | recipes | clients | workflows) echo "$interpreters" ;;
-	sdk | sdk-binary | sdk-released | guides | schemathesis | models) echo "$interpreters $broker curl" ;;
-	frameworks) echo "$interpreters $broker curl chromium" ;;
-	contract | measuring | mosquitto | nats | cloud | gateway | small-disk) echo "python3 $broker curl" ;;
-	faults) echo "$interpreters $broker curl strace e2fsprogs postgresql python3-paho-mqtt python3-zstandard" ;;
-	home) echo "$interpreters $broker iproute2" ;;
+	sdk | sdk-binary | sdk-released | guides | schemathesis | models) echo "$broker curl" ;;
+	frameworks) echo "$broker curl chromium" ;;
+	contract | measuring | mosquitto | nats | cloud | gateway | small-disk) echo "$broker curl" ;;
+	faults) echo "$broker curl strace e2fsprogs postgresql python3-paho-mqtt python3-zstandard" ;;
+	home) echo "$broker iproute2" ;;
 	tunnels)
-		echo "$interpreters $broker curl git openssl iproute2 iptables procps systemd chromium"
+		echo "$broker curl git openssl iproute2 iptables procps systemd chromium"
 		echo prometheus prometheus-alertmanager openssh-server caddy
 		;;
-	browser) echo "$interpreters chromium nginx" ;;
-	dist) echo "$interpreters $broker curl systemd man-db qemu-user-static buildah" ;;
-	rabbitmq) echo "python3 $broker rabbitmq-server" ;;
+	browser) echo "chromium nginx" ;;
+	dist) echo "$broker curl systemd man-db qemu-user-static buildah" ;;
+	rabbitmq) echo "$broker rabbitmq-server" ;;
 	fleet | scale) echo "$broker postgresql" ;;
 	systemd) echo qemu-system-x86 mmdebstrap fakeroot e2fsprogs socat ;;
 	esac
@@ -29,7 +29,6 @@ packages_of() {
 is_installed() {
 	case $1 in
 	libc6-dev) echo '#include <stdlib.h>' | gcc -E - ;;
-	python3-venv) python3 -c 'import ensurepip' ;;
 	python3-paho-mqtt) /usr/bin/python3 -c 'import paho.mqtt.client' ;; # the example consumer runs on Debian's Python
 	python3-zstandard) /usr/bin/python3 -c 'import zstandard' ;;
 	postgresql) compgen -G '/usr/lib/postgresql/*/bin/initdb' || command -v initdb ;; # the tests start private servers
@@ -37,7 +36,6 @@ is_installed() {
 	iproute2) command -v ip ;;
 	man-db) command -v man ;;
 	mosquitto-clients) command -v mosquitto_pub ;;
-	nodejs) command -v node ;;
 	openssh-server) command -v sshd ;;
 	procps) command -v sysctl ;;
 	prometheus) command -v promtool ;;

@@ -6,7 +6,7 @@ BUDGET=27
 # Estimates of the minutes that each stage adds. Allow at least half of the CPU time that .ci/run reports for it. The
 # stages that a change affects are chosen in this order, if they fit into the rest of the budget.
 MINUTES='site=1 recipes=1 guides=1 mcp=1 browser=1 schemathesis=1 faults=7 sdk-binary=8 frameworks=7
-	dist=5 platforms=2 measuring=3 race-rest=5 interpreters=6 sdk-released=8 full-size=10'
+	dist=5 platforms=2 measuring=3 race-rest=5 sdk-released=8 full-size=10'
 
 # The code that stores, ships and folds records.
 CORE='executor|outbox|relay|fold|node|internal/(sqlite|mqtt|postgres|record|backups|systemd)'
@@ -32,7 +32,6 @@ dist          ^packaging/|(^|/)(package\.json|pyproject\.toml)$|^\.ci/uv/|^\.doc
 platforms     _(linux|darwin|unix|other|arm)\.go$|^go\.(mod|sum)$|^packaging/.*\.go$
 measuring     ^(relay|internal/(mqtt|sqlite))/
 race-rest     \.go$|(^|/)(schema|node)\.sql$
-interpreters  ^sdk/.*\.(py|js)$|^\.ci/(oldest|newest|asyncio)/
 sdk-released  ^(sdk|internal/(host/(app|kind)|test/released))/|^internal/test/sdktest/.*(release|update)_
 full-size     \.go$|(^|/)(schema|node)\.sql$"
 

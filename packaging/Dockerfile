@@ -1,13 +1,15 @@
 # Builds an image with Postrider. Run it from the root of the source tree:
 #
 #   docker build -f packaging/Dockerfile -t postrider .
-#   docker build -f packaging/Dockerfile -t postrider --build-arg PACKAGES='python3 nodejs' .
+#   docker build -f packaging/Dockerfile -t postrider --build-arg IMAGE=python:3.15-slim --build-arg PACKAGES=curl .
 #   docker build -f packaging/Dockerfile -t postrider --build-arg BASE=minimal .
 #
 # docs/operating/containers.md explains how to run it.
 
-# "standard" is Debian with the packages in PACKAGES. "minimal" has only Postrider, CA certificates and time zones.
+# "standard" is IMAGE, which must be based on Debian, with the packages in PACKAGES. "minimal" has only Postrider, CA
+# certificates and time zones.
 ARG BASE=standard
+ARG IMAGE=debian:trixie-slim
 
 FROM golang:1.27 AS build
 WORKDIR /src
@@ -16,7 +18,7 @@ RUN go mod download
 COPY . .
 RUN make build
 
-FROM debian:trixie-slim AS standard
+FROM $IMAGE AS standard
 ARG PACKAGES=
 RUN apt-get update -q \
 	&& DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends ca-certificates tzdata $PACKAGES \

@@ -4,7 +4,6 @@ import json
 import os
 import re
 import subprocess
-from typing import Optional
 
 from postrider import App, Failure, Uncertain, Workflow
 
@@ -60,7 +59,7 @@ async def handle(ctx: Workflow, pump: str, text: str) -> str:
 async def classify(ctx: Workflow, text: str) -> str:
     try:
         fields = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         fields = None
     if isinstance(fields, dict) and fields.keys() <= {"pump", "code", "celsius"}:  # the controller's own format
         return FAULTS.get(str(fields.get("code")), "other")
@@ -70,7 +69,7 @@ async def classify(ctx: Workflow, text: str) -> str:
     return str(answer["fault"])
 
 
-def celsius(text: str) -> Optional[float]:
+def celsius(text: str) -> float | None:
     """Returns the temperature in the text, unless it has none, several, or one in Fahrenheit."""
     number = r"(?<![\w.])(-?\d+(?:[.,]\d+)?)"
     found = re.findall(number + r" ?(?:°|c\b|deg|grad)", text.lower())

@@ -1,5 +1,4 @@
 import unittest
-from typing import Union
 from unittest.mock import Mock
 
 from postrider import App, Failure, Sim, Workflow
@@ -9,7 +8,7 @@ DRY = '{"pump": "p1", "code": "E31"}'
 
 
 class AlarmTest(unittest.TestCase):
-    def start(self, payload: Union[str, bytes], answer: Union[str, Failure] = "other", pump: str = "p1") -> None:
+    def start(self, payload: str | bytes, answer: str | Failure = "other", pump: str = "p1") -> None:
         self.stop = Mock(return_value=None)
         self.model = Mock(side_effect=answer) if isinstance(answer, Failure) else Mock(return_value={"fault": answer})
         self.sim = Sim(app, stop_pump=self.stop, classifier=self.model)

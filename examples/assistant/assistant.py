@@ -3,7 +3,8 @@
 import inspect
 import json
 import os
-from typing import Any, Callable, Optional
+from collections.abc import Callable
+from typing import Any
 
 import openai
 from pydantic import BaseModel, ValidationError
@@ -53,7 +54,7 @@ TOOLS: dict[str, Callable[[Pump], Any]] = {"read_temperature": read_temperature,
 
 
 @app.workflow
-async def chat(ctx: Workflow, history: Optional[list[Exchange]] = None) -> None:
+async def chat(ctx: Workflow, history: list[Exchange] | None = None) -> None:
     """Answers one question, and starts again with an empty journal and the newest exchanges."""
     history = history or []
     question = await ctx.receive("message", str)
@@ -92,7 +93,7 @@ async def use_tool(ctx: Workflow, function: dict[str, str]) -> str:
     """Performs a call that the model has asked for, and returns the text for the model."""
     try:
         tool, pump = TOOLS[function["name"]], Pump.model_validate_json(function["arguments"])
-    except (KeyError, ValidationError):
+    except KeyError, ValidationError:
         function["arguments"] = "{}"  # some servers refuse a conversation that has broken JSON
         return f"error: the tools are {', '.join(TOOLS)}, and each takes a pump's name"
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from dataclasses import dataclass, field
-from typing import Any, Optional, Union
+from typing import Any
 
 from pydantic_ai import (
     Agent,
@@ -79,7 +79,7 @@ class Chat:
     """Keeps the turns of one chat, and runs them one at a time."""
 
     turns: list[Turn] = field(default_factory=list)
-    running: Optional[str] = None
+    running: str | None = None
 
     @on("message")
     def message(self, ctx: Context, turn: Turn) -> None:
@@ -193,7 +193,7 @@ class Answer:
         self.report("tool")
         return requests.build_results(approvals=approvals)
 
-    async def decision(self, call: ToolCallPart) -> Union[bool, ToolDenied]:
+    async def decision(self, call: ToolCallPart) -> bool | ToolDenied:
         number = self.report("approval", tool=call.tool_name, arguments=call.args_as_dict())
         try:
             approved = await self.ctx.receive(f"decision-{number}", bool, timeout=APPROVAL_SECONDS)

@@ -4,7 +4,6 @@ import asyncio
 import json
 import re
 from collections.abc import AsyncIterator
-from typing import Union
 
 from pydantic_ai import BinaryContent, ModelMessage, ToolReturnPart, UserPromptPart
 from pydantic_ai.models.function import AgentInfo, DeltaToolCall, DeltaToolCalls, FunctionModel
@@ -13,7 +12,7 @@ HELP = 'I follow a script. Try "Refund 20 euros for order A1", the same with 80 
 STORY = " ".join(f"On day {day}, the rider carried the mail one town further." for day in range(1, 31))
 
 
-async def respond(messages: list[ModelMessage], info: AgentInfo) -> AsyncIterator[Union[str, DeltaToolCalls]]:
+async def respond(messages: list[ModelMessage], info: AgentInfo) -> AsyncIterator[str | DeltaToolCalls]:
     last = messages[-1].parts[-1]
     content = last.content if isinstance(last, UserPromptPart) else []
     question = " ".join(item for item in content if isinstance(item, str))

@@ -3,7 +3,6 @@
 import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Optional
 
 from postrider import Files
 
@@ -28,7 +27,7 @@ class Part:
     """A text of the model, or a call of a tool."""
 
     text: str  # for a call, its result
-    tool: Optional[str] = None
+    tool: str | None = None
     arguments: str = ""  # JSON
 
 

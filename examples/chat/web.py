@@ -7,7 +7,7 @@ import os
 import secrets
 from collections.abc import AsyncIterable, AsyncIterator
 from pathlib import Path
-from typing import Annotated, Any, Optional
+from typing import Annotated, Any
 from uuid import UUID
 
 import uvicorn
@@ -31,7 +31,7 @@ api.add_middleware(TrustedHostMiddleware, allowed_hosts=["127.0.0.1", "localhost
 api.mount("/static", StaticFiles(directory=HERE / "static"))
 
 
-def chat_run(request: Request, name: str, visitor: Annotated[Optional[str], Cookie()] = None) -> str:
+def chat_run(request: Request, name: str, visitor: Annotated[str | None, Cookie()] = None) -> str:
     """Returns the run of a chat. Its name derives from the cookie, so no request can name another visitor's chat."""
     own_origin = f"{request.url.scheme}://{request.url.netloc}"
     site, origin = request.headers.get("sec-fetch-site", "same-origin"), request.headers.get("origin", own_origin)
@@ -53,7 +53,7 @@ TurnRun = Annotated[str, Depends(turn_run)]
 
 
 @api.get("/")
-def index(visitor: Annotated[Optional[str], Cookie()] = None) -> FileResponse:
+def index(visitor: Annotated[str | None, Cookie()] = None) -> FileResponse:
     policy = "default-src 'self'; frame-ancestors 'none'"
     page = FileResponse(HERE / "index.html", headers={"Content-Security-Policy": policy, "Cache-Control": "no-store"})
     page.set_cookie("visitor", visitor or secrets.token_urlsafe(), max_age=365 * 86400, httponly=True, samesite="lax")
@@ -62,7 +62,7 @@ def index(visitor: Annotated[Optional[str], Cookie()] = None) -> FileResponse:
 
 @api.post("/chats/{name}/turns/{turn}")
 async def send(
-    chat: ChatRun, run: TurnRun, text: Annotated[str, Form()] = "", files: Optional[list[UploadFile]] = None
+    chat: ChatRun, run: TurnRun, text: Annotated[str, Form()] = "", files: list[UploadFile] | None = None
 ) -> None:
     """The page chooses the turn's ID, so a repeated request changes nothing."""
     text, files = text.replace("\r\n", "\n").strip(), files or []

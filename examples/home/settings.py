@@ -10,7 +10,7 @@ from dataclasses import MISSING, dataclass, fields
 from datetime import time, timedelta
 from pathlib import Path
 from types import UnionType
-from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 from zoneinfo import ZoneInfo
 
 from postrider import App, on
@@ -63,7 +63,7 @@ def parse_time(value: object) -> time:
 def parse_zone(value: object) -> ZoneInfo:
     try:
         return ZoneInfo(str(value))
-    except (KeyError, OSError, ValueError):
+    except KeyError, OSError, ValueError:
         raise ValueError(f'{value!r} is not a time zone of this machine, such as "Europe/Berlin"') from None
 
 
@@ -174,7 +174,7 @@ class Modbus(Table):
         for i, value in enumerate(values):
             try:
                 values[i] = struct.unpack(code, struct.pack(code, value))[0]
-            except (struct.error, OverflowError):
+            except struct.error, OverflowError:
                 raise ValueError(f"sentinels: {value} is out of range for {self.type}") from None
 
     @property
@@ -185,8 +185,6 @@ class Modbus(Table):
 RECIPES = {kind.__name__.lower(): kind for kind in Table.__subclasses__()}
 EXCLUSIVE = {"lamp", "valve", "switch", "id"}  # two tables with the same value would work against each other
 
-T = TypeVar("T", bound=Table)
-F = TypeVar("F", bound=Callable[..., Any])
 
 PARSERS: dict[type, Callable[[object], Any]] = {timedelta: parse_duration, time: parse_time, ZoneInfo: parse_zone}
 TYPE_NAMES = {str: "text in quotes", int: "an integer", float: "a finite number", bool: "true or false", list: "a list"}
@@ -219,7 +217,7 @@ def convert(hint: Any, value: Any) -> Any:
     return [convert(arguments[0], item) for item in value] if origin is list else value
 
 
-def read_table(kind: type[T], run: str, keys: Mapping[str, Any]) -> T:
+def read_table[T: Table](kind: type[T], run: str, keys: Mapping[str, Any]) -> T:
     """Exits with all the mistakes of a table, if it has any."""
     hints = get_type_hints(kind, include_extras=True)
     problems = [f"{run}.{f.name}: is missing" for f in fields(kind) if f.name not in keys and f.default is MISSING]
@@ -273,13 +271,15 @@ def check_exclusive(tables: Mapping[str, Table]) -> None:
                 sys.exit(f"{FILE}: {run}.{key}: {owner} already uses {value}")
 
 
-def load(app: App, kind: type[T]) -> dict[str, T]:
+def load[T: Table](app: App, kind: type[T]) -> dict[str, T]:
     """Returns the tables of one recipe. A handler finds its own under ctx.original_name."""
     app.watch(FILE)
     return {run: table for run, table in read().items() if isinstance(table, kind)}
 
 
-def on_each(tables: Mapping[str, Table], key: str | None = None, **options: Any) -> Callable[[F], F]:
+def on_each[F: Callable[..., Any]](
+    tables: Mapping[str, Table], key: str | None = None, **options: Any
+) -> Callable[[F], F]:
     """Applies @on(run=..., **options) for each table. key names the setting that has the topic, or a list of topics."""
 
     def decorate(handler: F) -> F:

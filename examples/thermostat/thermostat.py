@@ -2,7 +2,6 @@
 
 import os
 from dataclasses import dataclass, field
-from typing import Optional
 
 from postrider import App, Context, on
 
@@ -14,7 +13,7 @@ app = App(strict=True)
 
 @dataclass
 class Report:
-    local_temperature: Optional[float] = None
+    local_temperature: float | None = None
 
 
 @app.agent(pure=True, unattended=True)  # its handlers act only through ctx, and no failure stops it
@@ -22,7 +21,7 @@ class Thermostat:
     """Each valve has its own run."""
 
     topic: str = ""
-    celsius: Optional[float] = None
+    celsius: float | None = None
     silent: bool = False
 
     @on("zigbee2mqtt/+", run="valve-{1}", retained=False)  # a retained report is no sign of life

@@ -11,7 +11,7 @@ import json
 import re
 import sqlite3
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 Change = dict[str, Any]
@@ -208,7 +208,7 @@ def span_id(traceparent: str, *names: str) -> str:
 
 
 def microseconds(timestamp: str) -> int:
-    since_1970 = datetime.fromisoformat(timestamp.replace("Z", "+00:00")) - datetime.fromtimestamp(0, timezone.utc)
+    since_1970 = datetime.fromisoformat(timestamp.replace("Z", "+00:00")) - datetime.fromtimestamp(0, UTC)
     return since_1970 // timedelta(microseconds=1)
 
 

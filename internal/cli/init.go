@@ -29,8 +29,8 @@ With --sdk, it is an app with a workflow, two tools and an agent. DIR/postrider 
 --package, it is the same app, but imports the SDK that pip, uv or npm has installed. DIR then gets a pyproject.toml or
 a package.json.
 
-  --lang python   app.py and test_app.py, for Python 3.9 or later
-  --lang node     app.mjs and app.test.mjs, for Node.js 18 or later
+  --lang python   app.py and test_app.py, for Python 3.15 or later
+  --lang node     app.mjs and app.test.mjs, for Node.js 26 or later
   --lang go       main.go, main_test.go and go.mod; only with --sdk
 
 An app in Go gets no copy. Postrider's module has no public address, so the go.mod points at a checkout of its source:
@@ -40,8 +40,8 @@ the module's dependencies.
 Without these flags, it is one agent that is named after DIR. In a programming language, it uses the agent protocol
 directly, counts the inputs of each run, and emits an event for each.
 
-  --lang python   agent.py, for Python 3.9 or later
-  --lang node     agent.mjs, for Node.js 18 or later
+  --lang python   agent.py, for Python 3.15 or later
+  --lang node     agent.mjs, for Node.js 26 or later
   --lang go       main.go and go.mod, for Go 1.21 or later
   --lang llm      agent.md, an assistant for a model server such as Ollama
 

@@ -6,7 +6,7 @@ set -eu
 
 INITRD=No mmdebstrap --variant=minbase --architectures=amd64 \
 	--include=linux-image-cloud-amd64,systemd-sysv,udev,dbus,e2fsprogs,qemu-guest-agent \
-	--include=apt-utils,ca-certificates,curl,mosquitto-clients,python3,sudo,unattended-upgrades \
+	--include=apt-utils,ca-certificates,curl,mosquitto-clients,sudo,unattended-upgrades \
 	--customize-hook='chroot "$1" apt-get clean' \
 	--customize-hook='APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install --yes --download-only mosquitto sqlite3' \
 	--customize-hook='chroot "$1" sh -ec "mkdir /srv/debs; cd /srv/debs; mv /var/cache/apt/archives/*.deb ."' \
@@ -23,6 +23,10 @@ echo gateway >root/etc/hostname
 echo '127.0.0.1 localhost gateway' >root/etc/hosts
 printf '[Match]\nType=ether\n[Network]\nAddress=10.0.2.15/24\n' >root/etc/systemd/network/lan.network
 rm -f root/etc/resolv.conf
+# Debian's Python is too old for the SDK. This machine's must be relocatable, as those of uv and conda-forge are.
+mkdir -p root/opt/python
+cp -a "$(python3 -c 'import sys; print(sys.base_prefix)')/." root/opt/python
+ln -s /opt/python/bin/python3 root/usr/local/bin/python3
 cp root/vmlinuz .
 PATH=$PATH:/usr/sbin mke2fs -q -t ext4 -d root disk 2G
 END

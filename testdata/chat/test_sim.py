@@ -25,7 +25,7 @@ class Chat:
 
     def __init__(self):
         self.sim, self.replies, self.count = Sim(app.app), [], 0
-        self.client = Client(self.sim, strict=True)
+        self.client = Client(self.sim)
 
     async def respond(self, messages, info):
         reply = self.replies.pop(0) if self.replies else "Done."

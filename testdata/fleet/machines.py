@@ -11,9 +11,6 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
-
-T = TypeVar("T")
 
 TIMEOUT = 120  # seconds
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin"
@@ -35,7 +32,7 @@ exec cat
 SYSTEMCTL = '#!/bin/sh\necho "$@" >>/run/systemctl\n'
 
 
-def eventually(condition: Callable[[], T | None]) -> T:
+def eventually[T](condition: Callable[[], T | None]) -> T:
     deadline = time.monotonic() + TIMEOUT
     while not (result := condition()):
         assert time.monotonic() < deadline, "the condition has not become true"

@@ -18,7 +18,7 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
@@ -29,12 +29,11 @@ sys.path.insert(0, str(ROOT / "examples/traces"))
 
 from spans import Spans  # noqa: E402
 
-T = TypeVar("T")
 CALLER = "b7ad6b7169203331"
 TOOL_SECONDS = 0.05
 
 
-def eventually(what: str, condition: Callable[[], T | None]) -> T:
+def eventually[T](what: str, condition: Callable[[], T | None]) -> T:
     deadline = time.monotonic() + 60
     while not (result := condition()):
         assert time.monotonic() < deadline, f"timed out: {what}"

@@ -8,13 +8,12 @@ import (
 	"strings"
 )
 
-// Neither project depends on postrider by name, because a registry would serve somebody else's package. uv adds a framework
-// only if that supports every version of Python that the project admits.
+// Neither project depends on postrider by name, because a registry would serve somebody else's package.
 const (
 	pythonProject = `[project]
 name = "shop"
 version = "0.1.0"
-requires-python = ">=3.11"
+requires-python = ">=3.15"
 dependencies = []
 `
 	nodeProject = `{

@@ -28,17 +28,20 @@ import (
 
 var recordOutput = flag.Bool("record", false, "rewrite "+recordingFile)
 
+// installedVersion marks the output of the clients in .ci/newest-clients.
+const installedVersion = "newest"
+
 var (
 	pythonClients = []string{"urllib", "http_client", "urllib3", "requests", "httpx", "httpx_async", "aiohttp"}
 	nodeClients   = []string{"fetch", "http", "http2", "undici", "axios", "got", "node-fetch", "ky"}
 )
 
 // appliesTo reports whether a client has the feature that the fault needs.
-func (f fault) appliesTo(version, client string) bool {
+func (f fault) appliesTo(client string) bool {
 	is := func(names string) bool { return slices.Contains(strings.Fields(names), client) }
 	switch {
 	case f.has("h2"):
-		return is("httpx httpx_async http2 undici curl") || is("got") && version == "newest" // got 11 does not finish its request
+		return is("httpx httpx_async http2 undici got curl")
 	case is("http2"):
 		return f.name == "control-refused"
 	case f.has("gzip"):
@@ -53,17 +56,17 @@ func (f fault) appliesTo(version, client string) bool {
 	return true
 }
 
-// clientEnv is a directory with the scripts of testdata/clients and one version of their libraries.
+// clientEnv is a directory with the scripts of testdata/clients and their libraries.
 type clientEnv struct {
-	version, root, dir string
-	certificates       []tls.Certificate
+	root, dir    string
+	certificates []tls.Certificate
 }
 
-func newClientEnv(t *testing.T, version string) clientEnv {
+func newClientEnv(t *testing.T) clientEnv {
 	server := httptest.NewTLSServer(nil)
 	server.Close()
 	root, _ := filepath.Abs("../../..")
-	e := clientEnv{version, root, t.TempDir(), server.TLS.Certificates}
+	e := clientEnv{root, t.TempDir(), server.TLS.Certificates}
 
 	writeFile(t, e.dir+"/ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	if err := cmp.Or(os.CopyFS(e.dir+"/testdata/clients", os.DirFS(root+"/testdata/clients")),
@@ -73,7 +76,7 @@ func newClientEnv(t *testing.T, version string) clientEnv {
 	return e
 }
 
-func (e clientEnv) libraries() string { return e.root + "/.ci/" + e.version + "-clients" }
+func (e clientEnv) libraries() string { return e.root + "/.ci/newest-clients" }
 
 // shell returns a command that runs in the environment, and trusts the CA certificate in ca.
 func (e clientEnv) shell(command, ca string) string {
@@ -110,7 +113,7 @@ func (e clientEnv) run(t *testing.T, client string, f fault) clientOutput {
 		ca = mqtttest.NewCA(t).File
 	}
 
-	o := clientOutput{Version: e.version, Client: client, Fault: f.name}
+	o := clientOutput{Version: installedVersion, Client: client, Fault: f.name}
 	command := fmt.Sprintf(`%s %s >'%s/out' 2>'%[3]s/err'; s=$?; echo $s >'%[3]s/exit'; cat '%[3]s/err' >&2; exit $s`,
 		clientCommand(client, f), f.serve(t, e.certificates), dir)
 	got := call(t, load(t, Options{Specs: []string{"t=exec:" + e.shell(command, ca)}}), "t", "")
@@ -149,35 +152,31 @@ func TestRealClientsInPrograms(t *testing.T) {
 		t.Cleanup(func() { writeRecording(t, outputs) })
 	}
 
-	for _, version := range []string{"oldest", "newest"} {
-		env := newClientEnv(t, version)
-		for _, f := range faults(reserveAddress(t)) {
-			for _, client := range slices.Concat(pythonClients, nodeClients, []string{"curl", "wget"}) {
-				if !f.appliesTo(version, client) {
-					continue
-				}
-
-				t.Run(version+"/"+client+"/"+f.name, func(t *testing.T) {
-					t.Parallel()
-					o := env.run(t, client, f)
-					mu.Lock()
-					defer mu.Unlock()
-					outputs = append(outputs, o)
-				})
+	env := newClientEnv(t)
+	for _, f := range faults(reserveAddress(t)) {
+		for _, client := range slices.Concat(pythonClients, nodeClients, []string{"curl", "wget"}) {
+			if !f.appliesTo(client) {
+				continue
 			}
+
+			t.Run(client+"/"+f.name, func(t *testing.T) {
+				t.Parallel()
+				o := env.run(t, client, f)
+				mu.Lock()
+				defer mu.Unlock()
+				outputs = append(outputs, o)
+			})
 		}
 	}
 }
 
 func TestRealClientsInApps(t *testing.T) {
-	for _, version := range []string{"oldest", "newest"} {
-		env := newClientEnv(t, version)
-		for _, client := range slices.Concat(pythonClients, nodeClients) {
-			t.Run(version+"/"+client, func(t *testing.T) {
-				t.Parallel()
-				env.callApp(t, client)
-			})
-		}
+	env := newClientEnv(t)
+	for _, client := range slices.Concat(pythonClients, nodeClients) {
+		t.Run(client, func(t *testing.T) {
+			t.Parallel()
+			env.callApp(t, client)
+		})
 	}
 }
 
@@ -190,7 +189,7 @@ func (e clientEnv) callApp(t *testing.T, client string) {
 
 	var app *AppProcess
 	for _, f := range faults(reserveAddress(t)) {
-		if f.has("control") || !f.appliesTo(e.version, client) {
+		if f.has("control") || !f.appliesTo(client) {
 			continue
 		}
 
@@ -210,7 +209,10 @@ func (e clientEnv) callApp(t *testing.T, client string) {
 	}
 }
 
+// writeRecording keeps the output of older clients, which a program without an SDK may still use.
 func writeRecording(t *testing.T, outputs []clientOutput) {
+	older := slices.DeleteFunc(readRecording(t), func(o clientOutput) bool { return o.Version == installedVersion })
+	outputs = append(outputs, older...)
 	slices.SortFunc(outputs, func(a, b clientOutput) int { return cmp.Compare(a.name(), b.name()) })
 
 	var b bytes.Buffer

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// recordingFile has the output of real HTTP clients. make test-clients RECORD=1 rewrites it.
+// recordingFile has the output of real HTTP clients. RECORD=1 .ci/run clients rewrites it.
 const recordingFile = "../../../testdata/clients/output.json.gz"
 
 // clientOutput is how a program has ended after a fault of its HTTP request.
@@ -70,8 +70,7 @@ func (o clientOutput) check(t *testing.T) {
 	}
 }
 
-func TestRecordedErrorsOfHTTPClients(t *testing.T) {
-	t.Parallel()
+func readRecording(t *testing.T) []clientOutput {
 	file, err := os.Open(recordingFile)
 	if err != nil {
 		t.Fatal(err)
@@ -86,6 +85,12 @@ func TestRecordedErrorsOfHTTPClients(t *testing.T) {
 	if err != nil || len(outputs) < 1000 {
 		t.Fatalf("%d outputs, %v", len(outputs), err)
 	}
+	return outputs
+}
+
+func TestRecordedErrorsOfHTTPClients(t *testing.T) {
+	t.Parallel()
+	outputs := readRecording(t)
 
 	// Many faults and clients give the same text.
 	seen := map[string]bool{}

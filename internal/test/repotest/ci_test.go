@@ -169,7 +169,7 @@ func TestCISelectsStagesByChangedPaths(t *testing.T) {
 
 	for change, want := range map[string]string{
 		"true":                "",
-		"add sdk/python/a.py": "sdk-binary sdk-released interpreters recipes guides",
+		"add sdk/python/a.py": "sdk-binary sdk-released recipes guides",
 		"add sdk/python/postrider/_adapters/a.txt": "sdk-binary frameworks sdk-released recipes guides",
 		"add executor/a.go":                        "full-size race-rest faults",
 		"add durable/a.go":                         "full-size race-rest sdk-binary guides",

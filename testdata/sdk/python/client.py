@@ -2,8 +2,9 @@
 
 import asyncio
 import sys
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Callable, Union
+from typing import Any
 
 import postrider
 from postrider import App, Failure, Workflow
@@ -28,7 +29,7 @@ def pay() -> None:
 
 
 @app.workflow(name="job")
-async def work(ctx: Workflow, job: Union[Job, Draft]) -> Any:
+async def work(ctx: Workflow, job: Job | Draft) -> Any:
     if isinstance(job, Draft):
         return "draft"
     if job.then == "fail":
@@ -53,7 +54,7 @@ def error_of(call: Callable[..., Any], *args: Any, **options: Any) -> Any:
     raise AssertionError(f"{args} has succeeded")
 
 
-def check(client: "postrider.Client", admin: "postrider.Client") -> None:
+def check(client: postrider.Client, admin: postrider.Client) -> None:
     run = client.start(work, Job("add"), run="slow")
     assert isinstance(error_of(client.result, work, run, timeout="10ms"), postrider.ResultTimeout)
 
@@ -86,7 +87,7 @@ def check(client: "postrider.Client", admin: "postrider.Client") -> None:
         assert error_of(client.result, work, run).cause == "cancelled"
 
 
-async def check_async(client: "postrider.AsyncClient") -> None:
+async def check_async(client: postrider.AsyncClient) -> None:
     runs = await asyncio.gather(*(client.start(work, Job("return", n)) for n in range(10)))
     assert await asyncio.gather(*(client.result(work, run) for run in runs)) == [[r, n] for n, r in enumerate(runs)]
 

@@ -180,7 +180,7 @@ async def execute(ctx: Workflow, s: Statement) -> None:
         await (perform_with_asyncio if s.get("asyncio") else perform)(ctx, s)
         if "undo" in s and not s.get("undo_first"):
             register(ctx, s["undo"])
-    except (Failure, Uncertain):
+    except Failure, Uncertain:
         if not s.get("caught"):
             raise
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Optional, Union
+from typing import Any
 
 from shop import Log, file_log
 
@@ -92,7 +92,7 @@ def declare_devices(app: App) -> None:
             ctx.emit("event", {name: value for name, value in ctx.input.items() if name != "at"})
 
         @on("device/text")
-        def text(self, ctx: Context, text: Optional[str]) -> None:
+        def text(self, ctx: Context, text: str | None) -> None:
             ctx.emit("text", text)
 
         @on("device/bytes")
@@ -100,7 +100,7 @@ def declare_devices(app: App) -> None:
             ctx.emit("bytes", data.hex())
 
         @on("device/number")
-        def number(self, ctx: Context, number: Optional[float] = None) -> None:
+        def number(self, ctx: Context, number: float | None = None) -> None:
             ctx.emit("number", number)
 
         @on("report")
@@ -111,7 +111,7 @@ def declare_devices(app: App) -> None:
 
 def declare_values(app: App, log: Log) -> None:
     @app.tool
-    def charge(price: Price) -> Union[Paid, Declined]:
+    def charge(price: Price) -> Paid | Declined:
         log(f"charge {price.amount}")
         return Declined("p1", "no funds")
 

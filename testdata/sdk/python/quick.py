@@ -46,7 +46,7 @@ async def overdue(ctx: Workflow) -> int:
     for _ in range(20):
         try:
             await asyncio.wait_for(ctx.run(block), 0.001)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             timeouts += 1
     return timeouts
 

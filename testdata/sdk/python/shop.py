@@ -6,9 +6,10 @@ import json
 import os
 import threading
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 from postrider import App, Context, Failure, Result, Timeout, Workflow, on
 
