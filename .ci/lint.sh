@@ -11,9 +11,8 @@ stage_lint() {
 	together lint_go lint_others
 }
 
-# The environment "types" has the frameworks' libraries, including the MCP SDK, for the system's Python.
 lint_others() {
-	run .ci/install python js types site traces
+	run .ci/install python js frameworks site traces
 	lint_python
 	lint_javascript
 	lint_packaging
@@ -66,10 +65,10 @@ lint_python() {
 
 	on_files '*.py' .ci/install "${others[@]/#/:!}" -- "${mypy[@]}" --strict
 	on_files "$home" -- "${mypy[@]}" --strict
-	on_files "${adapters[@]}" -- "${mypy[@]}" --strict --python-executable .ci/types/venv/bin/python
-	on_files "$chat" -- "${mypy[@]}" --strict --python-executable .ci/types/venv/bin/python
+	on_files "${adapters[@]}" -- "${mypy[@]}" --strict --python-executable .ci/frameworks/venv/bin/python
+	on_files "$chat" -- "${mypy[@]}" --strict --python-executable .ci/frameworks/venv/bin/python
 	on_files "${traces[@]}" -- "${mypy[@]}" --strict --python-executable .ci/traces/venv/bin/python
-	on_files 'testdata/fleet/*.py' -- "${mypy[@]}" --strict --python-executable .ci/types/venv/bin/python
+	on_files 'testdata/fleet/*.py' -- "${mypy[@]}" --strict --python-executable .ci/frameworks/venv/bin/python
 	on_files "$packaging" -- "${mypy[@]}" --strict --python-executable .ci/site/venv/bin/python
 	on_files "${scripts[@]}" -- "${mypy[@]}" --no-site-packages --ignore-missing-imports
 	on_files "$feed" -- "${mypy[@]}"
@@ -87,15 +86,15 @@ lint_javascript() {
 		return 1
 	}
 
-	local tsc=("$modules/typescript-7/bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022)
-	local node=(--lib es2023 --module nodenext --typeRoots "$modules/@types" --types node)
+	local tsc=("$modules/typescript-7/bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target esnext)
+	local node=(--lib esnext --module nodenext --typeRoots "$modules/@types" --types node)
 	on_files "${all[@]}" "${browser[@]/#/:!}" :!{sdk,testdata/frameworks,.ci/js} -- \
 		"${tsc[@]}" "${node[@]}" sdk/javascript/test/inference.ts
-	run "${tsc[@]}" "${node[@]/es2023/es2022}" internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
+	run "${tsc[@]}" "${node[@]}" internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
 	on_files "${browser[@]}" ":!$VENDOR_DIR" -- \
 		"${tsc[@]}" --lib es2022,dom,dom.iterable --module preserve .ci/js/globals.d.ts
 
-	create_vercel_project types
+	create_vercel_project
 	run "${tsc[@]}" "${node[@]}" "$scratch/postrider/lib/adapters/vercel.js" "$scratch"/*_app.mjs
 
 	for file in "${VENDORED[@]}"; do

@@ -148,7 +148,6 @@ stage_interpreters() {
 	done
 }
 
-# The frameworks have their own interpreters, because Vercel's needs a newer Node.js than Debian has.
 stage_frameworks() {
 	run .ci/install python js frameworks
 	build_binary
@@ -156,15 +155,15 @@ stage_frameworks() {
 	PYTHONPATH=sdk/python pytest .ci/frameworks/venv testdata/frameworks/python
 	PYTHONPATH=sdk/python pytest .ci/frameworks/venv testdata/chat
 
-	create_vercel_project frameworks
-	run .ci/frameworks/venv/bin/node --test "$scratch"/*.test.mjs
+	create_vercel_project
+	run node --test "$scratch"/*.test.mjs
 }
 
 # The adapter finds the package ai only from a copy of the SDK within a project.
 create_vercel_project() {
 	run cp testdata/frameworks/javascript/* docs/frameworks.md "$scratch"
 	run cp -R sdk/javascript "$scratch/postrider"
-	run ln -s "$PWD/.ci/$1/node_modules" "$scratch"
+	run ln -s "$PWD/.ci/frameworks/node_modules" "$scratch"
 }
 
 stage_recipes() {
@@ -247,7 +246,7 @@ stage_platforms() {
 }
 
 stage_dist() {
-	run .ci/install uv frameworks
+	run .ci/install uv
 	run make dist
 	go_test dist ./packaging -run '^TestDist'
 }

@@ -154,15 +154,15 @@ func TestDistPackagesInstallTheFrameworks(t *testing.T) {
 		s := newTerminal(t)
 		s.run(installers(t)["npm"].install + "; test ! -e node_modules/ai\n" +
 			"npm install --no-audit --ignore-scripts ai@7")
-		s.expect(checkout(t)+`/.ci/frameworks/venv/bin/node -p 'typeof require("postrider/ai").durable'`, "function")
+		s.expect(`node -p 'typeof require("postrider/ai").durable'`, "function")
 	})
 
 	t.Run("beside an unsupported ai", func(t *testing.T) {
 		t.Parallel()
-		s, node := newTerminal(t), checkout(t)+"/.ci/frameworks/venv/bin/node"
+		s := newTerminal(t)
 		s.run("npm init -y; npm install --no-audit --ignore-scripts ai@6; npm install --no-audit " + npmFile(t, native(t)))
-		s.expect(node+` -p 'typeof require("postrider").App'`, "function")
-		s.expect(node+` -e 'require("postrider/ai")' 2>&1 || true`, `needs version 7 of the package "ai", but 6.`)
+		s.expect(`node -p 'typeof require("postrider").App'`, "function")
+		s.expect(`node -e 'require("postrider/ai")' 2>&1 || true`, `needs version 7 of the package "ai", but 6.`)
 	})
 }
 

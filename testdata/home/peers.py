@@ -91,7 +91,7 @@ class Peers(ExitStack):
     # zigbee2mqtt
 
     def start_zigbee(self) -> None:
-        self.start("zigbee", TOOLS / "node", HERE / "run_z2m.mjs", "zigbee", ready="READY")
+        self.start("zigbee", "node", HERE / "run_z2m.mjs", "zigbee", ready="READY")
 
     def act(self, device: str, *action: object) -> None:
         stdin, done = self.processes["zigbee"].stdin, self.lines("zigbee", "DONE")

@@ -87,8 +87,8 @@ func TestPinSDKAPI(t *testing.T) {
 // The type checkers, as the start of a shell command in a source tree.
 const (
 	mypy = ".ci/python/venv/bin/mypy --cache-dir /dev/null --strict "
-	tsc  = ".ci/js/node_modules/typescript-7/bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022 " +
-		"--lib es2023 --module nodenext --typeRoots .ci/js/node_modules/@types --types node "
+	tsc  = ".ci/js/node_modules/typescript-7/bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target esnext " +
+		"--lib esnext --module nodenext --typeRoots .ci/js/node_modules/@types --types node "
 )
 
 // Users' projects also have tests on Sim, and type checks.
