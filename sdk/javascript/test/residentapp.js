@@ -1,7 +1,7 @@
 // The app of resident.test.js. Its clock moves only when a test says so.
 
 let now = 0;
-Object.defineProperty(performance, "now", { value: () => now }); // read-only in Node.js 18
+performance.now = () => now;
 
 /** The timers that end within a second. They fire only when a test says so. */
 const timers = [];

@@ -61,11 +61,11 @@ export function applyChanges(parts, changes) {
  */
 export async function exclusive(workflow, context, start) {
   const parts = isPlain(context) ? partsOf(context).filter((part) => !Object.isFrozen(part)) : [];
-  const queue = queues.get(workflow) ?? new Map();
-  const earlier = [...queue.keys()].filter((call) => parts.some((part) => queue.get(call).has(part)));
+  const queue = queues.getOrInsert(workflow, new Map());
+  const earlier = [...queue.keys()].filter((call) => parts.some((part) => queue.get(call)?.has(part)));
   const call = earlier.length > 0 ? Promise.allSettled(earlier).then(start) : start();
 
-  queues.set(workflow, queue.set(call, new Set(parts)));
+  queue.set(call, new Set(parts));
   try {
     return await call;
   } finally {

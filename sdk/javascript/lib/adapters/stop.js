@@ -48,7 +48,7 @@ export class Stop {
     if (!signal) return;
     if (timed.has(signal)) throw refusal("AbortSignal.timeout", REMEDY);
 
-    stops.set(execution.scheduler, (stops.get(execution.scheduler) ?? new Set()).add(this));
+    stops.getOrInsert(execution.scheduler, new Set()).add(this);
     signal.addEventListener("abort", onAbort); // a signal gets this function only once
   }
 

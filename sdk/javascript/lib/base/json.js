@@ -26,9 +26,10 @@ const LONG_EXPONENT = /[\d.][eE][+\d]\d\d/;
 
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-// While the built-in parser or printer works, such a number is a string with this prefix.
+// While the built-in parser works, such a number is a string with this prefix.
 const MARK = crypto.randomUUID();
-const MARKED = new RegExp(`"${MARK}([^"]*)"`, "g");
+
+const { rawJSON } = /** @type {any} */ (JSON);
 
 export const CHECKSUM_LENGTH = 12;
 
@@ -114,12 +115,11 @@ export function stringify(value) {
     // The value has a BigInt.
   }
 
-  const marked = JSON.stringify(value, function (key) {
+  return JSON.stringify(value, function (key) {
     const item = this[key];
-    if (typeof item === "bigint") return MARK + item;
-    return Number.isInteger(item) && !Number.isSafeInteger(item) ? MARK + item.toExponential() : item;
+    if (typeof item === "bigint") return rawJSON(String(item));
+    return Number.isInteger(item) && !Number.isSafeInteger(item) ? rawJSON(item.toExponential()) : item;
   });
-  return marked.replace(MARKED, "$1");
 }
 
 /**
@@ -308,8 +308,7 @@ export function checksum(value) {
  * @returns {string}
  */
 export function sha256(text) {
-  // hash is faster, but needs Node.js 20.12.
-  return Object(crypto).hash?.("sha256", text) ?? crypto.createHash("sha256").update(text).digest("hex");
+  return crypto.hash("sha256", text);
 }
 
 /**

@@ -58,7 +58,7 @@ export class FilterIndex {
   add(filter, item) {
     const position = this.#entries.push({ filter, item }) - 1;
     if (WILDCARD.test(filter)) this.#wildcards.push(position);
-    else this.#exact.set(filter, [...(this.#exact.get(filter) ?? []), position]);
+    else this.#exact.getOrInsert(filter, []).push(position);
   }
 
   /**

@@ -42,7 +42,7 @@ export class Holds {
     const left = Math.min(secondsBetween(step.now, hold.until), hold.seconds - step.late);
     if (left <= 0) return this.#miss(hold, "late");
     if (state.holds.length >= MAX_HOLDS) {
-      const [least] = [...state.holds].sort((a, b) => rank(a) - rank(b) || secondsBetween(b.until, a.until));
+      const [least] = state.holds.toSorted((a, b) => rank(a) - rank(b) || secondsBetween(b.until, a.until));
       this.end(least.holder, "overridden");
     }
 
@@ -145,7 +145,7 @@ export class Holds {
 
   /** Returns the holds with the deciding one last. The sort is stable, so among equals that is the newest. */
   #ranked() {
-    return [...this.#state.holds].sort((a, b) => rank(a) - rank(b));
+    return this.#state.holds.toSorted((a, b) => rank(a) - rank(b));
   }
 
   #all() {

@@ -1,6 +1,5 @@
 // Talks to the node: the agent protocol for steps, and MCP for declarations and tools.
 
-import { createRequire } from "node:module";
 import { relative } from "node:path";
 import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
@@ -301,8 +300,7 @@ function loadedFiles() {
   /** @type {Set<string>} */
   const files = new Set();
   try {
-    /** @type {import("node:inspector").Session} */
-    const session = new (createRequire(import.meta.url)("node:inspector").Session)();
+    const session = new (process.getBuiltinModule("node:inspector").Session)();
     session.connect();
     session.on("Debugger.scriptParsed", ({ params }) => {
       if (params.url.startsWith("file:///")) files.add(fileURLToPath(params.url));

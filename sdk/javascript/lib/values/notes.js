@@ -119,7 +119,7 @@ export function detach(stored) {
  * @returns {any}
  */
 export function apply(data, notes) {
-  const innerFirst = [...notes].sort((a, b) => b.at.length - a.at.length || Number(!a.type) - Number(!b.type));
+  const innerFirst = notes.toSorted((a, b) => b.at.length - a.at.length || Number(!a.type) - Number(!b.type));
 
   let result = json.copy(data);
   for (const { at, type, from, types } of innerFirst) {

@@ -180,6 +180,6 @@ function formFields(text) {
 
   /** @type {Map<string, string[]>} */
   const fields = new Map();
-  for (const [key, value] of new URLSearchParams(text)) if (!fields.get(key)?.push(value)) fields.set(key, [value]);
+  for (const [key, value] of new URLSearchParams(text)) fields.getOrInsert(key, []).push(value);
   return Object.fromEntries([...fields].map(([key, values]) => [key, values.length > 1 ? values : values[0]]));
 }

@@ -164,8 +164,7 @@ class Pass {
    */
   #readsField(keys) {
     const field = pointerTo(keys.map((part) => (typeof part === "number" ? 0 : part)));
-    if (!this.#verdicts.has(field)) this.#verdicts.set(field, declaresField(this.validator, keys) ?? this.live);
-    return this.#verdicts.get(field);
+    return this.#verdicts.getOrInsertComputed(field, () => declaresField(this.validator, keys) ?? this.live);
   }
 }
 
