@@ -11,7 +11,7 @@ PUMPS = {"p1", "p2", "p3"}
 FAULTS = {"E12": "dirty filter", "E17": "hot bearing", "E31": "no water"}  # as in classify.md
 MAX_CELSIUS = 90
 
-app = App(strict=True)
+app = App()
 
 
 @app.tool(approve=True, idempotent=True)

@@ -76,7 +76,7 @@ class AlarmTest(unittest.TestCase):
         self.expect("check the pump: the answer is not JSON")
 
     def test_the_model_does_not_answer(self) -> None:
-        silent = App(strict=True)
+        silent = App()
 
         @silent.workflow
         async def classifier(ctx: Workflow) -> None:

@@ -20,7 +20,7 @@ MAX_RESULT = 2_000  # characters of a tool's result that the model sees
 MAX_HISTORY = 20_000  # characters of earlier exchanges
 RETRIES = 100  # with delays that double up to 5 minutes, they cover an outage of almost 8 hours
 
-app = App(strict=True)
+app = App()
 client = openai.OpenAI(
     base_url=os.environ.get("MODEL_URL", "http://127.0.0.1:11434/v1"),
     api_key=os.environ.get("MODEL_KEY", "none"),

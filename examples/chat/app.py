@@ -48,7 +48,7 @@ def take_draft(run: str) -> str:
     return text
 
 
-app = App(strict=True)
+app = App()
 support = durable(
     app,
     agent,

@@ -24,7 +24,7 @@ MAX_FILE_MB = 4
 HERE = Path(__file__).parent
 
 token = Path("token").read_text().strip()
-client = AsyncClient(os.environ.get("NODE_URL", "http://127.0.0.1:8420"), token=token, timeout="5s", strict=True)
+client = AsyncClient(os.environ.get("NODE_URL", "http://127.0.0.1:8420"), token=token, timeout="5s")
 
 api = FastAPI(openapi_url=None, max_body_size=(MAX_FILES * MAX_FILE_MB + 1) * 1_000_000)
 api.add_middleware(TrustedHostMiddleware, allowed_hosts=["127.0.0.1", "localhost"])  # against DNS rebinding

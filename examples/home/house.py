@@ -6,7 +6,7 @@ from typing import Any
 from postrider import App, Context, DeviceNotice, Devices, on
 from settings import BASE_TOPIC, NOTIFY
 
-app = App(strict=True)
+app = App()
 
 
 class Notices:

@@ -797,7 +797,7 @@ class TestSettings:
     def test_other_spellings(self) -> None:
         edit('"Hall/Lamp"', f'"{LAMP}"')
         edit('quiet = "5m"', 'quiet = "1h 30m"')
-        hall = settings.load(App(strict=True), settings.Motion)["motion.Hall"]
+        hall = settings.load(App(), settings.Motion)["motion.Hall"]
         assert (hall.lamp, hall.quiet) == ("Hall/Lamp", timedelta(minutes=90))
 
     def test_limits_have_defaults(self) -> None:

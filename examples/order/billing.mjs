@@ -4,7 +4,7 @@ import { App, Failure } from "./postrider/index.js";
 
 const CREDIT_LIMIT = 5000; // cents
 
-export const app = new App({ strict: true });
+export const app = new App();
 
 app.agent("billing", { state: { charges: 0, cents: 0 } }).on("charge", (account, ctx, { order, cents }) => {
   if (account.cents + cents > CREDIT_LIMIT) throw new Failure("over the credit limit");

@@ -2,7 +2,7 @@
 
 import { App, Failure } from "./postrider/index.js";
 
-export const app = new App({ strict: true });
+export const app = new App();
 
 app.workflow("order", async (ctx, order) => {
   const { customer, cents } = order ?? {};

@@ -8,7 +8,7 @@ from postrider import App, Context, on
 DAY, NIGHT = 21, 17  # setpoints in °C
 SILENCE = os.environ.get("SILENCE", "2h")  # a valve that reports nothing for this long is silent
 
-app = App(strict=True)
+app = App()
 
 
 @dataclass

@@ -4,7 +4,7 @@ from postrider import App, Context, Workflow, on
 
 VERSION = "1.3.0"
 
-app = App(strict=True, version=VERSION)
+app = App(version=VERSION)
 valves = app.devices("valve", ["2"], command="valves/{}/set", report="valves/{}/state", rest="CLOSE")
 
 

@@ -4,7 +4,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { App } from "../../sdk/javascript/index.js";
 
-const app = new App({ strict: true });
+const app = new App();
 
 const setPin = app.tool("set_pin", { idempotent: true }, (/** @type {string} */ pin, /** @type {number} */ level) => {
   writeFileSync(`${process.env.PINS}/${pin}`, String(level));

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from postrider import App, Workflow
 
-app = App(strict=True)
+app = App()
 
 
 @app.tool(idempotent=True)

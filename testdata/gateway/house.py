@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from postrider import App, Context, Result, Workflow, on
 
-app = App(strict=True)
+app = App()
 
 
 @app.agent(unattended=True)

@@ -16,7 +16,7 @@ POLL = float(os.environ["POLL"])  # seconds
 WATERING, ENTRY_DELAY = "600ms", "800ms"
 OPENING = "wide"  # the test edits this line
 
-app = App(strict=True)
+app = App()
 valves = app.devices("valve", ["drip"], command="devices/{}", report="{}/state", rest="close", retry="1s")
 
 

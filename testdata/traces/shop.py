@@ -6,7 +6,7 @@ import sys
 
 from postrider import App, Context, Workflow, current_call, on
 
-shop, hq = App(strict=True), App(strict=True)
+shop, hq = App(), App()
 
 if sys.argv[1] == "shop":
 

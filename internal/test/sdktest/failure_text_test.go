@@ -12,7 +12,7 @@ import (
 )
 
 const exceptionsInPython = `from postrider import App, Failure, on
-app = App(strict=True)
+app = App()
 
 @app.tool
 def charge(card: str): raise Failure("declined " + card)
@@ -46,7 +46,7 @@ app.main()
 `
 
 const exceptionsInJavaScript = `import { App, Failure } from "../../../sdk/javascript/index.js";
-const app = new App({ strict: true });
+const app = new App();
 
 const charge = app.tool("charge", (card) => { throw new Failure("declined " + card); });
 const ship = app.tool("ship", (card) => { throw new Error(card); });

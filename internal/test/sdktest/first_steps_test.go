@@ -85,8 +85,8 @@ func TestSuggestedCommandFitsTheDeclarations(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBothLanguages(t, func(t *testing.T, p *project) {
 				p.write("short"+p.extension, p.either(
-					"from postrider import App, on\napp = App(strict=True)\n"+c.python+"\napp.main()\n",
-					`import { App } from "../../../sdk/javascript/index.js"; const app = new App({ strict: true });`+
+					"from postrider import App, on\napp = App()\n"+c.python+"\napp.main()\n",
+					`import { App } from "../../../sdk/javascript/index.js"; const app = new App();`+
 						c.javascript+"app.main();"))
 
 				if got := p.dev("short").suggestion(); !strings.Contains(got, c.want) {
@@ -171,7 +171,7 @@ func TestRunsShowKeepsAnOldOperationThatWaits(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, python)
 	p.write("long.py", `from postrider import App
-app = App(strict=True)
+app = App()
 
 @app.workflow
 async def long(ctx):

@@ -24,15 +24,15 @@ func TestGeneratedWorkflows(t *testing.T) {
 	t.Parallel()
 	first := setting(t, "POSTRIDER_TEST_SEED", "1")
 	for i := range setting(t, "POSTRIDER_TEST_SEEDS", "1") {
-		for _, strict := range []bool{false, true} {
-			t.Run(fmt.Sprintf("seed=%d,strict=%t", first+i, strict), func(t *testing.T) {
+		for _, concurrent := range []bool{false, true} {
+			t.Run(fmt.Sprintf("seed=%d,concurrent=%t", first+i, concurrent), func(t *testing.T) {
 				inLanguages := inBothLanguages
-				if strict { // as every Go app is
+				if concurrent { // as every Go app is
 					inLanguages = inAllLanguages
 				}
 
 				inLanguages(t, func(t *testing.T, p *project) {
-					testGeneratedWorkflows(t, p, first+i, strict)
+					testGeneratedWorkflows(t, p, first+i, concurrent)
 				})
 			})
 		}
@@ -51,9 +51,9 @@ var generatedFaults = []struct {
 	{"crash", (*trial).killResidentTwice},
 }
 
-// The workflows of the strict app are also concurrent, and only they have functions.
-func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
-	p.write("strict", fmt.Sprint(strict))
+// Only the concurrent workflows have functions.
+func testGeneratedWorkflows(t *testing.T, p *project, seed int, concurrent bool) {
+	p.write("concurrent", fmt.Sprint(concurrent))
 	// Some calls last until the operator acts, so a stop must interrupt them.
 	n := p.newNode(p.hosting("generated", "serve", "--no-relay", "--agent-procs", "2", "--tool-timeout", "10m",
 		"--stop-timeout", "1s")...)
@@ -62,7 +62,7 @@ func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
 	counts := map[string]int{}
 
 	for i, fault := range generatedFaults {
-		if fault.name == "crash" && !strict {
+		if fault.name == "crash" && !concurrent {
 			continue
 		}
 
@@ -71,7 +71,7 @@ func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
 			if number == programsPerRound/2 { // so that the fault finds runs of different ages
 				tr.proceed()
 			}
-			tr.begin(generate(tr.random, fmt.Sprint(fault.name, number), strict))
+			tr.begin(generate(tr.random, fmt.Sprint(fault.name, number), concurrent))
 		}
 
 		fault.inject(tr)
@@ -81,13 +81,13 @@ func testGeneratedWorkflows(t *testing.T, p *project, seed int, strict bool) {
 		}
 	}
 	t.Log(counts)
-	if strict && counts["functions recorded"] == 0 {
+	if concurrent && counts["functions recorded"] == 0 {
 		t.Error("the resident process has recorded no result")
 	}
 
 	n.stop(syscall.SIGTERM)
 	if !p.isGo() {
-		compareCacheModes(p, seed, strict)
+		compareCacheModes(p, seed, concurrent)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 const waitsInPython = `from postrider import App, Failure, on
-app = App(strict=True)
+app = App()
 
 @app.tool
 def charge(): raise Failure("declined <b>")
@@ -35,7 +35,7 @@ app.main()
 `
 
 const waitsInJavaScript = `import { App, Failure } from "../../../sdk/javascript/index.js";
-const app = new App({ strict: true });
+const app = new App();
 const integer = { "~standard": { version: 1, vendor: "test", validate: () => ({ issues: [{ message: "no integer" }] }) } };
 
 const charge = app.tool("charge", () => { throw new Failure("declined <b>"); });

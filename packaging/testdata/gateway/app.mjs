@@ -4,7 +4,7 @@ import { appendFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { App } from "../../../sdk/javascript/index.js";
 
-const app = new App({ strict: true });
+const app = new App();
 const valves = app.devices("valve", ["lawn", "bed"], { command: "valves/{}/set", report: "valves/{}/state", rest: "CLOSE" });
 
 const charge = app.tool("charge", async (/** @type {number} */ cents) => {

@@ -4,7 +4,7 @@ import time
 
 from postrider import App, Workflow
 
-app = App(strict=True)
+app = App()
 valves = app.devices("valve", ["lawn", "bed"], command="valves/{}/set", report="valves/{}/state", rest="CLOSE")
 
 

@@ -27,7 +27,7 @@ const MODELS = {
 const pay = { inputSchema: z.object({ euros: z.number().default(0) }), execute: ({ euros }) => assert.equal(euros, 5) };
 
 async function start(t, protocol, streamed, replies) {
-  const app = new App({ strict: true });
+  const app = new App();
   const agent = durable(app, new ToolLoopAgent({ model: MODELS[protocol], tools: { pay } }));
   app.workflow("support", async () => {
     try {

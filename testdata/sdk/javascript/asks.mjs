@@ -3,7 +3,7 @@
 import { appendFileSync } from "node:fs";
 import { App, Failure, Uncertain } from "../../../sdk/javascript/index.js";
 
-const app = new App({ strict: true });
+const app = new App();
 
 const act = app.tool("javascript-act", (/** @type {string} */ name) => {
   appendFileSync("log", `javascript ${name}\n`);

@@ -2,7 +2,7 @@
 
 import { App } from "../../../sdk/javascript/index.js";
 
-const app = new App({ strict: true });
+const app = new App();
 const names = Array.from({ length: Number(process.argv[2]) }, (_, i) => String(i));
 app.devices("lamp", names, { command: "lamps/{}/set", report: "lamps/{}/state", rest: "OFF" });
 

@@ -11,8 +11,8 @@ import { probeCache } from "./lib/probe.mjs";
 /** @typedef {import("../../../sdk/javascript/index.js").Workflow} Workflow */
 /** @typedef {Record<string, any>} Statement */
 
-const strict = readFileSync("strict", "utf8") === "true";
-const app = new App({ strict });
+const concurrent = readFileSync("concurrent", "utf8") === "true";
+const app = new App();
 const version = Number(readFileSync(app.watch("version"), "utf8"));
 
 /** @type {(id: string) => string} */
@@ -97,9 +97,7 @@ function perform(ctx, s) {
     case "sequence":
       return sequence(ctx, body);
     case "gather":
-      return ctx.gather(...body.map((branch) => execute(ctx, branch)), {
-        failFast: s.fail_fast === "always" || (strict && "fail_fast" in s),
-      });
+      return ctx.gather(...body.map((branch) => execute(ctx, branch)), { failFast: "fail_fast" in s });
     case "all":
       return Promise.all(body.map((branch) => execute(ctx, branch)));
     case "race":
@@ -140,8 +138,8 @@ async function sequence(ctx, body) {
   for (const s of body) await execute(ctx, s);
 }
 
-app.workflow("attended", { concurrent: strict }, sequence);
-app.workflow("unattended", { unattended: true, concurrent: strict }, sequence);
+app.workflow("attended", { concurrent }, sequence);
+app.workflow("unattended", { unattended: true, concurrent }, sequence);
 
 probeCache(version);
 app.main(import.meta);

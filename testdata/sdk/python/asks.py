@@ -9,7 +9,7 @@ from shop import file_log
 
 from postrider import App, Context, Failure, Uncertain, Workflow, on
 
-app = App(strict=True)
+app = App()
 log = file_log(Path("log"))
 
 

@@ -4,7 +4,7 @@ import sys
 
 from postrider import App
 
-app = App(strict=True)
+app = App()
 names = [str(i) for i in range(int(sys.argv[1]))]
 app.devices("lamp", names, command="lamps/{}/set", report="lamps/{}/state", rest="OFF")
 

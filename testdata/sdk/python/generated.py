@@ -20,8 +20,8 @@ from postrider import App, Context, Failure, Timeout, Uncertain, Workflow, curre
 
 Statement = dict[str, Any]
 
-strict = Path("strict").read_text() == "true"
-app = App(strict=strict)
+concurrent = Path("concurrent").read_text() == "true"
+app = App()
 version = int(Path(app.watch("version")).read_text())
 
 
@@ -124,7 +124,7 @@ async def perform(ctx: Workflow, s: Statement) -> None:
     elif kind == "sequence":
         await sequence(ctx, body)
     elif kind in ("gather", "all"):
-        fail_fast = s.get("fail_fast") == "always" or (strict and "fail_fast" in s)
+        fail_fast = "fail_fast" in s
         await ctx.gather(*(execute(ctx, branch) for branch in body), fail_fast=fail_fast)
     elif kind == "race" and body[0]["kind"] == "run":  # a return would wait for a ctx.gather of an endless function
         await perform_with_asyncio(ctx, s)
@@ -190,8 +190,8 @@ async def sequence(ctx: Workflow, body: list[Statement]) -> None:
         await execute(ctx, s)
 
 
-app.workflow(name="attended", concurrent=strict)(sequence)
-app.workflow(name="unattended", unattended=True, concurrent=strict)(sequence)
+app.workflow(name="attended", concurrent=concurrent)(sequence)
+app.workflow(name="unattended", unattended=True, concurrent=concurrent)(sequence)
 
 if __name__ == "__main__":
     probe_cache(version)

@@ -2,7 +2,7 @@
 
 import { App, Failure } from "./postrider/index.js";
 
-export const app = new App({ strict: true });
+export const app = new App();
 
 // A tool acts on the world, at most once for each call.
 const charge = app.tool("charge", (/** @type {number} */ cents) => {

@@ -2,7 +2,7 @@
 
 from postrider import App, Context, Failure, Workflow, on
 
-app = App(strict=True)
+app = App()
 
 
 @app.tool  # acts on the world, at most once for each call

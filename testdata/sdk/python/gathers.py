@@ -1,11 +1,10 @@
-"""An app that is strict from version 2 on."""
+"""Gathers whose other branches continue after a failure, without their approvals."""
 
 import contextlib
-from pathlib import Path
 
 from postrider import App, Context, Failure, Workflow, on
 
-app = App(strict=Path("version").read_text() != "1")
+app = App()
 
 
 @app.tool
@@ -32,7 +31,7 @@ async def orders(ctx: Workflow) -> str:
 
     async def first() -> None:
         with contextlib.suppress(Failure):
-            await ctx.gather(ctx.call(ship, "first"), ship_the_rest(), reserve())
+            await ctx.gather(ctx.call(ship, "first"), ship_the_rest(), reserve(), fail_fast=False)
 
     await ctx.gather(first(), ctx.call(ship, "second"))
     return "recovered"
@@ -62,7 +61,7 @@ async def purchase(ctx: Workflow) -> str:
         await ctx.ask("receipt", "receipt", "start")
 
     try:
-        await ctx.gather(ctx.ask("delivery", "child", "start"), pay(), confirm())
+        await ctx.gather(ctx.ask("delivery", "child", "start"), pay(), confirm(), fail_fast=False)
     except Failure as failure:
         return str(failure)
     return "shipped"

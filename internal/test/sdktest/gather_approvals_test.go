@@ -15,17 +15,15 @@ func (n *node) wantApprovals(waiting, withdrawn int) {
 	}
 }
 
-// The SDK does not know that the tool needs approval, and the run begins before its app is strict.
-func TestInvalidQuestionWithdrawsOnlyTheApprovalsOfItsStrictGather(t *testing.T) {
+// The SDK does not know that the tool needs approval.
+func TestInvalidQuestionWithdrawsOnlyTheApprovalsOfItsGather(t *testing.T) {
 	inBothLanguages(t, func(t *testing.T, p *project) {
-		n := p.newNode("serve", "--no-relay", "--app", p.program("strict"), "--approve", "ship")
+		n := p.newNode("serve", "--no-relay", "--app", p.program("gathers"), "--approve", "ship")
 		n.start()
 
 		n.send("orders", "r", "start", nil)
 		n.wantApprovals(2, 0)
 
-		p.write("version", "2")
-		p.cli(0, "reload", "--db", n.db())
 		n.send("orders", "r", "count", "many")
 		n.wantApprovals(1, 1)
 
@@ -40,10 +38,9 @@ func TestInvalidQuestionWithdrawsOnlyTheApprovalsOfItsStrictGather(t *testing.T)
 	})
 }
 
-func TestStrictGatherWithdrawsTheApprovalsOfItsChildren(t *testing.T) {
+func TestGatherWithdrawsTheApprovalsOfItsChildren(t *testing.T) {
 	inBothLanguages(t, func(t *testing.T, p *project) {
-		p.write("version", "2")
-		n := p.newNode("serve", "--no-relay", "--app", p.program("strict"), "--approve", "ship")
+		n := p.newNode("serve", "--no-relay", "--app", p.program("gathers"), "--approve", "ship")
 		n.start()
 
 		n.send("purchase", "r", "start", nil)

@@ -1,9 +1,9 @@
-// An app that is strict from version 2 on.
+// Gathers whose other branches continue after a failure, without their approvals.
 
-import { appendFileSync, readFileSync } from "node:fs";
+import { appendFileSync } from "node:fs";
 import { App, Failure } from "../../../sdk/javascript/index.js";
 
-const app = new App({ strict: readFileSync("version", "utf8") !== "1" });
+const app = new App();
 
 const ship = app.tool("ship", (/** @type {string} */ order) => appendFileSync("log", `ship ${order}\n`));
 
@@ -21,7 +21,7 @@ app.workflow("orders", async (ctx) => {
 
   async function first() {
     try {
-      await ctx.gather(ctx.call(ship, "first"), shipTheRest(), reserve());
+      await ctx.gather(ctx.call(ship, "first"), shipTheRest(), reserve(), { failFast: false });
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
     }
@@ -53,7 +53,7 @@ app.workflow("purchase", async (ctx) => {
   }
 
   try {
-    await ctx.gather(ctx.ask("delivery", "child", "start"), pay(), confirm());
+    await ctx.gather(ctx.ask("delivery", "child", "start"), pay(), confirm(), { failFast: false });
   } catch (error) {
     if (error instanceof Failure) return error.message;
     throw error;
