@@ -35,6 +35,8 @@ const STATEMENTS = {
   select: async (s, ...args) => (await s.ctx.select(...args)).type,
   gather: (s, ...branches) => s.ctx.gather(...branches.map(s.evaluate)),
   "fail fast": (s, ...branches) => s.ctx.gather(...branches.map(s.evaluate), { failFast: true }),
+  "fail late": (s, ...branches) => s.ctx.gather(...branches.map(s.evaluate), { failFast: false }),
+  "with await": (s, body) => new Awaiting(s.ctx, s.variables).evaluate(body),
   run: (s, body, ...args) => s.ctx.run(() => s.evaluate(body), ...args),
   "run a fake": (s, name, options) => s.ctx.with(options).run(async () => s.variables.get("fakes")[name]()),
   "sleep until": (s, seconds) => s.ctx.sleep(new Date(START + seconds * 1000)),

@@ -9,7 +9,7 @@ const BUNDLED = !/[/\\]base[/\\]stack\.\w+$/.test(OWN_FILE);
 // Going up as far from a bundle would take an application in /var/lib/shop for the SDK.
 const SDK_DIRECTORY = dirname(dirname(BUNDLED ? OWN_FILE : dirname(OWN_FILE))) + sep;
 
-const FRAME = /^\s+at (?:async |.*? \()?((?:file:\/)?\/.*):(\d+):\d+\)?$/gm;
+const FRAME = /^\s+at (?:async |.*? \()?((?:file:\/)?\/.*):(\d+):(\d+)\)?$/gm;
 
 /** The frames that differ between the operations of one loop. */
 const INCIDENTAL_FRAME = /\n.*\((?:node:|index \d).*/g;
@@ -63,13 +63,22 @@ export function synchronousLocation(error) {
 /**
  * Returns FILE:LINE for the innermost frame of the application in an error's stack.
  * @param {unknown} error
+ * @returns {string | undefined}
  */
 export function location(error) {
-  for (const [, file, line] of String(Object(error).stack).matchAll(FRAME)) {
+  const [frame] = applicationFrames(error);
+  return frame && `${basename(frame.path)}:${frame.line}`;
+}
+
+/**
+ * Yields the frames of the application in an error's stack, innermost first.
+ * @param {unknown} error
+ */
+export function* applicationFrames(error) {
+  for (const [, file, line, column] of String(Object(error).stack).matchAll(FRAME)) {
     const path = file.startsWith("file:") ? decodeURI(file.replace(/^file:\/\/|\?.*/g, "")) : file;
-    if (inApplication(path)) return `${basename(path)}:${line}`;
+    if (inApplication(path)) yield { path, line: Number(line), column: Number(column) };
   }
-  return undefined;
 }
 
 /**

@@ -1,8 +1,9 @@
-// Cancels the child workflows of a workflow that stops.
+// Cancels the child workflows of a workflow that stops, or of a cancelled branch.
 
 import { ASK_PREFIX, CANCEL_ASK } from "../agents/effects.js";
-import { Cancelled } from "../base/errors.js";
+import { Cancelled, Uncertain } from "../base/errors.js";
 import * as time from "../base/time.js";
+import { restore } from "../values/failure.js";
 import { TIMER } from "./entries.js";
 
 /** @import { Execution, Open } from "./execution.js" */
@@ -51,7 +52,8 @@ export class Children {
 
     if (timer) reply.cancel(id);
     reply.cancel(ASK_PREFIX + id);
-    const reason = [...`its parent has stopped (${execution.stopped})`].slice(0, 200).join("");
+    const text = execution.stopped ? `its parent has stopped (${execution.stopped})` : "its parent no longer waits for it";
+    const reason = [...text].slice(0, 200).join("");
     reply.add("commands", { ...child, type: CANCEL_ASK, id: `cancel:${id}`, data: { id: ASK_PREFIX + id, reason } });
     if (execution.unattended && this.cancelling.length === 0) {
       reply.add("commands", { type: TIMER, id: CHILDREN, data: CHILDREN, ...time.due(DEADLINE) });
@@ -66,10 +68,16 @@ export class Children {
    * Stops waiting for a cancelled child.
    * @param {string} id
    * @param {boolean} confirmed
+   * @param {import("../base/json.js").Fields} [failure] That of the child's answer.
    */
-  end(id, confirmed) {
+  end(id, confirmed, failure) {
     const execution = this.#execution;
-    if (!confirmed) execution.warn("workflow.cancel_unconfirmed", execution.get(id).child ?? {});
-    execution.close(id).reject(new Cancelled(execution.stopped));
+    const { child, label, withdrawal } = execution.get(id);
+    if (!confirmed) execution.warn("workflow.cancel_unconfirmed", child ?? {});
+
+    const operation = execution.close(id);
+    if (execution.stopped !== undefined) operation.reject(new Cancelled(execution.stopped));
+    else if (confirmed && !(restore("", failure) instanceof Uncertain)) operation.reject(withdrawal);
+    else operation.reject(new Uncertain(`the outcome of ${label} is unknown`));
   }
 }

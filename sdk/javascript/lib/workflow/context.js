@@ -4,7 +4,7 @@ import { ASK_PREFIX, Effects, command } from "../agents/effects.js";
 import { Restart, Stuck, log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { currentScope, misuse } from "../base/scope.js";
-import { location } from "../base/stack.js";
+import { location, withStack } from "../base/stack.js";
 import * as time from "../base/time.js";
 import { checkOptions, checkText, isValidator, optionalValidator } from "../values/validators.js";
 import { Checksums } from "./checksums.js";
@@ -16,6 +16,9 @@ import { UndoHandle, withdrawUndo } from "./undo.js";
 
 /** @import { AnyFunction, CallArguments } from "../agents/tool.js" */
 /** @import { Validator } from "../values/validators.js" */
+
+/** The stack of an operation in a gather must reach a finally block around it. */
+const BRANCH_FRAMES = 40;
 
 const MAX_CAUGHT_RESTARTS = 100;
 const MAX_PROGRESS = 16 << 10;
@@ -338,9 +341,9 @@ export class Workflow extends Effects {
   /**
    * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
    *
-   * The other branches continue after a failure, but their calls that await approval are withdrawn.
-   * A last argument { failFast: true } declares that a failure ends the workflow: the other branches stop, and the undo
-   * list is performed.
+   * A failure cancels the other branches: started calls finish, and each branch is thrown Cancelled once. With a last
+   * argument { failFast: false }, they continue, except for calls that await approval. { failFast: true } declares that
+   * a failure ends the workflow, even if it is caught.
    * @template {PromiseLike<unknown>[] | [...PromiseLike<unknown>[], { failFast: boolean }]} T
    * @param {T} branches
    * @returns {Promise<Gathered<T>>}
@@ -349,8 +352,8 @@ export class Workflow extends Effects {
     return this.#operation(() => {
       const promises = /** @type {any[]} */ (branches);
       const hasOptions = Object.keys(promises.at(-1) ?? {}).some((key) => /^fail_?fast$/i.test(key));
-      const { failFast = false } = hasOptions ? checkOptions("ctx.gather", promises.pop(), ["failFast"]) : {};
-      if (typeof failFast !== "boolean") throw new TypeError("the option failFast must be true or false");
+      const { failFast } = hasOptions ? checkOptions("ctx.gather", promises.pop(), ["failFast"]) : {};
+      if (typeof (failFast ?? false) !== "boolean") throw new TypeError("the option failFast must be true or false");
 
       for (const branch of promises) {
         if (typeof branch?.then === "function") continue;
@@ -359,7 +362,7 @@ export class Workflow extends Effects {
           `ctx.gather cannot wait for a value of type ${Object(branch).constructor?.name}: ${advice}`,
         );
       }
-      return this.#execution.gathers.add(promises, failFast);
+      return this.#execution.gathers.add(promises, failFast ?? undefined);
     });
   }
 
@@ -422,8 +425,8 @@ export class Workflow extends Effects {
    * @returns {Promise<any>}
    */
   #operation(start) {
-    const { scheduler } = this.#execution;
-    scheduler.latest = new Error();
+    const { scheduler, gathers } = this.#execution;
+    scheduler.latest = gathers.all.length > 0 ? withStack(() => new Error(), BRANCH_FRAMES) : new Error();
     return this.#guard(start) ?? new Operation(scheduler);
   }
 
@@ -595,7 +598,8 @@ export class Workflow extends Effects {
     const { stop, leastDelay } = internal(options);
     const attempts = execution.repeat(attempt, policy, { stop }, leastDelay);
     const operation = execution.scheduler.spawn(attempts);
-    if (execution.overlaps && name.startsWith("run")) operation.trace.extent = new Extent(flow, [flow.trace(attempts)]);
+    operation.trace.extent = new Extent(flow, [flow.trace(attempts)]);
+    operation.isRetriedCall = name.startsWith("call");
     return execution.branches.track(name, operation);
   }
 

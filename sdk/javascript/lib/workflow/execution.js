@@ -68,7 +68,7 @@ const LONG_SLEEP_MS = 60_000;
 /**
  * An operation that waits for an entry.
  * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
- *   receive?: import("./runtime/races.js").Candidate, stored?: Fields }} Open
+ *   withdrawal?: Error, receive?: import("./runtime/races.js").Candidate, stored?: Fields }} Open
  */
 
 export class Execution {
@@ -186,6 +186,14 @@ export class Execution {
       return this.scheduler.show(new Cancelled(this.stopped));
     }
 
+    const interruption = this.gathers.interruptions.refusal();
+    if (interruption) {
+      this.warn("workflow.not_sent", { operation: action });
+      this.scheduler.flow.markInterrupted(interruption.time);
+      interruption.isSeen = true;
+      return interruption;
+    }
+
     this.record(`${action} ${checksum}`);
     if (this.journal.live && this.sites) this.noteSite("message", new Error());
     if (this.journal.live && this.scheduler.cancellation()) {
@@ -225,9 +233,10 @@ export class Execution {
    */
   start(wait, detail = "") {
     const operation = new Operation(this.scheduler);
-    if (this.stopped !== undefined && !wait.compensation) {
+    const interruption = wait.compensation ? undefined : this.gathers.interruptions.refusal(operation);
+    if (interruption || (this.stopped !== undefined && !wait.compensation)) {
       if (["call", "ask"].includes(wait.kind)) this.reportNotCalled(`${wait.kind} ${wait.name}`);
-      operation.reject(this.refusal());
+      operation.reject(interruption ?? this.refusal());
       return { operation };
     }
 
@@ -276,6 +285,7 @@ export class Execution {
    * @param {(failure: Failure) => number} [leastDelay] In seconds. It may throw to end the retries.
    */
   async repeat(attempt, { retry = 0, backoff = 0 }, fields, leastDelay = () => 0) {
+    const { latest } = this.scheduler; // each operation gets the stack of the first
     for (let i = 0, delay = backoff; i < retry; i++, delay = Math.max(backoff, Math.min(2 * delay, MAX_BACKOFF))) {
       let seconds;
       try {
@@ -284,7 +294,9 @@ export class Execution {
         if (!(error instanceof Failure) || error.retry === false || error instanceof Timeout) throw error;
         seconds = Math.max(delay, leastDelay(error));
       }
+      this.scheduler.latest = latest;
       await this.sleep({ in: `${Math.round(seconds * 1000)}ms` }, fields);
+      this.scheduler.latest = latest;
     }
     return await attempt();
   }
@@ -342,6 +354,29 @@ export class Execution {
       if (waiting.kind !== "call" || this.isNew(id)) this.#reject(id, error);
       else if (!fields.cancel_calls?.includes(id)) this.reply.add("cancel_calls", id);
     }
+    this.dropClosedCalls();
+  }
+
+  /**
+   * Ends an operation of a cancelled branch. A call or a child of an earlier step may be acting, so its result decides.
+   * @param {string} id
+   * @param {Error} error
+   */
+  interrupt(id, error) {
+    const waiting = this.get(id);
+    const { kind, label, detach } = waiting;
+    this.record(`withdraw ${id}`);
+    waiting.withdrawal = error;
+    if (kind === "call" && !this.isNew(id)) return this.reply.add("cancel_unstarted", id);
+    if (this.children.cancel(id, waiting)) return;
+
+    if (["call", "ask"].includes(kind) && this.isNew(id) && !detach) this.reportNotCalled(label);
+    this.#reject(id, error);
+  }
+
+  /** Removes the calls of this step that have been withdrawn from the reply. */
+  dropClosedCalls() {
+    const { fields } = this.reply;
     fields.calls &&= fields.calls.filter((/** @type {Fields} */ call) => this.open.has(call.id));
   }
 
@@ -418,7 +453,7 @@ export class Execution {
     const waiting = this.open.get(entry.op);
     if (waiting === undefined) throw this.journal.mismatch(this.scheduler.waitingAt(), "does not wait for this result");
     if (waiting.cancelling && entry.status !== "ok") {
-      return this.children.end(entry.op, entry.status !== "unconfirmed");
+      return this.children.end(entry.op, entry.status !== "unconfirmed", entry.failure);
     }
     if (entry.kind !== "timer") return this.#finish(entry, waiting);
 
@@ -499,12 +534,12 @@ export class Execution {
    * @param {Open} waiting
    * @param {Fields} entry
    */
-  #failure({ label, stop }, { status, error: text, failure }) {
+  #failure({ label, stop, withdrawal = stop?.error }, { status, error: text, failure }) {
     if (status === "error" && saysUnusableResult(text)) return new Failure(text, { retry: false });
     if (status === "error") return restore(text, failure, this.fingerprints.classTest());
     if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
     if (status === "expired") return new Timeout(`${label} timed out`);
-    if (status === "cancelled" && !this.stopped && stop?.error) return stop.error;
+    if (status === "cancelled" && !this.stopped && withdrawal) return withdrawal;
     const continues = !this.stopped && !this.gathers.predictedFailure;
     if (status === "cancelled" && continues) return new Withdrawn(`${label} was cancelled`);
     if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);

@@ -1,24 +1,28 @@
 // Waits for the branches of ctx.gather, and decides what the failure of one means for the others.
 //
-// They continue, but their calls that await approval are withdrawn. With failFast, the workflow stops instead.
+// By default they are cancelled; see interruption.js. With failFast: false they continue, and with true the workflow
+// stops. In each case, their calls that await approval are withdrawn.
 //
 // A child workflow of the app is a part of its branch, so its parent tells it to withdraw its calls too. That command is
 // a reply.cancel to the parent's own question: a node drops it if the child has ended.
 
 import { ASK_PREFIX, CANCEL_ANSWER } from "../agents/effects.js";
 import { Cancelled, Uncertain, isFailed } from "../base/errors.js";
+import { Interruptions } from "./interruption.js";
 import { Extent } from "./runtime/extent.js";
 import { Operation } from "./scheduler.js";
 
 /** @import { Fields } from "../base/json.js" */
+/** @import { Trace } from "./runtime/causes.js" */
 
 /**
  * @typedef {object} Gather
  * @property {Operation} operation
- * @property {Operation[]} branches
+ * @property {PromiseLike<unknown>[]} promises As the code has passed them.
+ * @property {(Trace | undefined)[]} traces Those of the promises.
+ * @property {Operation[]} branches Their outcomes.
  * @property {Gather[]} inner The gathers that are branches, so that no code in between can catch their failure.
- * @property {Fields} entry The one that has started it.
- * @property {boolean} failFast
+ * @property {boolean} [failFast]
  */
 
 // The kind of an entry and a value of Execution.stopped, which only the journals of 0.4.0 to 0.6.0 have.
@@ -48,47 +52,53 @@ export class Gathers {
   /** @param {import("./execution.js").Execution} execution */
   constructor(execution) {
     this.execution = execution;
+    this.interruptions = new Interruptions(execution);
   }
 
   /** @param {Fields} entry */
   begin({ no_approvals, notified }) {
+    this.interruptions.begin();
     if (no_approvals) this.noApprovals = true;
     if (notified) for (const id of notified) this.#notified.add(id);
   }
 
   /**
    * @param {PromiseLike<unknown>[]} promises
-   * @param {boolean} failFast
+   * @param {boolean} [failFast]
    */
   add(promises, failFast) {
-    const { scheduler, journal } = this.execution;
+    const { scheduler } = this.execution;
     const branches = promises.map((promise) => scheduler.spawn(promise, true));
     const ends = Promise.allSettled(branches.map((branch) => branch.wait()));
-    const operation = scheduler.spawn(ends.then(() => this.#afterInterruption(branches, failFast)));
+    const operation = scheduler.spawn(ends.then(() => this.#afterInterruption(gather)));
 
     const traces = promises.map((p) => (p instanceof Promise ? scheduler.flow.trace(p) : Object(p).trace));
     for (const trace of traces) operation.trace.since = Math.min(operation.trace.since, trace?.since ?? Infinity);
     operation.trace.extent = new Extent(scheduler.flow, traces.filter(Boolean));
 
-    this.#mayFailFast ||= failFast;
+    this.#mayFailFast ||= failFast === true;
     const inner = traces.flatMap((trace) => (trace?.extent ? this.all.filter((g) => g.operation.trace === trace) : []));
-    this.all.push({ operation, branches, inner, entry: journal.entry, failFast });
+    /** @type {Gather} */
+    const gather = { operation, promises, traces, branches, inner, failFast };
+    this.all.push(gather);
     return this.execution.branches.track("gather", operation);
   }
 
   /**
-   * @param {Operation[]} branches They have ended.
-   * @param {boolean} failFast
+   * @param {Gather} gather Its branches have ended.
    * @returns {unknown}
    */
-  results(branches, failFast) {
+  results({ branches, traces, failFast }) {
     const { execution } = this;
     const { scheduler } = execution;
-    const errors = branches.map(({ error }) => error).filter(Boolean);
-    if (errors.length === 0) return branches.map(({ value }) => value);
+    if (!branches.some(({ error }) => error)) return branches.map(({ value }) => value);
     if (failFast) this.#failFast(branches);
 
-    // A Failure must not hide an unknown outcome, nor be hidden by a call that it has withdrawn.
+    // A Failure must not hide an unknown outcome, nor be hidden by a branch that it has cancelled.
+    const { own = [], cancelled = [] } = Object.groupBy(branches, (_, i) => {
+      return this.interruptions.hasEnded(traces[i]) ? "cancelled" : "own";
+    });
+    const errors = [...own, ...cancelled].map(({ error }) => error).filter(Boolean);
     const failures = errors.filter((error) => !(error instanceof Cancelled));
     const uncertain = failures.find((error) => error instanceof Uncertain);
     if (failures.length > 0 && scheduler.fatal) {
@@ -107,16 +117,19 @@ export class Gathers {
 
   /** Whether advance may have work. */
   get isDue() {
-    return (this.#mayFailFast && !this.execution.isEnding) || this.predictedFailure !== undefined;
+    const mayStop = this.#mayFailFast && !this.execution.isEnding;
+    return mayStop || this.interruptions.isDue || this.predictedFailure !== undefined;
   }
 
   /** Is called when all code waits. */
   async advance() {
-    const gather = this.failing().find(({ failFast }) => failFast);
-    if (gather) {
-      this.#failFast(gather.branches);
-      await this.execution.scheduler.run();
-    }
+    do {
+      const gather = this.failing().find(({ failFast }) => failFast);
+      if (gather) {
+        this.#failFast(gather.branches);
+        await this.execution.scheduler.run();
+      }
+    } while (await this.interruptions.advance(this.all));
     if (this.#unhandled.length > 0) await this.#followInterruption();
   }
 
@@ -138,8 +151,7 @@ export class Gathers {
       execution.record(`withdraw ${id}`);
       execution.close(id).reject(new Cancelled(execution.stopped));
     }
-    const { fields } = execution.reply;
-    fields.calls &&= fields.calls.filter((/** @type {{ id: string }} */ call) => execution.open.has(call.id));
+    execution.dropClosedCalls();
   }
 
   /**
@@ -228,13 +240,10 @@ export class Gathers {
     await scheduler.run();
   }
 
-  /**
-   * @param {Operation[]} branches
-   * @param {boolean} failFast
-   */
-  #afterInterruption(branches, failFast) {
-    const results = () => this.results(branches, failFast);
-    const interruption = this.#unhandled.some((gather) => gather.branches === branches) && this.#interruption;
+  /** @param {Gather} gather */
+  #afterInterruption(gather) {
+    const results = () => this.results(gather);
+    const interruption = this.#unhandled.includes(gather) && this.#interruption;
     return interruption ? interruption.settled().then(results) : results();
   }
 }

@@ -113,7 +113,8 @@ export class Lifecycle {
       await execution.branches.drain();
       if (execution.stopped !== undefined) return this.#compensate(new Cancelled(execution.stopped));
       if (execution.gathers.interruptedBy) return this.#compensate(execution.gathers.interruptedBy);
-      await this.#finishBranches();
+      const refusal = await this.#finishBranches();
+      if (refusal) return this.#compensate(refusal);
       this.restart = error;
     } else if (error instanceof Error) {
       // A race passes on the Cancelled of an interrupted member before the gather throws.
@@ -124,11 +125,11 @@ export class Lifecycle {
       await this.#compensate(cause);
     } else {
       execution.record("return", where);
-      await this.#finishBranches();
-      if (scheduler.fatal) {
+      const refusal = (await this.#finishBranches()) ?? scheduler.fatal;
+      if (refusal) {
         this.#succeeding = false;
         execution.record("fail", where);
-        return this.#compensate(scheduler.fatal);
+        return this.#compensate(refusal);
       }
       this.ending = { result: result?.data };
       this.#resultTypes = result?.types;
@@ -148,11 +149,20 @@ export class Lifecycle {
     }
   }
 
+  /** Returns an error if the run must not succeed without the work of a cancelled branch. */
   async #finishBranches() {
+    const { branches, gathers } = this.execution;
     this.#succeeding = this.execution.stopped === undefined;
-    await this.execution.branches.drain();
-    this.execution.branches.cutOff();
-    await this.execution.branches.drain();
+    await branches.drain();
+
+    const refusal = gathers.interruptions.cutShort && (await gathers.interruptions.confirm());
+    if (refusal) {
+      this.#succeeding = false;
+      return refusal;
+    }
+    branches.cutOff();
+    await branches.drain();
+    return undefined;
   }
 
   /** @param {json.Fields} abort */

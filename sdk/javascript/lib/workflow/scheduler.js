@@ -17,6 +17,18 @@ const ignore = () => {};
 /** Ends a branch whose call was withdrawn. The workflow has not stopped, so it may recover. */
 export class Withdrawn extends Cancelled {}
 
+/** Ends a branch of a gather in which another has failed. */
+export class Interruption extends Withdrawn {
+  /** The branch's code has got it. */
+  isSeen = false;
+
+  /** @param {number} time The flow's clock. */
+  constructor(time) {
+    super("a parallel branch has failed");
+    this.time = time;
+  }
+}
+
 const isStop = (/** @type {unknown} */ error) => error instanceof Cancelled && !(error instanceof Withdrawn);
 
 /** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
@@ -29,6 +41,7 @@ export class Operation {
   trace;
   observed = false;
   waiters = 0;
+  isRetriedCall = false;
   /** @type {(() => void) | undefined} Called when it has lost a race, and nothing else waits for it. */
   onAbandon;
   /** @type {(() => void) | undefined} Called once, when the workflow next waits for it. */
@@ -77,6 +90,11 @@ export class Operation {
     this.error = error;
     if (isStop(error)) this.#scheduler.cancelled.push(this);
     if (isFailed(error)) this.#scheduler.failures.add(error);
+    if (error instanceof Interruption) {
+      this.trace.interrupted = error.time;
+      error.isSeen ||= this.observed;
+    }
+    this.#scheduler.rejections++;
     this.settled(); // the workflow may await it in a later step
     this.#reject(error);
     this.trace.cancelled = isStop(error) || error === this.#scheduler.fatal;
@@ -90,6 +108,7 @@ export class Operation {
     this.waiters++;
     if (this.#scheduler.ended) this.#scheduler.flow.needsReplay = true;
     if (isStop(this.error)) this.#scheduler.cancelled.push(this);
+    if (this.error instanceof Interruption) this.error.isSeen = true;
     if (onWait && !this.#scheduler.halted) this.#scheduler.guard(onWait);
     return this.#scheduler.halted ? new Promise(ignore) : this.promise;
   }
@@ -162,6 +181,8 @@ export class Scheduler {
   slipped = 0;
   /** How many the workflow has made. */
   operations = 0;
+  /** How many of them have ended with an error. */
+  rejections = 0;
   muted = true;
   live = false;
   /** Whether it gets the stack of each promise, which is slow. */

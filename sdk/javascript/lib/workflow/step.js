@@ -455,6 +455,7 @@ export class Step {
     const waiting = this.#waiting();
     const state = journal.state({ pending_failure, waiting, pending_summary, unread, starts, ...leftover });
     const failed = execution.open.get(execution.find("resume") ?? "");
+    if (failed && !failed.compensation) return { state, next: "continue", pause: execution.gathers.interruptions.question };
     if (failed) {
       const remedy = `resume the run to retry it, or skip it with postrider runs resume ${this.request.run} --skip-undo`;
       return { state, next: "continue", pause: `the compensation ${failed.name} has failed; ${remedy}` };

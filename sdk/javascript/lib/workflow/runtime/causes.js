@@ -12,6 +12,7 @@ import { isThenInExecutor } from "../../base/stack.js";
  * @typedef {object} Cause
  * @property {Take} [take] The latest input.
  * @property {boolean} [cancelled]
+ * @property {number} [interrupted] The time of the latest Interruption that it has seen.
  */
 
 /**
@@ -25,6 +26,8 @@ export class Trace {
   take;
   /** It passes Cancelled on. */
   cancelled = false;
+  /** The time of the Interruption that it passes on. */
+  interrupted = 0;
   /** @type {Promise<unknown> | undefined} Kept only if it has settled after a Cancelled. */
   promise;
   /** @type {Trace[]} One for each then and await. */
@@ -42,6 +45,8 @@ export class Trace {
   extent;
   /** When the first promise that it is made of was created. */
   since = 0;
+  /** For an async function, when it has returned to its caller. That is known if it first awaits an operation. */
+  suspended = Infinity;
 
   /**
    * @param {Flow} flow
@@ -115,9 +120,19 @@ export class Flow {
     return trace?.flow === this ? trace : Object.assign(new Trace(this), { settled: true });
   }
 
+  /** Returns the trace that a new promise would get. */
+  now() {
+    return new Trace(this);
+  }
+
   /** Notes that the running code is thrown Cancelled without an await. */
   markCancelled() {
     this.cause = { ...this.cause, cancelled: true };
+  }
+
+  /** @param {number} time That of an Interruption which the running code is thrown without an await. */
+  markInterrupted(time) {
+    this.cause = { ...this.cause, interrupted: time };
   }
 }
 
@@ -182,6 +197,7 @@ export function tracePromises(currentFlow) {
       flow.cause = {
         take: trace.take ?? parent?.take ?? origin.take,
         cancelled: parent?.cancelled || origin.cancelled,
+        interrupted: Math.max(parent?.interrupted ?? 0, origin.interrupted ?? 0),
       };
     },
 
@@ -230,6 +246,7 @@ function subscribe(trace, parent, running) {
 function unwrap(trace, parent) {
   parent.readers = parent.readers.filter((reader) => reader !== trace);
   trace.parent = undefined;
+  if (trace.batch === parent.batch) parent.suspended = trace.created + 1;
 }
 
 /**
@@ -238,13 +255,14 @@ function unwrap(trace, parent) {
  */
 function settle(trace, promise) {
   const { flow, origin, parent } = trace;
-  const { take, cancelled } = flow.cause;
+  const { take, cancelled, interrupted = 0 } = flow.cause;
 
   trace.settled = true;
   if (parent && !trace.ran) return unwrap(trace, parent);
 
   if (take && take !== origin.take) trace.carry(take);
   trace.cancelled ||= Boolean(cancelled);
+  if (!trace.isOperation) trace.interrupted = interrupted;
   if (trace.cancelled) trace.promise = promise;
 
   // An async function has ended before its first await. Its caller has not seen what it was thrown.

@@ -1,18 +1,19 @@
 // Tells which operations belong to the branches of a gather, or to a member of a race.
 //
-// JavaScript does not show where an async function returns to its caller. So its branch has all that is started from its
-// call until the gather or the caller's next await, and all that follows from that.
+// A branch has all that its async function starts before it returns to its caller, and all that follows from that.
+// JavaScript shows that return only if the function awaits an operation. Otherwise the branch extends to the next branch,
+// the gather or the caller's next await.
 
 /** @import { Flow, Lineage, Trace } from "./causes.js" */
 
 export class Extent {
-  /** @type {Set<Lineage | undefined>} The operations and the callbacks that are branches. */
-  #members = new Set();
-  /** @type {Map<Lineage | undefined, number>} By caller, when it has called the first function that is a branch. */
-  #functions = new Map();
+  /** @type {Map<Lineage | undefined, Trace>} The branch of each operation or callback that is one, or begins one. */
+  #members = new Map();
+  /** @type {{ since: number, fn?: Trace, branch: Trace }[]} How the branches begin, oldest first. */
+  #beginnings = [];
   /** @type {Set<Lineage>} The awaits of the code that has called gather. */
   #caller = new Set();
-  /** @type {Extent[]} */
+  /** @type {{ extent: Extent, branch: Trace }[]} */
   #nested = [];
   #start;
   #end;
@@ -23,37 +24,65 @@ export class Extent {
    */
   constructor(flow, branches) {
     this.#start = this.#end = flow.clock;
-    for (const branch of branches) this.#add(branch);
+    for (const branch of branches) this.#add(branch, branch);
+    this.#beginnings.sort((a, b) => a.since - b.since);
     for (let at = flow.running?.lineage; at && at.created >= this.#start; at = at.creator) this.#caller.add(at);
   }
 
-  /** @param {Trace} branch */
-  #add({ lineage, since, parent, extent, isOperation }) {
-    this.#members.add(lineage);
+  /**
+   * @param {Trace} part
+   * @param {Trace} branch
+   * @returns {void}
+   */
+  #add(part, branch) {
+    const { lineage, since, parent, extent, isOperation } = part;
+    this.#members.set(lineage, branch);
     this.#start = Math.min(this.#start, since);
 
-    const caller = lineage?.creator;
-    if (extent) this.#nested.push(extent);
-    else if (parent?.settled === false) this.#add(parent);
-    else if (!parent && !isOperation) this.#functions.set(caller, Math.min(since, this.#functions.get(caller) ?? since));
+    if (extent) this.#nested.push({ extent, branch });
+    else if (parent?.settled === false) return this.#add(parent, branch);
+
+    const fn = parent || isOperation ? undefined : part;
+    this.#beginnings.push({ since: extent ? extent.#start : since, fn, branch });
+  }
+
+  /** @param {Trace} operation */
+  has(operation) {
+    return this.branchesOf(operation).length > 0;
   }
 
   /**
-   * Reports whether a branch has started an operation, or waits for it.
+   * Returns the branches that have started an operation, or wait for it.
    * @param {Trace} operation
-   * @returns {boolean}
+   * @returns {Trace[]}
    */
-  has(operation) {
-    const isOwn = [operation, ...operation.readers].some(({ lineage }) => this.#hasCreated(lineage));
-    return isOwn || this.#nested.some((extent) => extent.has(operation));
+  branchesOf(operation) {
+    const own = [operation, ...operation.readers].flatMap(({ lineage }) => this.#creatorOf(lineage) ?? []);
+    return own.length > 0 ? own : this.#nested.filter(({ extent }) => extent.has(operation)).map(({ branch }) => branch);
   }
 
   /** @param {Lineage} [promise] */
-  #hasCreated(promise) {
+  #creatorOf(promise) {
     for (let at = promise; at && at.created >= this.#start && !this.#caller.has(at); at = at.creator) {
-      if (this.#members.has(at)) return true;
-      if (at.created <= this.#end && at.created >= (this.#functions.get(at.creator) ?? Infinity)) return true;
+      const branch = this.#members.get(at) ?? (at.created <= this.#end ? this.#runningAt(at) : undefined);
+      if (branch) return branch;
     }
-    return false;
+    return undefined;
+  }
+
+  /**
+   * Returns the branch whose function had not yet returned to its caller when a promise was created.
+   * @param {Lineage} promise
+   */
+  #runningAt({ created, creator }) {
+    let [low, high] = [0, this.#beginnings.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#beginnings[middle].since <= created) low = middle + 1;
+      else high = middle;
+    }
+
+    const { fn, branch } = this.#beginnings[low - 1] ?? {};
+    return fn && fn.lineage?.creator === creator && created <= fn.suspended ? branch : undefined;
   }
 }

@@ -20,8 +20,18 @@ export function synchronousLocation(error: unknown): string | undefined;
 /**
  * Returns FILE:LINE for the innermost frame of the application in an error's stack.
  * @param {unknown} error
+ * @returns {string | undefined}
  */
 export function location(error: unknown): string | undefined;
+/**
+ * Yields the frames of the application in an error's stack, innermost first.
+ * @param {unknown} error
+ */
+export function applicationFrames(error: unknown): Generator<{
+    path: string;
+    line: number;
+    column: number;
+}, void, unknown>;
 /**
  * Gives an error the current stack if its own has no line of the application.
  * @param {Error} error

@@ -23,8 +23,9 @@ export class Children {
      * Stops waiting for a cancelled child.
      * @param {string} id
      * @param {boolean} confirmed
+     * @param {import("../base/json.js").Fields} [failure] That of the child's answer.
      */
-    end(id: string, confirmed: boolean): void;
+    end(id: string, confirmed: boolean, failure?: import("../base/json.js").Fields): void;
     #private;
 }
 import type { Open } from "./execution.js";

@@ -188,9 +188,9 @@ export class Workflow extends Effects {
     /**
      * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
      *
-     * The other branches continue after a failure, but their calls that await approval are withdrawn.
-     * A last argument { failFast: true } declares that a failure ends the workflow: the other branches stop, and the undo
-     * list is performed.
+     * A failure cancels the other branches: started calls finish, and each branch is thrown Cancelled once. With a last
+     * argument { failFast: false }, they continue, except for calls that await approval. { failFast: true } declares that
+     * a failure ends the workflow, even if it is caught.
      * @template {PromiseLike<unknown>[] | [...PromiseLike<unknown>[], { failFast: boolean }]} T
      * @param {T} branches
      * @returns {Promise<Gathered<T>>}

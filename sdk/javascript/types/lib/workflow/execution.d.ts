@@ -21,7 +21,7 @@
 /**
  * An operation that waits for an entry.
  * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
- *   receive?: import("./runtime/races.js").Candidate, stored?: Fields }} Open
+ *   withdrawal?: Error, receive?: import("./runtime/races.js").Candidate, stored?: Fields }} Open
  */
 export class Execution {
     /**
@@ -158,6 +158,14 @@ export class Execution {
      * @param {Error} error
      */
     withdraw(stop: Wait["stop"], error: Error): void;
+    /**
+     * Ends an operation of a cancelled branch. A call or a child of an earlier step may be acting, so its result decides.
+     * @param {string} id
+     * @param {Error} error
+     */
+    interrupt(id: string, error: Error): void;
+    /** Removes the calls of this step that have been withdrawn from the reply. */
+    dropClosedCalls(): void;
     get isEnding(): boolean;
     /** Ends an interruption. */
     resume(): void;
@@ -283,6 +291,7 @@ export type Open = Wait & {
     timer?: boolean;
     abandoned?: boolean;
     cancelling?: boolean;
+    withdrawal?: Error;
     receive?: import("./runtime/races.js").Candidate;
     stored?: Fields;
 };

@@ -10,13 +10,15 @@ export function failureOf(gather?: Pick<Gather, "branches">): import("../base/er
  */
 export function isWithdrawal({ type, reply_to, data }: Fields, parent?: Fields): boolean;
 /** @import { Fields } from "../base/json.js" */
+/** @import { Trace } from "./runtime/causes.js" */
 /**
  * @typedef {object} Gather
  * @property {Operation} operation
- * @property {Operation[]} branches
+ * @property {PromiseLike<unknown>[]} promises As the code has passed them.
+ * @property {(Trace | undefined)[]} traces Those of the promises.
+ * @property {Operation[]} branches Their outcomes.
  * @property {Gather[]} inner The gathers that are branches, so that no code in between can catch their failure.
- * @property {Fields} entry The one that has started it.
- * @property {boolean} failFast
+ * @property {boolean} [failFast]
  */
 export const WILL_FAIL: "doomed";
 export const INTERRUPTED: "a parallel branch has failed";
@@ -32,19 +34,19 @@ export class Gathers {
     /** The workflow is a child in a gather that has failed. */
     noApprovals: boolean;
     execution: import("./execution.js").Execution;
+    interruptions: Interruptions;
     /** @param {Fields} entry */
     begin({ no_approvals, notified }: Fields): void;
     /**
      * @param {PromiseLike<unknown>[]} promises
-     * @param {boolean} failFast
+     * @param {boolean} [failFast]
      */
-    add(promises: PromiseLike<unknown>[], failFast: boolean): Operation;
+    add(promises: PromiseLike<unknown>[], failFast?: boolean): Operation;
     /**
-     * @param {Operation[]} branches They have ended.
-     * @param {boolean} failFast
+     * @param {Gather} gather Its branches have ended.
      * @returns {unknown}
      */
-    results(branches: Operation[], failFast: boolean): unknown;
+    results({ branches, traces, failFast }: Gather): unknown;
     /** Returns each gather that still waits although a branch has failed. */
     failing(): Gather[];
     /** Whether advance may have work. */
@@ -65,17 +67,26 @@ export class Gathers {
 }
 export type Gather = {
     operation: Operation;
+    /**
+     * As the code has passed them.
+     */
+    promises: PromiseLike<unknown>[];
+    /**
+     * Those of the promises.
+     */
+    traces: (Trace | undefined)[];
+    /**
+     * Their outcomes.
+     */
     branches: Operation[];
     /**
      * The gathers that are branches, so that no code in between can catch their failure.
      */
     inner: Gather[];
-    /**
-     * The one that has started it.
-     */
-    entry: Fields;
-    failFast: boolean;
+    failFast?: boolean | undefined;
 };
 import { Uncertain } from "../base/errors.js";
 import type { Fields } from "../base/json.js";
+import { Interruptions } from "./interruption.js";
 import { Operation } from "./scheduler.js";
+import type { Trace } from "./runtime/causes.js";

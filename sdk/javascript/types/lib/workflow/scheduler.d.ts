@@ -3,6 +3,14 @@ export const FOREIGN_AWAIT: "a workflow may await only ctx operations; use ctx.s
 /** Ends a branch whose call was withdrawn. The workflow has not stopped, so it may recover. */
 export class Withdrawn extends Cancelled {
 }
+/** Ends a branch of a gather in which another has failed. */
+export class Interruption extends Withdrawn {
+    /** @param {number} time The flow's clock. */
+    constructor(time: number);
+    /** The branch's code has got it. */
+    isSeen: boolean;
+    time: number;
+}
 /** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
 export class Operation {
     /** @param {Scheduler} scheduler */
@@ -15,6 +23,7 @@ export class Operation {
     trace: Trace;
     observed: boolean;
     waiters: number;
+    isRetriedCall: boolean;
     /** @type {(() => void) | undefined} Called when it has lost a race, and nothing else waits for it. */
     onAbandon: (() => void) | undefined;
     /** @type {(() => void) | undefined} Called once, when the workflow next waits for it. */
@@ -68,6 +77,8 @@ export class Scheduler {
     slipped: number;
     /** How many the workflow has made. */
     operations: number;
+    /** How many of them have ended with an error. */
+    rejections: number;
     muted: boolean;
     live: boolean;
     /** Whether it gets the stack of each promise, which is slow. */

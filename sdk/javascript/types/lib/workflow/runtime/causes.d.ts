@@ -9,6 +9,7 @@ export function tracePromises(currentFlow: () => Flow | undefined): () => undefi
  * @typedef {object} Cause
  * @property {Take} [take] The latest input.
  * @property {boolean} [cancelled]
+ * @property {number} [interrupted] The time of the latest Interruption that it has seen.
  */
 /**
  * When a promise was created, and in the callback of which other. A chain of traces would keep much more memory alive.
@@ -25,6 +26,8 @@ export class Trace {
     take: Take | undefined;
     /** It passes Cancelled on. */
     cancelled: boolean;
+    /** The time of the Interruption that it passes on. */
+    interrupted: number;
     /** @type {Promise<unknown> | undefined} Kept only if it has settled after a Cancelled. */
     promise: Promise<unknown> | undefined;
     /** @type {Trace[]} One for each then and await. */
@@ -42,6 +45,8 @@ export class Trace {
     extent: import("./extent.js").Extent | undefined;
     /** When the first promise that it is made of was created. */
     since: number;
+    /** For an async function, when it has returned to its caller. That is known if it first awaits an operation. */
+    suspended: number;
     flow: Flow;
     parent: Trace | undefined;
     origin: Cause;
@@ -83,8 +88,12 @@ export class Flow {
     running: Trace | undefined;
     /** @param {Promise<unknown>} promise One from outside the workflow counts as settled. */
     trace(promise: Promise<unknown>): Trace;
+    /** Returns the trace that a new promise would get. */
+    now(): Trace;
     /** Notes that the running code is thrown Cancelled without an await. */
     markCancelled(): void;
+    /** @param {number} time That of an Interruption which the running code is thrown without an await. */
+    markInterrupted(time: number): void;
 }
 /**
  * What has led to the running code.
@@ -95,6 +104,10 @@ export type Cause = {
      */
     take?: Take | undefined;
     cancelled?: boolean | undefined;
+    /**
+     * The time of the latest Interruption that it has seen.
+     */
+    interrupted?: number | undefined;
 };
 /**
  * When a promise was created, and in the callback of which other. A chain of traces would keep much more memory alive.

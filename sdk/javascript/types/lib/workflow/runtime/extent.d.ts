@@ -5,12 +5,14 @@ export class Extent {
      * @param {Trace[]} branches
      */
     constructor(flow: Flow, branches: Trace[]);
-    /**
-     * Reports whether a branch has started an operation, or waits for it.
-     * @param {Trace} operation
-     * @returns {boolean}
-     */
+    /** @param {Trace} operation */
     has(operation: Trace): boolean;
+    /**
+     * Returns the branches that have started an operation, or wait for it.
+     * @param {Trace} operation
+     * @returns {Trace[]}
+     */
+    branchesOf(operation: Trace): Trace[];
     #private;
 }
 import type { Trace } from "./causes.js";
