@@ -60,7 +60,7 @@ var exceptions = map[string][]string{
 		"workflow: a bug runs finally, but performs no undo #2",
 		"handlers: an exception is retried, and a Failure is a dead letter",
 		"journal: an exception in run retries a step that has no input",
-		"workflow: an exception in run retries the step, and a Failure is recorded and retried #2",
+		"undo: retry applies to a run that has paused at a function",
 	},
 	"a payload is exact text or JSON, and never a form": {
 		"scenarios: a handler gets a payload as the device wrote it",

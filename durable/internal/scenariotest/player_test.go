@@ -351,6 +351,8 @@ func (p *player) operate(key, name string, argument any) {
 	case "resume":
 		equal(p.show(name).Status, "paused")
 		p.n.Resume(name)
+	case "skip_undo":
+		p.n.SkipUndo(name)
 	default:
 		failf("unknown key")
 	}

@@ -128,9 +128,11 @@ func (s *scope) effect(name string, args list, options object) (any, error) {
 	case "send":
 		s.effects().Send(commandOf(args, options))
 	case "undo":
-		toolOf(args[0], options).Undo(s.w, toolArgs{item(args, 1)})
+		s.variables["undo "+text(item(args, 1))] = toolOf(args[0], options).Undo(s.w, toolArgs{item(args, 1)})
 	case "undo publish":
-		s.w.Undo().Publish(durable.Message{Topic: text(args[0]), Payload: args[1]})
+		s.variables["undo "+text(args[1])] = s.w.Undo().Publish(durable.Message{Topic: text(args[0]), Payload: args[1]})
+	case "withdraw":
+		s.variables["undo "+text(args[0])].(durable.Undo).Withdraw()
 	case "status":
 		s.w.Status(args[0])
 	case "timer":
