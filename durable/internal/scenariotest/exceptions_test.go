@@ -48,7 +48,7 @@ var exceptions = map[string][]string{
 		"gather: a workflow that recovers after an interruption fails all the same",
 		"strict: fail_fast ends the workflow whatever surrounds it",
 		"strict: of the failing step's calls, fail_fast makes only those that nothing awaits",
-		"strict: the code around fail_fast can publish #3 6 9 12",
+		"strict: the code around fail_fast can publish #3 6",
 	},
 	"Publish and Send work after a cancellation": {
 		"gather: a started call finishes and is undone",
