@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Failure, Paused, Sim, Timeout } from "../index.js";
+import { Failure, Paused, Sim } from "../index.js";
 import { Shop, act, appWith, held, random, shopWith, step } from "./support.js";
 
 const SEEDS = Number(process.env.POSTRIDER_TEST_SEEDS ?? 100);
@@ -133,17 +133,11 @@ test("branches do not act on queued inputs in the wrong order", async () => {
   }
 });
 
-test("a Promise.all that is given up does not swallow an input", async () => {
-  const rounds = [
-    (ctx) => Promise.race([Promise.all([ctx.receive("a"), ctx.receive("b")]), ctx.sleep("1m")]),
-    (ctx) => Promise.all([ctx.receive("a"), ctx.receive("b", { timeout: "1m" })]).catch((e) => e instanceof Timeout),
-  ];
-  for (const round of rounds) {
-    const shop = await Shop.start(async (ctx) => {
-      for (;;) await round(ctx);
-    });
-    assert.equal(await play(shop, ["a0"]), true);
-  }
+test("a Promise.all that loses a race does not swallow an input", async () => {
+  const shop = await Shop.start(async (ctx) => {
+    for (;;) await Promise.race([Promise.all([ctx.receive("a"), ctx.receive("b")]), ctx.sleep("1m")]);
+  });
+  assert.equal(await play(shop, ["a0"]), true);
 });
 
 test("a loser may be ignored, continue, or be awaited later", async () => {

@@ -55,6 +55,7 @@ const STATEMENTS = {
   start: (s, ...statements) => statements.forEach(s.evaluate),
   repeat: (s, count, body) => s.repeat(count, body),
   try: (s, body, { finally: cleanup, ...handlers }) => s.attempt(body, s.catcher(handlers), cleanup),
+  cleanup: (s, body) => s.ctx.cleanup(() => s.evaluate(body)),
   fail: (s, ...args) => raise(new Failure(...args)),
   "I/O error": () => raise(Object.assign(new Error(), { code: "EIO" })),
   wrap: (s, text) => raise(new Failure(text, { cause: s.error })),

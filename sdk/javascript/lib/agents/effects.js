@@ -127,7 +127,7 @@ export function command(agent, run, type, data, reply) {
  * @property {Reply} reply
  * @property {() => string} now
  * @property {(build: () => Effect) => void} act
- * @property {(build: () => Effect) => void} [undoOnce] Only in a workflow.
+ * @property {(release: () => Effect, lock: boolean) => void} [noteHold] Only in a workflow.
  * @property {string} [branch] Only in a handler, as is the step's number.
  * @property {number} [number]
  */

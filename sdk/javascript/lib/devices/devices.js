@@ -62,7 +62,7 @@ export class Devices {
    */
   hold(ctx, device, value, duration, options = {}) {
     const backend = backendOf(checkContext(ctx));
-    backend.undoOnce?.(() => this.#command(ctx, device, "release"));
+    backend.noteHold?.(() => this.#command(ctx, device, "release"), options?.lock === true);
 
     backend.act(() => {
       const seconds = secondsOf(duration, ctx.now);

@@ -72,11 +72,12 @@ export class Children {
    */
   end(id, confirmed, failure) {
     const execution = this.#execution;
-    const { child, label, withdrawal } = execution.get(id);
+    const ask = execution.get(id);
+    const { child, label, withdrawal } = ask;
     if (!confirmed) execution.warn("workflow.cancel_unconfirmed", child ?? {});
 
     const operation = execution.close(id);
-    if (execution.stopped !== undefined) operation.reject(new Cancelled(execution.stopped));
+    if (execution.stopOf(ask) !== undefined) operation.reject(new Cancelled(execution.stopped));
     else if (confirmed && !(restore("", failure) instanceof Uncertain)) operation.reject(withdrawal);
     else operation.reject(new Uncertain(`the outcome of ${label} is unknown`));
   }

@@ -112,7 +112,7 @@ export class Workflow extends Effects {
       reply,
       now: () => journal.entry.now,
       act: (build) => this.#act(build),
-      undoOnce: (build) => this.#undoOnce(build),
+      noteHold: (build, lock) => this.#noteHold(build, lock),
     });
     this.#execution = execution;
     this.#tools = tools;
@@ -367,6 +367,23 @@ export class Workflow extends Effects {
   }
 
   /**
+   * Calls an async function, in which all operations work even if the workflow stops or has stopped.
+   *
+   * After a failure or a cancellation, the run's holds end first, but not its locks. The undo list follows later.
+   * @template T
+   * @param {() => T} fn
+   * @returns {Promise<Awaited<T>>}
+   */
+  cleanup(fn) {
+    const { cleanup, scheduler } = this.#execution;
+    const result = this.#guard(() => {
+      if (typeof fn === "function") return cleanup.run(fn);
+      throw new TypeError("ctx.cleanup needs a function: write ctx.cleanup(async () => { ... })");
+    });
+    return result ?? /** @type {Promise<any>} */ (new Operation(scheduler));
+  }
+
+  /**
    * Guards a change of the code. It is false in a run that had already passed this line, and otherwise true.
    * @param {string} name
    */
@@ -507,12 +524,14 @@ export class Workflow extends Effects {
   }
 
   /**
-   * Registers an effect unless it is already on the undo list. It reverses no call.
+   * Registers the release of a hold, unless it is already on the undo list. It reverses no call.
    * @param {() => import("../agents/effects.js").Effect} build
+   * @param {boolean} lock
    */
-  #undoOnce(build) {
+  #noteHold(build, lock) {
     this.#guard(() => {
       const { field, item, action, args } = build();
+      this.#execution.cleanup.noteHold(item, lock);
       const undo = { field, effect: item, name: String(action), checksum: json.checksum(args) };
       if (this.#execution.undo.some(({ name, checksum }) => name === undo.name && checksum === undo.checksum)) return;
       this.#register(undo, { followsAction: false });

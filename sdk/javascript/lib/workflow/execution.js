@@ -23,6 +23,7 @@ import { Invalid } from "../values/validators.js";
 import { Reading } from "../values/values.js";
 import { Branches } from "./branches.js";
 import { CHILDREN, Children } from "./children.js";
+import { Cleanup, isCleanup } from "./cleanup.js";
 import { decodeEntry } from "./edits/defaults.js";
 import { Fingerprints } from "./edits/fingerprints.js";
 import { Signatures } from "./edits/signatures.js";
@@ -33,6 +34,7 @@ import { deliver } from "./messages.js";
 import { Combinators } from "./runtime/combinators.js";
 import { Races } from "./runtime/races.js";
 import { Operation, Withdrawn } from "./scheduler.js";
+import { Takes } from "./takes.js";
 
 /** @import { Fields } from "../base/json.js" */
 
@@ -46,7 +48,7 @@ const LONG_SLEEP_MS = 60_000;
 
 /**
  * @typedef {object} Wait
- * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn"} kind
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "release" | "resume" | "turn"} kind
  * @property {string} name
  * @property {import("../values/validators.js").Validator} [validator] Validates the result.
  * @property {boolean} [compensation]
@@ -68,6 +70,7 @@ const LONG_SLEEP_MS = 60_000;
 /**
  * An operation that waits for an entry.
  * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
+ *   block?: import("./cleanup.js").Block,
  *   withdrawal?: Error, receive?: import("./runtime/races.js").Candidate, stored?: Fields }} Open
  */
 
@@ -75,10 +78,14 @@ export class Execution {
   /** @type {Map<string, Open>} */
   open = new Map();
   inputs = new Inputs(this);
+  takes = new Takes(this);
+  cleanup = new Cleanup(this);
   children = new Children(this);
   branches = new Branches(this);
   /** @type {string | undefined} Why new operations throw Cancelled. */
   stopped;
+  /** The stop is a failure or a cancellation. */
+  failing = false;
   compensating = false;
   /** @type {import("./journal.js").Undo[]} */
   undo = [];
@@ -180,7 +187,8 @@ export class Execution {
    * @param {string} checksum
    */
   act(action, checksum) {
-    const unsafe = this.undo.length > 0 && !this.scheduler.flow.cause.cancelled;
+    const { block } = this.cleanup;
+    const unsafe = this.undo.length > 0 && !this.scheduler.flow.cause.cancelled && !block;
     if (this.stopped !== undefined && this.journal.adopt(`unsent ${action}`, unsafe)) {
       this.warn("workflow.not_sent", { operation: action });
       return this.scheduler.show(new Cancelled(this.stopped));
@@ -196,7 +204,7 @@ export class Execution {
 
     this.record(`${action} ${checksum}`);
     if (this.journal.live && this.sites) this.noteSite("message", new Error());
-    if (this.journal.live && this.scheduler.cancellation()) {
+    if (this.journal.live && !block && this.scheduler.cancellation()) {
       this.#lateActs.push({ line: this.scheduler.caller(), trace: this.scheduler.flow.running });
     }
     return undefined;
@@ -234,7 +242,9 @@ export class Execution {
   start(wait, detail = "") {
     const operation = new Operation(this.scheduler);
     const interruption = wait.compensation ? undefined : this.gathers.interruptions.refusal(operation);
-    if (interruption || (this.stopped !== undefined && !wait.compensation)) {
+    const { block } = this.cleanup;
+    const followsStop = this.stopped !== undefined && !wait.compensation;
+    if (interruption || (followsStop && !block)) {
       if (["call", "ask"].includes(wait.kind)) this.reportNotCalled(`${wait.kind} ${wait.name}`);
       operation.reject(interruption ?? this.refusal());
       return { operation };
@@ -246,8 +256,9 @@ export class Execution {
     }
 
     const label = `${wait.kind} ${wait.name}`.trimEnd();
+    if (followsStop) this.record("cleanup");
     const id = this.record(`${label} ${detail}`.trimEnd());
-    if (id !== undefined) this.open.set(id, { label, operation, ...wait });
+    if (id !== undefined) this.open.set(id, { label, operation, block, ...wait });
     if (this.journal.live) operation.origin = this.noteSite(wait.call || wait.fn ? label : wait.kind, operation.origin);
     if (["sleep", "receive", "select", "message"].includes(wait.kind)) this.branches.waits.push({ label, operation });
     else if (wait.kind !== "run" && this.stopped === undefined) this.races.act(this.inputs.unread);
@@ -327,19 +338,34 @@ export class Execution {
 
   /**
    * Makes every wait and every new operation throw Cancelled. Calls and children stay open: they may be acting.
+   * Cleanup continues. It delays the undo list, so the holds end now.
    * @param {string} reason
    */
   stop(reason, { children = true } = {}) {
     if (!this.isEnding) this.stopped = reason;
+    this.failing ||= children && reason !== INTERRUPTED;
     if (children) for (const ask of this.children.timedOut.splice(0)) this.reopen(describe(...ask));
 
     for (const [id, waiting] of this.open) {
+      if (isCleanup(waiting) && !waiting.cancelling) {
+        this.record(`keep ${id}`);
+        continue;
+      }
       if (waiting.kind === "call" || waiting.cancelling || (children && this.children.cancel(id, waiting))) continue;
 
       // Rejecting a new ask withdraws its question.
       if (waiting.kind === "ask" && this.isNew(id) && !waiting.detach) this.reportNotCalled(`ask ${waiting.name}`);
       this.#reject(id, new Cancelled(this.stopped));
     }
+    if (this.cleanup.count > 0) this.cleanup.release();
+  }
+
+  /**
+   * Returns the reason of the workflow's stop, if that applies to an operation.
+   * @param {Open} waiting
+   */
+  stopOf(waiting) {
+    return isCleanup(waiting) ? undefined : this.stopped;
   }
 
   /**
@@ -398,8 +424,12 @@ export class Execution {
     if (this.isEnding) return;
     this.stop(reason);
 
-    const hasOldCall = [...this.open].some(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
-    if (hasOldCall && this.reply.enabled) this.reply.fields.withdraw = "unstarted";
+    const oldCalls = [...this.open].filter(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
+    if (this.cleanup.count > 0) {
+      for (const [id, call] of oldCalls) if (!isCleanup(call)) this.reply.add("cancel_unstarted", id);
+    } else if (oldCalls.length > 0 && this.reply.enabled) {
+      this.reply.fields.withdraw = "unstarted";
+    }
   }
 
   /** Returns what must be finished if the code is given up. */
@@ -503,7 +533,7 @@ export class Execution {
   #cancel(reason) {
     if (this.compensating) return;
     this.stop(cancellationText(reason));
-    for (const [id, { kind }] of this.open) if (kind === "call") this.reply.add("cancel_calls", id);
+    for (const [id, w] of this.open) if (w.kind === "call" && !isCleanup(w)) this.reply.add("cancel_calls", id);
   }
 
   /**
@@ -519,6 +549,7 @@ export class Execution {
         this.#tools.byName.get(waiting.name)?.warnUnvalidated({ data: entry.data, notes: notesIn(entry.types) });
       }
       if (["call", "ask"].includes(waiting.kind)) this.acted.push(entry.op);
+      if (waiting.kind === "ask" && value != null) this.takes.add(waiting.operation, entry, waiting.label);
       this.close(entry.op).resolve(value);
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
@@ -534,13 +565,15 @@ export class Execution {
    * @param {Open} waiting
    * @param {Fields} entry
    */
-  #failure({ label, stop, withdrawal = stop?.error }, { status, error: text, failure }) {
+  #failure(waiting, { status, error: text, failure }) {
+    const { label, stop, withdrawal = stop?.error } = waiting;
+    const stopped = this.stopOf(waiting);
     if (status === "error" && saysUnusableResult(text)) return new Failure(text, { retry: false });
     if (status === "error") return restore(text, failure, this.fingerprints.classTest());
     if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
     if (status === "expired") return new Timeout(`${label} timed out`);
-    if (status === "cancelled" && !this.stopped && withdrawal) return withdrawal;
-    const continues = !this.stopped && !this.gathers.predictedFailure;
+    if (status === "cancelled" && !stopped && withdrawal) return withdrawal;
+    const continues = !stopped && !this.gathers.predictedFailure;
     if (status === "cancelled" && continues) return new Withdrawn(`${label} was cancelled`);
     if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);
     return new Failure(`${label} was ${status}${text ? `: ${text}` : ""}`, { retry: false });

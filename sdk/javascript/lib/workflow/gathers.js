@@ -8,6 +8,7 @@
 
 import { ASK_PREFIX, CANCEL_ANSWER } from "../agents/effects.js";
 import { Cancelled, Uncertain, isFailed } from "../base/errors.js";
+import { isCleanup, running } from "./cleanup.js";
 import { Interruptions } from "./interruption.js";
 import { Extent } from "./runtime/extent.js";
 import { Operation } from "./scheduler.js";
@@ -23,6 +24,7 @@ import { Operation } from "./scheduler.js";
  * @property {Operation[]} branches Their outcomes.
  * @property {Gather[]} inner The gathers that are branches, so that no code in between can catch their failure.
  * @property {boolean} [failFast]
+ * @property {import("./cleanup.js").Block} [block] The cleanup block that has started it.
  */
 
 // The kind of an entry and a value of Execution.stopped, which only the journals of 0.4.0 to 0.6.0 have.
@@ -79,7 +81,7 @@ export class Gathers {
     this.#mayFailFast ||= failFast === true;
     const inner = traces.flatMap((trace) => (trace?.extent ? this.all.filter((g) => g.operation.trace === trace) : []));
     /** @type {Gather} */
-    const gather = { operation, promises, traces, branches, inner, failFast };
+    const gather = { operation, promises, traces, branches, inner, failFast, block: this.execution.cleanup.block };
     this.all.push(gather);
     return this.execution.branches.track("gather", operation);
   }
@@ -88,10 +90,16 @@ export class Gathers {
    * @param {Gather} gather Its branches have ended.
    * @returns {unknown}
    */
-  results({ branches, traces, failFast }) {
+  results({ operation, promises, branches, traces, failFast, block }) {
     const { execution } = this;
     const { scheduler } = execution;
-    if (!branches.some(({ error }) => error)) return branches.map(({ value }) => value);
+    const values = branches.map(({ value }) => value);
+    if (!branches.some(({ error }) => error)) {
+      execution.takes.passOn(operation, promises, values);
+      return values;
+    }
+
+    for (const [i, promise] of promises.entries()) execution.takes.giveBack(promise, values[i]);
     if (failFast) this.#failFast(branches);
 
     // A Failure must not hide an unknown outcome, nor be hidden by a branch that it has cancelled.
@@ -101,6 +109,7 @@ export class Gathers {
     const errors = [...own, ...cancelled].map(({ error }) => error).filter(Boolean);
     const failures = errors.filter((error) => !(error instanceof Cancelled));
     const uncertain = failures.find((error) => error instanceof Uncertain);
+    if (running(block)) throw uncertain ?? failures[0] ?? errors[0];
     if (failures.length > 0 && scheduler.fatal) {
       scheduler.cancelled = []; // the code around the gather has caught no Cancelled
       scheduler.fatal = uncertain ?? scheduler.fatal;
@@ -145,8 +154,9 @@ export class Gathers {
     execution.fail(FAILED_FAST);
 
     // A call that nothing awaits, such as a last notification, is still made.
-    for (const [id, { kind, label, operation }] of execution.open) {
-      if (kind !== "call" || !execution.isNew(id) || !operation.observed) continue;
+    for (const [id, waiting] of execution.open) {
+      const { kind, label, operation } = waiting;
+      if (kind !== "call" || !execution.isNew(id) || !operation.observed || isCleanup(waiting)) continue;
       execution.reportNotCalled(label);
       execution.record(`withdraw ${id}`);
       execution.close(id).reject(new Cancelled(execution.stopped));
@@ -177,10 +187,10 @@ export class Gathers {
     }
   }
 
-  /** Returns the open calls, and the asks whose children may be running. */
+  /** Returns the open calls, and the asks whose children may be running, apart from cleanup. */
   #actions() {
     const { open, children } = this.execution;
-    return [...open, ...children.timedOut].filter(([, { kind, child }]) => kind === "call" || child);
+    return [...open, ...children.timedOut].filter(([, w]) => (w.kind === "call" || w.child) && !isCleanup(w));
   }
 
   /** Returns the actions that the branches of the failing gathers have started or wait for. */

@@ -5,11 +5,14 @@ import { Changed, Invalid } from "../values/validators.js";
 
 /** @import { Fields } from "../base/json.js" */
 /** @import { Execution, Open } from "./execution.js" */
+/** @import { Trace } from "./runtime/causes.js" */
 /** @import { Operation } from "./scheduler.js" */
 
 export class Inputs {
   /** @type {Fields[]} */
   unread = [];
+  /** @type {Map<Fields, () => boolean>} Tells whether the code has awaited a promise that has given an input back. */
+  #readSince = new Map();
   #execution;
 
   /** @param {Execution} execution */
@@ -30,6 +33,7 @@ export class Inputs {
   }
 
   countUnread() {
+    this.#markReadSince();
     const counts = new Map();
     for (const { type } of this.unread) counts.set(type, (counts.get(type) ?? 0) + 1);
     return /** @type {Fields} */ (Object.fromEntries(counts));
@@ -42,6 +46,7 @@ export class Inputs {
   #takeUnread(id) {
     const waiting = this.#execution.get(id);
     waiting.operation.onAbandon = () => this.#abandon(id, waiting);
+    this.#markReadSince();
 
     for (const entry of this.unread.filter(({ type }) => waiting.receive?.types.includes(type))) {
       try {
@@ -68,7 +73,7 @@ export class Inputs {
 
     operation.onWait = () => {
       if (operation.done) return;
-      if (this.#execution.stopped !== undefined) return operation.reject(this.#execution.refusal());
+      if (this.#execution.stopOf(waiting) !== undefined) return operation.reject(this.#execution.refusal());
       waiting.abandoned = false;
       this.#execution.open.set(id, waiting);
       this.#takeUnread(id);
@@ -76,12 +81,18 @@ export class Inputs {
   }
 
   /**
-   * Makes an input unread again, because the receive that took it has lost a race.
+   * Makes an input unread again, because the receive that took it has lost a race, or its gather has failed.
    * @param {Fields} entry
    * @param {Operation} operation
+   * @param {Trace} [carrier] A promise that has passed the input on, and that the code may still await.
    */
-  #giveBack(entry, operation) {
-    this.unread.splice(this.unread.findLastIndex(({ step }) => step < entry.step) + 1, 0, entry);
+  giveBack(entry, operation, carrier) {
+    const { scheduler, takes } = this.#execution;
+    const { clock } = scheduler.flow;
+    if (carrier) this.#readSince.set(entry, () => carrier.isReadAfter(clock));
+
+    takes.forget(operation);
+    this.restore(entry);
     operation.onWait = () => {
       if (!this.unread.includes(entry)) {
         operation.onAbandon = undefined;
@@ -90,6 +101,16 @@ export class Inputs {
       this.#markRead(entry);
     };
     for (const id of this.#receivers(entry)) this.#takeUnread(id);
+  }
+
+  /** @param {Fields} entry */
+  restore(entry) {
+    if (this.unread.includes(entry)) return;
+    this.unread.splice(this.unread.findLastIndex(({ step }) => step < entry.step) + 1, 0, entry);
+  }
+
+  #markReadSince() {
+    for (const [entry, isRead] of this.#readSince) if (isRead()) this.#markRead(entry);
   }
 
   /** @param {Fields} entry */
@@ -142,7 +163,8 @@ export class Inputs {
     const data = take();
     this.#markRead(entry);
     this.#execution.record(`take ${entry.step}`); // or changed code could silently take another input
-    operation.onAbandon = () => this.#giveBack(entry, operation);
+    this.#execution.takes.add(operation, entry, entry.type);
+    operation.onAbandon = () => this.giveBack(entry, operation);
     this.#execution.close(id).resolve(kind === "select" ? { type: entry.type, data } : data);
     if (receive) this.#execution.races.took(receive, entry);
     return true;
@@ -152,6 +174,7 @@ export class Inputs {
   #markRead(entry) {
     const index = this.unread.indexOf(entry);
     if (index >= 0) this.unread.splice(index, 1);
+    this.#readSince.delete(entry);
   }
 
   /**

@@ -2,9 +2,11 @@
 //
 // Each branch gets Cancelled once. If it waits for a started call, it gets the result first, so that it can register its
 // undo, and its next operation throws Cancelled. A finally block is skipped over, because no error may have entered it.
+// So is a block of ctx.cleanup.
 
 import { Cancelled, Failure, isFailed } from "../base/errors.js";
 import { withStack } from "../base/stack.js";
+import { protects, running } from "./cleanup.js";
 import { finallyBlocks } from "./runtime/finally.js";
 import { Interruption, Operation, Withdrawn } from "./scheduler.js";
 
@@ -55,8 +57,12 @@ export class Interruptions {
 
   /** Whether advance may have work. */
   get isDue() {
-    const { scheduler, stopped } = this.#execution;
-    return stopped === undefined && (this.#active.size > 0 || this.#seenFailures !== scheduler.rejections);
+    return this.#applies && (this.#active.size > 0 || this.#seenFailures !== this.#execution.scheduler.rejections);
+  }
+
+  /** After a stop, only the gathers in cleanup blocks have branches left to cancel. */
+  get #applies() {
+    return this.#execution.stopped === undefined || this.#execution.cleanup.count > 0;
   }
 
   /**
@@ -70,10 +76,11 @@ export class Interruptions {
       const hasEnded = done && !open.values().some(({ operation }) => trace.extent?.has(operation.trace));
       if (hasEnded) this.#active.delete(gather);
     }
-    if (stopped !== undefined || this.#seenFailures === scheduler.rejections) return false;
+    if (!this.#applies || this.#seenFailures === scheduler.rejections) return false;
 
     this.#seenFailures = scheduler.rejections;
-    const cancelled = gathers.filter((gather) => !gather.operation.done && this.#decide(gather));
+    const waiting = gathers.filter(({ operation, block }) => !operation.done && (stopped === undefined || running(block)));
+    const cancelled = waiting.filter((gather) => this.#decide(gather));
     if (cancelled.length > 0) await scheduler.run();
     return cancelled.length > 0;
   }
@@ -91,7 +98,8 @@ export class Interruptions {
     const waits = new Map(execution.open.values().map((waiting) => [waiting.operation.trace, waiting]));
     const isSpared = (/** @type {Member} */ { trace, of }) => waits.get(trace)?.kind === "call" && arePlain(gather, of);
     const others = unfinished(gather).filter((other) => !this.#cancelled.has(other.trace) && !isSpared(other));
-    if (!this.#adopt("cancel branches", others.length > 0 && gather.failFast === undefined)) return false;
+    const cancels = gather.failFast === undefined || (gather.failFast && running(gather.block) !== undefined);
+    if (!this.#adopt("cancel branches", others.length > 0 && cancels)) return false;
 
     const time = ++execution.scheduler.flow.clock;
     const added = new Set();
@@ -120,6 +128,7 @@ export class Interruptions {
     const whole = waiting.whole?.() ?? operation;
     const cancellation = [...this.#pending(operation.trace), ...this.#pending(whole.trace)].find((c) => added.has(c));
     if (!cancellation || compensation || withdrawal || cancelling) return;
+    if (protects(waiting.block, cancellation.gather)) return;
 
     // A call that nothing awaits, such as a last notification, is still made.
     if (kind === "call" && (!whole.observed || arePlain(cancellation.gather, cancellation.of))) return;
@@ -143,11 +152,11 @@ export class Interruptions {
    * @param {Operation} [operation]
    */
   refusal(operation) {
-    const { scheduler, stopped } = this.#execution;
-    if (this.#active.size === 0 || stopped !== undefined) return undefined;
+    const { scheduler, stopped, cleanup } = this.#execution;
+    if (this.#active.size === 0 || (stopped !== undefined && !cleanup.block)) return undefined;
 
     const trace = operation?.trace ?? scheduler.flow.now();
-    const [cancellation] = this.#pending(trace);
+    const cancellation = this.#pending(trace).find(({ gather }) => !protects(cleanup.block, gather));
     if (!cancellation) return undefined;
 
     const sites = [withStack(() => new Error()), operation?.origin ?? {}];

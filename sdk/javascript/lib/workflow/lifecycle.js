@@ -215,10 +215,10 @@ export class Lifecycle {
     if (ending || this.restart) {
       for (const failure of new Set(this.scheduler.unawaited)) execution.branches.warnUnawaited("branch", failure);
       if (Object(ending).cause !== "cancelled") execution.branches.warnForgotten();
+      execution.takes.end(!ending);
     }
     if (!ending) return;
 
-    if (execution.inputs.unread.length > 0) execution.warn("workflow.unread", execution.inputs.countUnread());
     if ("result" in ending) {
       reply.answer(this.asker, ANSWER, ending.result, this.#resultTypes);
       reply.emit("workflow.done", ending.result);

@@ -73,6 +73,7 @@ export function deliver(execution, entry) {
     if (!waiting) throw execution.journal.mismatch(execution.scheduler.waitingAt(), "does not wait for this message");
     try {
       const payload = execution.read(waiting.validator, entry, id).take();
+      execution.takes.add(waiting.operation, entry, waiting.label);
       execution.close(id).resolve(resultOf(waiting, entry, payload));
     } catch (error) {
       throw error instanceof Invalid ? execution.inputs.rejection(error) : error;

@@ -362,6 +362,11 @@ export class Step {
   #checkLimits(entry) {
     const { execution } = this;
     const { length } = this.journal.entries;
+
+    // A run that is at the limit can still clean up.
+    if (execution.cleanup.count > 0 && length > 2 * MAX_ENTRIES) {
+      throw new Stuck(`the journal has ${length} entries; the cleanup at ${this.scheduler.waitingAt()} needs an end`);
+    }
     if (execution.stopped !== undefined) return;
 
     if (execution.inputs.unread.at(-1) === entry) {

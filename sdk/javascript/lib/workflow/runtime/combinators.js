@@ -52,6 +52,7 @@ export class Combinators {
   #flow;
   #races;
   #open;
+  #takes;
 
   /**
    * @param {object} execution
@@ -59,8 +60,10 @@ export class Combinators {
    * @param {import("../journal.js").Journal} execution.journal
    * @param {import("./races.js").Races} execution.races
    * @param {ReadonlyMap<string, { kind: string, cancelling?: unknown }>} execution.open
+   * @param {import("../takes.js").Takes} execution.takes
    */
-  constructor({ scheduler, journal, races, open }) {
+  constructor({ scheduler, journal, races, open, takes }) {
+    this.#takes = takes;
     this.#open = open;
     this.#scheduler = scheduler;
     this.#journal = journal;
@@ -170,6 +173,9 @@ export class Combinators {
       member.timedOut = kind !== "all" && this.#journal.entry.kind === "timer";
 
       const { operation } = member;
+      if (kind === "all" && operation?.done && !this.#scheduler.halted) {
+        this.#scheduler.guard(() => this.#takes.giveBack(operation, operation.value));
+      }
       if (!operation || (kind === "all" && operation.done)) continue;
       if (--operation.waiters === 0 && operation.onAbandon && !this.#scheduler.halted) {
         this.#scheduler.guard(operation.onAbandon);

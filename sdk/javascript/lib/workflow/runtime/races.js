@@ -171,6 +171,11 @@ export class Races {
     }
   }
 
+  /** Returns the inputs that the losers have taken, and that no other code has seen. */
+  heldByLosers() {
+    return [...this.losers].flatMap((member) => (member.operation ? [] : (takenBy(member)?.entry ?? [])));
+  }
+
   /** @param {Operation} operation A receive that is awaited again after it has given its input back. */
   refuseDuplicate(operation) {
     this.#pause(operation, `this receive has lost a race, and another has taken its input since; ${USE_SELECT}`);

@@ -71,7 +71,7 @@ export class Reply {
  * @property {Reply} reply
  * @property {() => string} now
  * @property {(build: () => Effect) => void} act
- * @property {(build: () => Effect) => void} [undoOnce] Only in a workflow.
+ * @property {(release: () => Effect, lock: boolean) => void} [noteHold] Only in a workflow.
  * @property {string} [branch] Only in a handler, as is the step's number.
  * @property {number} [number]
  */
@@ -154,7 +154,7 @@ export type Backend = {
     /**
      * Only in a workflow.
      */
-    undoOnce?: ((build: () => Effect) => void) | undefined;
+    noteHold?: ((release: () => Effect, lock: boolean) => void) | undefined;
     /**
      * Only in a handler, as is the step's number.
      */

@@ -199,6 +199,15 @@ export class Workflow extends Effects {
         failFast: boolean;
     }]>(...branches: T): Promise<Gathered<T>>;
     /**
+     * Calls an async function, in which all operations work even if the workflow stops or has stopped.
+     *
+     * After a failure or a cancellation, the run's holds end first, but not its locks. The undo list follows later.
+     * @template T
+     * @param {() => T} fn
+     * @returns {Promise<Awaited<T>>}
+     */
+    cleanup<T>(fn: () => T): Promise<Awaited<T>>;
+    /**
      * Guards a change of the code. It is false in a run that had already passed this line, and otherwise true.
      * @param {string} name
      */

@@ -1,6 +1,6 @@
 /**
  * @typedef {object} Wait
- * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn"} kind
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "release" | "resume" | "turn"} kind
  * @property {string} name
  * @property {import("../values/validators.js").Validator} [validator] Validates the result.
  * @property {boolean} [compensation]
@@ -21,6 +21,7 @@
 /**
  * An operation that waits for an entry.
  * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
+ *   block?: import("./cleanup.js").Block,
  *   withdrawal?: Error, receive?: import("./runtime/races.js").Candidate, stored?: Fields }} Open
  */
 export class Execution {
@@ -35,10 +36,14 @@ export class Execution {
     /** @type {Map<string, Open>} */
     open: Map<string, Open>;
     inputs: Inputs;
+    takes: Takes;
+    cleanup: Cleanup;
     children: Children;
     branches: Branches;
     /** @type {string | undefined} Why new operations throw Cancelled. */
     stopped: string | undefined;
+    /** The stop is a failure or a cancellation. */
+    failing: boolean;
     compensating: boolean;
     /** @type {import("./journal.js").Undo[]} */
     undo: import("./journal.js").Undo[];
@@ -147,11 +152,17 @@ export class Execution {
     warn(type: string, data: Fields): void;
     /**
      * Makes every wait and every new operation throw Cancelled. Calls and children stay open: they may be acting.
+     * Cleanup continues. It delays the undo list, so the holds end now.
      * @param {string} reason
      */
     stop(reason: string, { children }?: {
         children?: boolean | undefined;
     }): void;
+    /**
+     * Returns the reason of the workflow's stop, if that applies to an operation.
+     * @param {Open} waiting
+     */
+    stopOf(waiting: Open): string | undefined;
     /**
      * Ends the operations of one agent with an error. A call that the node knows stays open, because it may have started.
      * @param {Wait["stop"]} stop
@@ -222,7 +233,7 @@ export class Execution {
     #private;
 }
 export type Wait = {
-    kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn";
+    kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "release" | "resume" | "turn";
     name: string;
     /**
      * Validates the result.
@@ -291,11 +302,14 @@ export type Open = Wait & {
     timer?: boolean;
     abandoned?: boolean;
     cancelling?: boolean;
+    block?: import("./cleanup.js").Block;
     withdrawal?: Error;
     receive?: import("./runtime/races.js").Candidate;
     stored?: Fields;
 };
 import { Inputs } from "./inputs.js";
+import { Takes } from "./takes.js";
+import { Cleanup } from "./cleanup.js";
 import { Children } from "./children.js";
 import { Branches } from "./branches.js";
 import { Gathers } from "./gathers.js";

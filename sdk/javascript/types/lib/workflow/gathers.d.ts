@@ -19,6 +19,7 @@ export function isWithdrawal({ type, reply_to, data }: Fields, parent?: Fields):
  * @property {Operation[]} branches Their outcomes.
  * @property {Gather[]} inner The gathers that are branches, so that no code in between can catch their failure.
  * @property {boolean} [failFast]
+ * @property {import("./cleanup.js").Block} [block] The cleanup block that has started it.
  */
 export const WILL_FAIL: "doomed";
 export const INTERRUPTED: "a parallel branch has failed";
@@ -46,7 +47,7 @@ export class Gathers {
      * @param {Gather} gather Its branches have ended.
      * @returns {unknown}
      */
-    results({ branches, traces, failFast }: Gather): unknown;
+    results({ operation, promises, branches, traces, failFast, block }: Gather): unknown;
     /** Returns each gather that still waits although a branch has failed. */
     failing(): Gather[];
     /** Whether advance may have work. */
@@ -84,6 +85,10 @@ export type Gather = {
      */
     inner: Gather[];
     failFast?: boolean | undefined;
+    /**
+     * The cleanup block that has started it.
+     */
+    block?: import("./cleanup.js").Block | undefined;
 };
 import { Uncertain } from "../base/errors.js";
 import type { Fields } from "../base/json.js";

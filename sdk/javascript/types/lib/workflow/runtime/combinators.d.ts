@@ -35,8 +35,9 @@ export class Combinators {
      * @param {import("../journal.js").Journal} execution.journal
      * @param {import("./races.js").Races} execution.races
      * @param {ReadonlyMap<string, { kind: string, cancelling?: unknown }>} execution.open
+     * @param {import("../takes.js").Takes} execution.takes
      */
-    constructor({ scheduler, journal, races, open }: {
+    constructor({ scheduler, journal, races, open, takes }: {
         scheduler: import("../scheduler.js").Scheduler;
         journal: import("../journal.js").Journal;
         races: import("./races.js").Races;
@@ -44,6 +45,7 @@ export class Combinators {
             kind: string;
             cancelling?: unknown;
         }>;
+        takes: import("../takes.js").Takes;
     });
     /**
      * Performs Promise.all, any or race. Of several inputs that are ready, the oldest wins.

@@ -60,6 +60,8 @@ export class Races {
      * @param {boolean} restarting The function will ask for every input again.
      */
     check(restarting: boolean): void;
+    /** Returns the inputs that the losers have taken, and that no other code has seen. */
+    heldByLosers(): any[];
     /** @param {Operation} operation A receive that is awaited again after it has given its input back. */
     refuseDuplicate(operation: Operation): void;
     /**
