@@ -47,6 +47,13 @@ func TestOperationsOfAJournal(t *testing.T) {
 		want: "start : ok; publish Living Room/set: ok; send a@hq go on: ok; run : waiting; run : waiting; " +
 			"ask a is it: waiting; receive my timeout: waiting",
 	}, {
+		name: "cleanup outlasts a stop, and is no undo",
+		entries: []string{
+			start(`"receive a","sleep"`),
+			`"kind":"cancel","ops":["keep s1.0","cleanup 0","call bill` + sum + `","cleanup","sleep"]`,
+		},
+		want: "start : ok; receive a: waiting; sleep : abandoned; cancel : cancelled; call bill: waiting; sleep : waiting",
+	}, {
 		name: "results and timers",
 		entries: []string{
 			start(`"call a` + sum + `","call b` + sum + `","call c` + sum + `","sleep","receive x timeout"`),

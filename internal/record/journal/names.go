@@ -21,6 +21,15 @@ const (
 	OpWithdrawn = "withdrawn" // the item that it names is left out
 )
 
+// Recorded operations that concern cleanup and unread inputs.
+const (
+	OpCleanup = "cleanup" // the next operation is cleanup, which starts although the workflow has stopped
+	OpKeep    = "keep"    // the operation that it names is cleanup, and outlasts the stop
+	OpRelease = "release" // a hold ends, and cleanup waits for the run of its device
+	OpUnread  = "unread"  // the input of the step that it names is unread again
+	OpPass    = "pass"    // the losers of races are the last to be offered the entry's input
+)
+
 // Types of the SDKs' events that the node reads.
 const (
 	TypeFailed            = "workflow.failed"

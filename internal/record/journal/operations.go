@@ -27,7 +27,7 @@ const Deadline = "timeout"
 // Operation is something that a workflow has done or waits for. Its start, cancellation and abort count as operations too.
 type Operation struct {
 	ID      string
-	Kind    string   // start, cancel, abort, call, run, sleep, receive, select, message, ask, send, publish, resume or turn
+	Kind    string   // start, cancel, abort, call, run, sleep, receive, select, message, ask, send, publish, release, resume or turn
 	Name    string   // a tool, a function, an input's type, a topic, or an agent and a type
 	Types   []string // the input types of a receive, a select or a message
 	Timed   bool     // the operation has a timer
@@ -111,7 +111,7 @@ type reader struct {
 	open    []*Operation
 	byID    map[string]*Operation
 	inputs  map[int64]*Entry // by step
-	stopped bool             // after a failure or a cancellation, only compensations can start
+	stopped bool             // after a failure or a cancellation, only compensations and cleanup can start
 
 	unmatched map[string]bool // the IDs of the operations whose timers are pending or have fired
 }
@@ -184,12 +184,16 @@ func (r *reader) start(e *Entry) {
 			if sleep := r.byID[op.Name]; sleep != nil {
 				r.finish(sleep, OK, &Entry{Step: e.Step, Now: e.Now}) // the entry's data belongs to another operation
 			}
+		case OpKeep:
+			r.reopen(r.byID[op.Name])
 		case "interrupt":
 			r.endWaits()
-		case "skip", "return", "restart", "race", "pass", OpRollback, OpUndo, OpWithdrawn:
+		case "skip", "return", "restart", "race", OpPass, OpUnread, OpCleanup, OpRollback, OpUndo, OpWithdrawn:
 		default:
 			rollsBack := i > 0 && e.Ops[i-1] == OpUndo
-			op.ID, op.Started, op.Undo = e.Tag+"."+strconv.Itoa(i), e, rollsBack || r.stopped && op.Status != NotSent
+			cleansUp := i > 0 && parseOperation(e.Ops[i-1]).Kind == OpCleanup && op.Kind != OpRelease
+			op.ID, op.Started = e.Tag+"."+strconv.Itoa(i), e
+			op.Undo = rollsBack || r.stopped && op.Status != NotSent && !cleansUp
 			r.list, r.byID[op.ID], latest = append(r.list, op), op, op
 			if op.Status == Waiting {
 				r.open = append(r.open, op)
@@ -220,10 +224,20 @@ func (r *reader) cancelChild(ask *Operation) {
 		return
 	}
 
-	if !slices.Contains(r.open, ask) {
-		r.open = append(r.open, ask)
+	r.reopen(ask)
+	ask.Cancelling, ask.Timed = true, false
+}
+
+// reopen makes an operation wait again.
+func (r *reader) reopen(op *Operation) {
+	if op == nil {
+		return
 	}
-	ask.Status, ask.Result, ask.Cancelling, ask.Timed = Waiting, nil, true, false
+
+	if !slices.Contains(r.open, op) {
+		r.open = append(r.open, op)
+	}
+	op.Status, op.Result = Waiting, nil
 }
 
 // take gives the input of a step to a receive: the one that has just started, or else one that waits for its type.
