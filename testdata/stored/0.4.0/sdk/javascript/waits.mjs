@@ -217,10 +217,6 @@ const Reading = z.object({ liters: z.int(), unit: z.string().default("l"), id: z
 const Price = z.object({ amount: z.number().transform((euros) => euros * 100), sizes: z.set(z.bigint()) });
 const quote = app.tool("quote", { params: [Price], result: Price }, (price) => price);
 
-// The upgrade step of 0.7.0: a converted value goes to a tool without the transform.
-const Converted = Price.extend({ amount: z.number() });
-const requote = app.tool("requote", { params: [Converted], result: Converted }, (price) => price);
-
 // Waits with what JSON leaves out in its journal: a form, its own name, a converted result and the class of a failure.
 app.workflow("notes", Reading, async (ctx, reading) => {
   const price = await ctx.call(quote, { amount: 2, sizes: new Set([1n]) });
@@ -444,5 +440,9 @@ app
     ctx.emit("paid", outcome.result);
     ctx.done();
   });
+
+// The upgrade step of 0.7.0: a converted value goes to a tool without the transform.
+const Converted = Price.extend({ amount: z.number() });
+const requote = app.tool("requote", { params: [Converted], result: Converted }, (price) => price);
 
 app.main(import.meta);
