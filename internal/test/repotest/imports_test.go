@@ -79,13 +79,15 @@ var arrows = map[string][]string{
 		"agent", "durable/internal/device", "durable/internal/value", "executor/query", "internal/builtin", "internal/delta",
 		"internal/record", "internal/record/ingress", "internal/record/journal", "internal/setup", "internal/wiring", "node",
 	},
-	"durable/cli": {"durable", "internal/cli"},
+	"durable/cmd/durablevet": {"durable/durablevet"},
+	"durable/durablevet":     {},
+	"durable/cli":            {"durable", "internal/cli"},
 	"durable/durabletest": {
-		"agent", "durable", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
+		"agent", "durable", "durable/internal/value", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
 		"internal/record/journal", "internal/setup", "internal/sqlite", "internal/wiring", "node",
 	},
 	"durable/internal/device": {"agent", "durable/internal/value", "internal/record", "internal/record/ingress"},
-	"durable/internal/value":  {},
+	"durable/internal/value":  {"internal/delta"},
 	"executor": {
 		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
@@ -332,6 +334,7 @@ var onlyImporters = map[string][]string{
 	"github.com/mochi-mqtt/":           {"internal/mqtt/devbroker"},
 	"github.com/jackc/":                {"internal/postgres", "internal/test/pgtest"},
 	"github.com/spf13/":                {"internal/cli", "internal/cli/config", "packaging"},
+	"golang.org/x/tools":               {"durable/durablevet", "durable/cmd/durablevet"},
 	"golang.org/x/term":                {"internal/cli", "internal/cli/chat", "internal/cli/demo"},
 	"github.com/modelcontextprotocol/": {"internal/host/tool"},
 	"maragu.dev/gomponents":            {"internal/web/console"},
@@ -392,6 +395,15 @@ func TestImportArrows(t *testing.T) {
 	for _, pair := range [][2]string{{"executor", "relay"}, {"executor", "internal/mqtt"}, {"executor", "internal/host/llm"}, {"relay", "executor"}} {
 		if slices.Contains(reach(all, pair[0]), pair[1]) {
 			t.Errorf("%s must not depend on %s, even indirectly", pair[0], pair[1])
+		}
+	}
+}
+
+// Only the analyzer may import golang.org/x/tools, so no other program links that module either.
+func TestProgramsDoNotLinkTheAnalyzer(t *testing.T) {
+	for dir, s := range sources(t) {
+		if file := s.imports["postrider/durable/durablevet"]; file != "" && dir != "durable/cmd/durablevet" {
+			t.Errorf("%s imports the analyzer, which only tests and its command may", file)
 		}
 	}
 }

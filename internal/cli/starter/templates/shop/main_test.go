@@ -7,7 +7,11 @@ import (
 	"time"
 
 	"postrider/durable/durabletest"
+	"postrider/durable/durablevet"
 )
+
+// The analyzer reports code that a replay would not repeat, such as time.Now in a workflow.
+func TestWorkflowsAreDeterministic(t *testing.T) { durablevet.Test(t, "./...") }
 
 func TestDeliveredOrderIsCounted(t *testing.T) {
 	durabletest.Test(t, app, func(t *testing.T, n *durabletest.Node) {
