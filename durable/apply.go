@@ -3,6 +3,7 @@ package durable
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -180,6 +181,8 @@ func errorOf(op string, e *entry) error {
 // append applies a new entry. A rewind gives the step another ID, so the ID of an operation is never reused.
 func (x *execution) append(e *entry, salt string) {
 	e.Step, e.Tag, e.Now = x.request.Number, value.Hash([]byte(x.request.ID()+salt), 10), x.request.Now
+	e.ExactNames = value.HasCaseVariants(e.Data)
+	e.Comparable = e.Kind == kindResult && e.Status != journal.OK
 	x.state.entries = append(x.state.entries, e)
 	x.apply(e, true)
 }
@@ -188,6 +191,7 @@ func (x *execution) append(e *entry, salt string) {
 func (x *execution) apply(e *entry, live bool) {
 	x.entry, x.position, x.live, x.refusals = e, 0, live, 0
 	x.growth = growth{}
+	e.waive(live)
 	x.incomplete = x.incomplete || e.NotUndone
 
 	switch op := x.byID(e.Op); {
@@ -250,6 +254,9 @@ func (x *execution) deliverTimer(op *operation) {
 
 func (x *execution) deliverError(op *operation, e *entry) {
 	err := errorOf(op.String(), e)
+	if f, ok := errors.AsType[*Failure](err); ok {
+		f.matchesNothing = !e.Comparable
+	}
 	if agent.CallStatus(e.Status) == agent.CallCancelled && !op.Compensation {
 		err = cmp.Or(x.stopped, op.branch.cancelled, err)
 	}

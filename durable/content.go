@@ -21,6 +21,24 @@ type content struct {
 	Topic    string `json:"topic,omitempty"`
 	Encoding string `json:"encoding,omitempty"`
 	Text     string `json:"text,omitempty"`
+
+	// ExactNames marks an entry whose data has names that differ only in case. In an entry without it, the last of them counts.
+	ExactNames bool `json:"exact_names,omitempty"`
+
+	// waived has the rules that do not apply to the data.
+	waived value.Rules
+}
+
+// waive makes an entry's content follow its record. Unless isChecked is set, the data may be from a release that has
+// accepted a padded array or a rounded number.
+func (c *content) waive(isChecked bool) {
+	c.waived = 0
+	if !c.ExactNames {
+		c.waived |= value.ExactNames
+	}
+	if !isChecked {
+		c.waived |= value.Whole
+	}
 }
 
 // message is the data of an input that has a plain MQTT message.
@@ -99,11 +117,11 @@ func decode[T any](c content, isNew bool) (v T, err error) {
 		data = value.FromForm(data, reflect.TypeFor[T]())
 	}
 
+	rules := value.Whole | value.ExactNames
 	if isNew {
-		err = value.DecodeNew(data, &v)
-	} else {
-		err = value.Decode(data, &v)
+		rules |= value.Required
 	}
+	err = (rules &^ c.waived).Decode(data, &v)
 	return v, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"postrider/durable/internal/value"
 	"postrider/executor/query"
@@ -44,7 +45,7 @@ func (d WorkflowDef[In, Out]) Start(ctx context.Context, n *node.Node, run strin
 	if run == "" {
 		return fmt.Errorf("start %s: %w: the run needs a name", d.o.name, node.ErrInvalid)
 	}
-	data, err := value.Encode(in)
+	data, err := value.EncodeFor(in, reflect.TypeFor[In]())
 	if err != nil {
 		return fmt.Errorf("start run %s of %s: %w: %w", run, d.o.name, node.ErrInvalid, err)
 	}
@@ -109,7 +110,7 @@ func (s *runStatus) decode(out any) error {
 	case "needs_operator":
 		return fmt.Errorf("%w: %s", node.ErrNotConsumed, s.Reason)
 	case "done":
-		if err := value.Decode(s.Result, out); err != nil {
+		if err := (value.Whole | value.ExactNames).Decode(s.Result, out); err != nil {
 			return fmt.Errorf("read the result: %w", err)
 		}
 		return nil

@@ -174,7 +174,9 @@ func (h hostedAgent[S]) handle(state *S, s *Step) (out agent.Effects, _ error) {
 	}
 	asker.answer(&s.out, typeAnswer, encoded)
 
-	if s.out.State, err = value.EncodeState(state, s.request.State); err != nil {
+	// A device must keep working, whatever it has reported.
+	s.out.State, err = value.EncodeState(state, s.request.State)
+	if isReport := h.a.devices != nil && value.IsLoss(err); err != nil && !isReport {
 		return out, bug("the state is invalid: %v", err)
 	}
 	return s.out, nil

@@ -50,7 +50,7 @@ func (h *hostedWorkflow) startJob(x *execution, op *operation) *job {
 	repeats := x.state.Starts[op.ID] - 3
 
 	x.lent.Add(1)
-	x.hasLent = true
+	x.lentTo = append(x.lentTo, op.branch.site)
 	h.tasks.start(func() {
 		defer x.lent.Done()
 		if repeats >= 0 && !retry.Sleep(ctx, restartBackoff.Delay(repeats)) {
@@ -90,7 +90,7 @@ func (h *hostedWorkflow) execute(ctx context.Context, x *execution, op *operatio
 	result, err := op.function(ctx)
 	if err != nil {
 		end(j.failed(err), nil)
-	} else if data, err := value.Encode(result); err != nil {
+	} else if data, err := value.EncodeFor(result, op.resultType); err != nil {
 		end(nil, bug("the result of %s is invalid: %v", op, err))
 	} else {
 		end(&entry{Kind: kindResult, Op: j.op, Status: journal.OK, content: content{Data: data}}, nil)

@@ -11,6 +11,7 @@ import (
 	"postrider/durable"
 	"postrider/durable/durabletest"
 	"postrider/executor/admin"
+	"postrider/internal/test/testkit"
 	"postrider/node"
 )
 
@@ -207,8 +208,9 @@ func TestManyFunctionsDoNotCostAReplayEach(t *testing.T) {
 	})
 }
 
+// This needs an ordinary node, because durabletest refuses the assignment.
 func TestLongRunForgetsWhatAFunctionAssigns(t *testing.T) {
-	start(t, appOf(func(w *W, _ none) (string, error) {
+	flow := durable.NewWorkflow("w", func(w *W, _ none) (string, error) {
 		for range 64 {
 			_ = w.Sleep(time.Millisecond)
 		}
@@ -219,8 +221,11 @@ func TestLongRunForgetsWhatAFunctionAssigns(t *testing.T) {
 			return 0, nil
 		})
 		return text, err
-	}), func(t *testing.T, n *Node) {
-		n.Advance(time.Second)
-		want(n, `result "unchanged"`)
 	})
+
+	n := embedded(t, durable.App{flow}, embeddedPath(t), node.Options{})
+	testkit.Must(t, flow.Start(t.Context(), n, "r", none{}))
+	if text, err := flow.Result(t.Context(), n, "r"); text != "unchanged" {
+		t.Errorf("got %q, %v", text, err)
+	}
 }

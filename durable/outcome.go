@@ -68,7 +68,7 @@ func (x *execution) startAgain(data json.RawMessage) {
 
 func (x *execution) succeed(result any) {
 	encoded, err := value.Encode(result)
-	if err != nil {
+	if x.refuses(err) {
 		x.halt(bug("the result of %s is invalid: %v", x.host.name, err))
 	}
 

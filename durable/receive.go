@@ -104,19 +104,25 @@ func (x *execution) deliverInput(e *entry) {
 // offer gives an input to the first operation that takes it. It returns an error if all cases of its type find it
 // invalid. A replay takes only the input that was taken then, even if that now lacks a field.
 func (x *execution) offer(e *entry, ops ...*operation) (taken bool, err error) {
-	take := fmt.Sprint("take ", e.Step)
-	if !x.decide(take, true) {
+	// The operation "pass" says that an earlier case has refused the input only because it would have changed it.
+	take, pass := fmt.Sprint("take ", e.Step), fmt.Sprint("pass ", e.Step)
+	isChecked := x.decide(pass, true)
+	if !isChecked && !x.decide(take, true) {
 		return false, nil
 	}
 
-	taker, err := firstTaker(e, ops, true)
+	e.waive(isChecked)
+	taker, refusals := firstTaker(e, ops, true)
 	if taker == nil && !x.live {
-		taker, err = firstTaker(e, ops, false)
+		taker, refusals = firstTaker(e, ops, false)
 	}
 	if taker == nil {
-		return false, err
+		return false, cmp.Or(refusals...)
 	}
 
+	if x.decide(pass, slices.ContainsFunc(refusals, value.IsLoss)) {
+		x.record(pass)
+	}
 	taker.taken = e.Type
 	x.record(take)
 	x.markRead(e)
@@ -124,7 +130,8 @@ func (x *execution) offer(e *entry, ops ...*operation) (taken bool, err error) {
 	return true, nil
 }
 
-func firstTaker(e *entry, ops []*operation, isNew bool) (_ *operation, invalid error) {
+// firstTaker also returns the errors of the cases before the taker. Without a taker, it returns them if all cases have one.
+func firstTaker(e *entry, ops []*operation, isNew bool) (_ *operation, refusals []error) {
 	isValid := false
 	for _, op := range ops {
 		for _, c := range op.cases {
@@ -134,16 +141,17 @@ func firstTaker(e *entry, ops []*operation, isNew bool) (_ *operation, invalid e
 
 			taken, err := c.accept(e.content, isNew)
 			if taken {
-				return op, nil
+				return op, refusals
 			}
-			isValid, invalid = isValid || err == nil, cmp.Or(invalid, err)
+			isValid = isValid || err == nil
+			refusals = append(refusals, err)
 		}
 	}
 
 	if isValid {
 		return nil, nil
 	}
-	return nil, invalid
+	return nil, refusals
 }
 
 func (x *execution) markRead(e *entry) {

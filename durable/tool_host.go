@@ -82,10 +82,24 @@ func (hostedTool[In, Out]) CheckResult(result []byte) error {
 	return err
 }
 
+// CheckStoredArguments refuses the arguments of the app's own call if the tool can no longer read them.
+func (hostedTool[In, Out]) CheckStoredArguments(args json.RawMessage) error {
+	_, err := readArguments[In](args, true)
+	return err
+}
+
+// readArguments is lenient with the app's own calls, which were checked when they were made. Their type may have gained a
+// field since.
+func readArguments[In any](args json.RawMessage, isOwn bool) (In, error) {
+	if isOwn {
+		return decode[In](content{Data: args, waived: value.Whole}, false)
+	}
+	return decode[In](content{Data: args}, true)
+}
+
 // Call implements agent.Tool.
 func (h hostedTool[In, Out]) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
-	// The app's own calls were checked when they were made. Their type may have gained a field since.
-	in, err := decode[In](content{Data: r.Args}, h.p.hosted.Agents[r.Agent] == nil)
+	in, err := readArguments[In](r.Args, h.p.hosted.Agents[r.Agent] != nil)
 	if err != nil {
 		return nil, &errcode.FailedError{Err: &Failure{Text: "invalid arguments: " + err.Error()}}
 	}

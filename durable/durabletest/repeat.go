@@ -40,6 +40,9 @@ type workflow interface {
 	DescribeWorkflow() bool
 	DescribeResults() []string
 	DescribeDevices() *setup.Devices
+
+	WatchCaptures(earlier any)
+	CheckCaptures(context.Context) (byRun map[string]string)
 }
 
 // steps has the steps of workflows that are repeated after the test.
@@ -50,6 +53,9 @@ type steps struct {
 
 	// latest has the latest step of each run, unless that step is in first.
 	latest map[runOf]step
+
+	// watcher is any of the test's workflows. They share the search for assignments to captured variables.
+	watcher workflow
 }
 
 type step struct {
@@ -71,6 +77,8 @@ type watched struct {
 // watch returns an agent that notes its steps if it is a workflow.
 func (s *steps) watch(a agent.Agent) agent.Agent {
 	if w, ok := a.(workflow); ok {
+		w.WatchCaptures(s.watcher)
+		s.watcher = w
 		return watched{w, s}
 	}
 	return a
@@ -118,6 +126,14 @@ func (s *steps) repeat(ctx context.Context, hasBug func(run string) bool) []stri
 				problems[r.Run] = fmt.Sprintf("run %s of the workflow %s is not deterministic in step %d: %s\n"+
 					"Look for a range over a map, time.Now, a random number or a variable outside the workflow.",
 					r.Run, r.Agent, r.Number, difference)
+			}
+		}
+	}
+
+	if s.watcher != nil {
+		for run, problem := range s.watcher.CheckCaptures(ctx) {
+			if problem != "" && problems[run] == "" && !hasBug(run) { // any nondeterminism would look like an assignment
+				problems[run] = problem
 			}
 		}
 	}

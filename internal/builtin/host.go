@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"postrider/agent"
 	"postrider/internal/replay"
 	"postrider/internal/wiring"
 	"postrider/node"
@@ -77,6 +78,12 @@ func (a App) Target(name string, hasTool func(string) bool) replay.Target {
 
 	// There is no schema to check, because the stored arguments of the app's own calls may lack any field.
 	t.Tool = func(name string) (json.RawMessage, bool) { return nil, a.Tools[name] != nil || hasTool(name) }
+	t.Arguments = func(c agent.Call) error {
+		if tool, ok := a.Tools[c.Tool].(interface{ CheckStoredArguments(json.RawMessage) error }); ok {
+			return tool.CheckStoredArguments(c.Args)
+		}
+		return nil
+	}
 	return t
 }
 

@@ -34,6 +34,9 @@ type Target struct {
 
 	// Tool reports whether a tool exists, with the JSON Schema of its arguments if that is known. nil: all exist.
 	Tool func(name string) (schema json.RawMessage, found bool)
+
+	// Arguments returns an error if a tool cannot read the stored arguments of a call. It may be nil.
+	Arguments func(agent.Call) error
 }
 
 // Problem is a reason why code cannot continue a run.
@@ -146,6 +149,13 @@ func (u *Unfinished) checkTools(t Target) (problems []Problem) {
 			add("%s needs the tool %s, which the code does not have", what, c.Tool)
 		} else if name := missingArgument(schema, c.Args); name != "" {
 			add("%s lacks the argument %s, which the tool %s requires", what, name, c.Tool)
+		}
+
+		if t.Arguments == nil {
+			return
+		}
+		if err := t.Arguments(c); err != nil {
+			add("%s has arguments that the tool %s cannot read: %v", what, c.Tool, err)
 		}
 	}
 

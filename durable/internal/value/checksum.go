@@ -71,7 +71,7 @@ func membersOf(v reflect.Value) (members []member) {
 		return members
 	}
 
-	for _, f := range fieldsOf(v.Type()) {
+	for _, f := range shapeOf(v.Type()).compared {
 		item, err := v.FieldByIndexErr(f.index) // fails within an embedded nil pointer
 		if err != nil || item.IsZero() || (item.Kind() == reflect.Slice || item.Kind() == reflect.Map) && item.Len() == 0 {
 			continue

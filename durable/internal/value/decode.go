@@ -4,18 +4,67 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"postrider/internal/rawjson"
 )
 
-// Decode reads JSON that the app has stored, in which any field may be missing.
-func Decode(data []byte, to any) error {
+// Rules selects the checks of a decoding. Without any, only a renamed field and a value of another type are refused.
+type Rules uint8
+
+const (
+	// Required refuses a missing field unless that is a pointer, omitempty or omitzero, and null for a type without nil.
+	// Otherwise a decision without data would be false.
+	Required Rules = 1 << iota
+
+	// Whole refuses, with a [*LossError], what encoding/json would change or drop.
+	Whole
+
+	// ExactNames ignores a member such as "T" if its object also has the field's exact name, "t".
+	ExactNames
+)
+
+var withoutUnread = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
+
+// Decode reads JSON that the app has stored, in which fields may be missing.
+func Decode(data []byte, to any) error { return Rules(0).Decode(data, to) }
+
+// DecodeNew reads a new input, with all rules.
+func DecodeNew(data []byte, to any) error { return (Required | Whole | ExactNames).Decode(data, to) }
+
+// Decode reads JSON into the variable that to points at, which must be zero.
+func (r Rules) Decode(data []byte, to any) error {
+	if r == 0 && jsonv2.Unmarshal(data, to, withoutUnread) == nil { // the usual case, in which a scan can find nothing
+		return nil
+	}
+
+	t := reflect.TypeOf(to).Elem()
+	reflect.ValueOf(to).Elem().SetZero()
+	if !rawjson.Valid(data) {
+		return unmarshal(data, to)
+	}
+
+	data, problem := scan(data, t, r)
+	if err := unmarshal(data, to); err != nil {
+		return err
+	}
+	if problem != nil && string(rawjson.TrimSpace(data)) == "null" && encodesItself(t) {
+		if encoded, _ := marshal(to); string(encoded) == "null" { // an optional value
+			return nil
+		}
+	}
+	return problem
+}
+
+// unmarshal keeps the user's values out of its errors.
+func unmarshal(data []byte, to any) error {
 	err := json.Unmarshal(data, to)
 	e, ok := errors.AsType[*json.UnmarshalTypeError](err)
 	if !ok {
@@ -46,36 +95,13 @@ func declaredPath(t reflect.Type, names []string) (path string) {
 		case kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map:
 			path, t = path+"[]", t.Elem()
 		case kind == reflect.Struct:
-			fields := fieldsOf(t)
-			if i := slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.name, name) }); i >= 0 {
+			fields := shapeOf(t).fields
+			if i, _ := shapeOf(t).find(name); i >= 0 {
 				path, t = path+"."+fields[i].name, fields[i].typ
 			}
 		}
 	}
 	return strings.TrimPrefix(path, ".")
-}
-
-// DecodeNew is Decode for a new input. It refuses a missing field unless that is a pointer, omitempty or omitzero, and
-// null for a type without nil. Otherwise a decision without data would be false.
-func DecodeNew(data []byte, to any) error {
-	if err := Decode(data, to); err != nil {
-		return err
-	}
-
-	t := reflect.TypeOf(to).Elem()
-	if t.Kind() == reflect.Interface || t == reflect.TypeFor[json.RawMessage]() {
-		return nil
-	}
-
-	v := parse(data)
-	if v == nil && t.Kind() == reflect.Struct && !decodesItself(t) {
-		v = map[string]any{}
-	} else if v == nil && encodesItself(t) {
-		if encoded, _ := marshal(to); string(encoded) == "null" { // an optional value
-			return nil
-		}
-	}
-	return checkPresent(v, t, "")
 }
 
 // parse decodes valid JSON, and keeps the text of its numbers.
@@ -89,66 +115,6 @@ func parse(data []byte) (v any) {
 // HasNil reports whether null is a value of the type.
 func HasNil(t reflect.Type) bool {
 	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice}, t.Kind())
-}
-
-func checkPresent(v any, t reflect.Type, path string) error {
-	switch {
-	case v == nil && !HasNil(t) && (path == "" || !decodesJSON(t)):
-		return fmt.Errorf("%s must be %s, but is null", describe(path), describeType(t))
-	case v == nil || decodesItself(t):
-		return nil
-	case t.Kind() == reflect.Pointer:
-		return checkPresent(v, t.Elem(), path)
-	}
-
-	members, _ := v.(map[string]any)
-	items, _ := v.([]any)
-	switch t.Kind() {
-	case reflect.Struct:
-		return checkMembers(members, t, path)
-	case reflect.Map:
-		for _, key := range slices.Sorted(maps.Keys(members)) {
-			if err := checkPresent(members[key], t.Elem(), path+"[]"); err != nil {
-				return err
-			}
-		}
-	case reflect.Slice, reflect.Array:
-		for _, item := range items {
-			if err := checkPresent(item, t.Elem(), path+"[]"); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func checkMembers(members map[string]any, t reflect.Type, path string) error {
-	for _, f := range fieldsOf(t) {
-		name := strings.TrimPrefix(path+"."+f.name, ".")
-		switch member, found := lookup(members, f.name); {
-		case member == nil && f.optional:
-		case !found:
-			return fmt.Errorf("the field %s is missing", name)
-		default:
-			if err := checkPresent(member, f.typ, name); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// lookup ignores case, as encoding/json does.
-func lookup(members map[string]any, name string) (member any, found bool) {
-	if member, found = members[name]; found {
-		return member, true
-	}
-	for _, key := range slices.Sorted(maps.Keys(members)) {
-		if strings.EqualFold(key, name) {
-			return members[key], true
-		}
-	}
-	return nil, false
 }
 
 func describe(path string) string {
@@ -176,11 +142,10 @@ func FromForm(data []byte, t reflect.Type) []byte {
 		return data
 	}
 
+	s := shapeOf(t)
 	for name, member := range members {
-		for _, f := range fieldsOf(t) {
-			if strings.EqualFold(f.name, name) && !f.quoted {
-				members[name] = fromFormField(member, indirect(f.typ))
-			}
+		if i, _ := s.find(name); i >= 0 && !s.fields[i].quoted {
+			members[name] = fromFormField(member, indirect(s.fields[i].typ))
 		}
 	}
 	return MustEncode(members)

@@ -1,5 +1,5 @@
-// Package value converts the values of a Go app to and from JSON. It adds the checks that encoding/json lacks: no field
-// is dropped silently, and a missing field of a new input does not become zero.
+// Package value converts the values of a Go app to and from JSON. It adds the checks that encoding/json lacks: a new value
+// arrives whole or is refused, and a missing or renamed field does not become zero.
 package value
 
 import (
@@ -14,30 +14,101 @@ import (
 	"sync"
 )
 
-// field is a member of a struct's JSON object.
+// field is a field of a struct, or of a struct that it embeds.
 type field struct {
-	name     string
+	name     string // in JSON; empty for an unexported field
+	goName   string
 	index    []int
 	typ      reflect.Type
+	named    bool // the name is from a tag
 	optional bool
-	quoted   bool // the field's tag has the option string
+	omitZero bool // the tag has the option omitzero, and the type has the method IsZero
+	quoted   bool // the tag has the option string
+	strict   bool // the tag has the option case:strict
 }
 
-var fieldCache, checkCache sync.Map // keyed by reflect.Type
+type zeroer interface{ IsZero() bool }
 
-// fieldsOf returns the members of a struct, including those of its embedded structs, sorted by name.
-func fieldsOf(t reflect.Type) []field {
-	if known, ok := fieldCache.Load(t); ok {
-		return known.([]field)
+// shape is how encoding/json treats a type.
+type shape struct {
+	encodesItself, decodesItself, decodesJSON bool
+
+	// The rest is for a struct. fields has the members of its object, outermost first.
+	fields []field
+	byName map[string]int
+
+	// dropped has the fields that encoding/json ignores, although no tag says so.
+	dropped []field
+
+	// compared has the fields that count for a checksum, sorted by name. Journals depend on this selection.
+	compared []field
+
+	// embedsDecoder means that the method which decodes the struct may be that of an embedded field.
+	embedsDecoder bool
+}
+
+var shapeCache, checkCache sync.Map // keyed by reflect.Type
+
+func shapeOf(t reflect.Type) *shape {
+	if known, ok := shapeCache.Load(t); ok {
+		return known.(*shape)
 	}
 
-	fields := collectFields(t, nil)
-	slices.SortStableFunc(fields, func(a, b field) int {
-		return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(len(a.index), len(b.index)))
+	s := &shape{encodesItself: hasEncoder(t) || hasEncoder(reflect.PointerTo(t))}
+	s.decodesJSON = hasJSONDecoder(t)
+	s.decodesItself = hasDecoder(t)
+	if t.Kind() == reflect.Struct {
+		s.addFields(t)
+	}
+
+	shapeCache.Store(t, s)
+	return s
+}
+
+func (s *shape) addFields(t reflect.Type) {
+	all := collectFields(t, nil)
+	slices.SortStableFunc(all, func(a, b field) int { return cmp.Compare(len(a.index), len(b.index)) })
+
+	s.byName = map[string]int{}
+	for i, f := range all {
+		if f.name != "" && dominates(f, slices.Concat(all[:i], all[i+1:])) {
+			s.byName[f.name] = len(s.fields)
+			s.fields = append(s.fields, f)
+		} else {
+			s.dropped = append(s.dropped, f)
+		}
+	}
+
+	all = slices.DeleteFunc(all, func(f field) bool { return f.name == "" })
+	slices.SortStableFunc(all, func(a, b field) int { return cmp.Compare(a.name, b.name) })
+	s.compared = slices.CompactFunc(all, func(a, b field) bool { return a.name == b.name })
+
+	for f := range t.Fields() {
+		s.embedsDecoder = s.embedsDecoder || f.Anonymous && s.decodesItself && hasDecoder(f.Type)
+	}
+}
+
+// dominates has the rule of encoding/json for fields with one name: the outermost one wins, or else the only one with a tag.
+func dominates(f field, others []field) bool {
+	return !slices.ContainsFunc(others, func(other field) bool {
+		if other.name != f.name || len(other.index) > len(f.index) {
+			return false
+		}
+		return len(other.index) < len(f.index) || other.named || !f.named
 	})
-	fields = slices.CompactFunc(fields, func(a, b field) bool { return a.name == b.name })
-	fieldCache.Store(t, fields)
-	return fields
+}
+
+// find returns the index of the field that reads a member, or -1. The exact name comes first, and then any other case.
+func (s *shape) find(name string) (i int, isExact bool) {
+	if i, found := s.byName[name]; found {
+		return i, true
+	}
+	for i := range s.fields {
+		if f := &s.fields[i]; !f.strict && strings.EqualFold(f.name, name) {
+			return i, false
+		}
+	}
+	return -1, false
 }
 
 func collectFields(t reflect.Type, outer []reflect.Type) (fields []field) {
@@ -51,19 +122,30 @@ func collectFields(t reflect.Type, outer []reflect.Type) (fields []field) {
 		options, isPointer := strings.Split(rest, ","), f.Type.Kind() == reflect.Pointer
 
 		switch {
-		case tag == "-":
+		case isIgnored(f):
 		case name == "" && isEmbeddedStruct(f):
 			for _, inner := range collectFields(indirect(f.Type), append(outer, t)) {
-				inner.index, inner.optional = slices.Concat(f.Index, inner.index), inner.optional || isPointer
+				inner.index = slices.Concat(f.Index, inner.index)
+				inner.goName = f.Name + "." + inner.goName
+				inner.optional = inner.optional || isPointer
 				fields = append(fields, inner)
 			}
 		case f.IsExported() || isEmbeddedStruct(f):
-			optional := isPointer || slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero")
-			fields = append(fields, field{cmp.Or(name, f.Name), f.Index, f.Type, optional, slices.Contains(options, "string")})
+			fields = append(fields, field{
+				name: cmp.Or(name, f.Name), goName: f.Name, index: f.Index, typ: f.Type, named: name != "",
+				optional: isPointer || slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero"),
+				omitZero: slices.Contains(options, "omitzero") && implements[zeroer](f.Type),
+				quoted:   slices.Contains(options, "string"),
+				strict:   slices.Contains(options, "case:strict"),
+			})
+		default:
+			fields = append(fields, field{goName: f.Name, index: f.Index, typ: f.Type})
 		}
 	}
 	return fields
 }
+
+func isIgnored(f reflect.StructField) bool { return f.Tag.Get("json") == "-" || f.Name == "_" }
 
 func isEmbeddedStruct(f reflect.StructField) bool {
 	return f.Anonymous && indirect(f.Type).Kind() == reflect.Struct
@@ -88,15 +170,16 @@ func hasEncoder(t reflect.Type) bool {
 		t.Implements(reflect.TypeFor[jsonv2.MarshalerTo]()) && !isNumber(t)
 }
 
-func encodesItself(t reflect.Type) bool { return hasEncoder(t) || hasEncoder(reflect.PointerTo(t)) }
-
-func decodesJSON(t reflect.Type) bool {
+func hasJSONDecoder(t reflect.Type) bool {
 	return implements[json.Unmarshaler](t) || implements[jsonv2.UnmarshalerFrom](t) && !isNumber(t)
 }
 
-func decodesItself(t reflect.Type) bool {
-	return decodesJSON(t) || implements[encoding.TextUnmarshaler](t)
+func hasDecoder(t reflect.Type) bool {
+	return hasJSONDecoder(t) || implements[encoding.TextUnmarshaler](t)
 }
+
+func encodesItself(t reflect.Type) bool { return shapeOf(t).encodesItself }
+func decodesItself(t reflect.Type) bool { return shapeOf(t).decodesItself }
 
 // Check returns an error if JSON cannot hold a value of the type, or would lose a part of it.
 func Check(t reflect.Type) error {
@@ -153,13 +236,14 @@ func needsAddress(t reflect.Type) bool {
 
 func checkFields(t reflect.Type, seen map[reflect.Type]bool) error {
 	for f := range t.Fields() {
-		tag := f.Tag.Get("json")
-		options := strings.Split(tag, ",")[1:]
+		tag := strings.Split(f.Tag.Get("json"), ",")
 
 		switch {
-		case tag == "-" || f.Name == "_":
-		case slices.Contains(options, "embed") || slices.Contains(options, "case:strict"): // fieldsOf and lookup ignore them
-			return fmt.Errorf("the field %s of %s cannot have the JSON option embed or case:strict", f.Name, t)
+		case isIgnored(f):
+		case slices.Contains(tag[1:], "embed"): // collectFields ignores it
+			return fmt.Errorf("the field %s of %s cannot have the JSON option embed", f.Name, t)
+		case strings.ContainsAny(tag[0], "\\'\"`"): // JSON would use another name
+			return fmt.Errorf("the JSON name of the field %s of %s cannot have a quote or a backslash", f.Name, t)
 		case !f.IsExported() && !(f.Anonymous && f.Type.Kind() == reflect.Struct): // JSON cannot set such a pointer
 			return fmt.Errorf("the field %s of %s would not be stored; export it, or give it the tag `json:\"-\"`", f.Name, t)
 		default:

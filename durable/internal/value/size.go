@@ -56,7 +56,7 @@ func (m *meter) add(v reflect.Value, depth int) {
 }
 
 func (m *meter) addFields(v reflect.Value, depth int) {
-	for _, f := range fieldsOf(v.Type()) {
+	for _, f := range shapeOf(v.Type()).fields {
 		item, err := v.FieldByIndexErr(f.index)
 		if err != nil { // it is within an embedded nil pointer
 			continue

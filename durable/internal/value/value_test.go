@@ -117,9 +117,6 @@ func TestCheckRefusesWhatJSONWouldLose(t *testing.T) {
 	type withEmbed struct {
 		Item Item `json:",embed"`
 	}
-	type withStrictCase struct {
-		Paid bool `json:"paid,case:strict"`
-	}
 	type locked struct {
 		mu sync.Mutex `json:"-"` //nolint:unused // only its type matters
 	}
@@ -127,7 +124,7 @@ func TestCheckRefusesWhatJSONWouldLose(t *testing.T) {
 	for _, v := range []any{
 		hidden{cents: 1}, []map[string]*hidden{}, struct{ Err error }{}, struct{ F func() }{}, 1i,
 		map[string]any{"a": []any{&struct{ V any }{hidden{}}}},
-		map[string]streamed{}, withEmbed{}, withStrictCase{},
+		map[string]streamed{}, withEmbed{},
 	} {
 		if _, err := value.Encode(v); err == nil {
 			t.Errorf("%T is accepted", v)
@@ -282,5 +279,76 @@ func (o *optional) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &o.n
 func TestTypeThatWritesNullAcceptsIt(t *testing.T) {
 	if err := value.DecodeNew([]byte("null"), new(optional)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestNewInputArrivesWholeOrIsRefused(t *testing.T) {
+	type left struct{ ID string }
+	type right struct{ ID string }
+	type reading struct {
+		left
+		right
+		T     int `json:"t,omitzero"`
+		Unit  int `json:"u,omitzero,case:strict"`
+		Cents int `json:",omitzero"`
+
+		Color [3]uint8        `json:"color,omitzero"`
+		Note  string          `json:"note,omitzero"`
+		Extra any             `json:"extra,omitzero"`
+		Raw   json.RawMessage `json:"raw,omitzero"`
+		Sale  *withDefaults   `json:"sale,omitzero"`
+	}
+
+	for input, want := range map[string]string{
+		`{"cents":5}`:                      `{"Cents":5}`,
+		`{"t":7,"T":1700000000}`:           `{"t":7}`,
+		`{"T":"noon","\u0054":1,"t":7}`:    `{"t":7}`,
+		`{"U":1}`:                          `{}`,
+		`{"t":7,"t":7}`:                    `{"t":7}`,
+		`{"t":7,"t":8}`:                    "the field t occurs twice",
+		`{"cents":7,"CENTS":8}`:            "the field Cents occurs twice",
+		`{"extra":{"a":1,"a":2}}`:          "the field extra[] occurs twice",
+		`{"color":[255]}`:                  "the field color must have 3 items, but has 1",
+		`{"color":[1,2,3,4]}`:              "the field color must have 3 items, but has 4",
+		`{"note":"\ud83d"}`:                "the field note has a string that is not valid Unicode",
+		"{\"note\":\"\xff\"}":              "the field note has a string that is not valid Unicode",
+		`{"raw":"\ud83d","x":"\ud83d"}`:    `{"raw":"\ud83d"}`,
+		`{"extra":[9007199254740993]}`:     "the field extra[] has an integer that would be rounded",
+		`{"extra":9007199254740992}`:       `{"extra":9007199254740992}`,
+		`{"id":"a"}`:                       "the field left.ID would be lost",
+		`{"sale":{"retries":1,"cents":5}}`: "the field sale.Cents would be lost",
+	} {
+		var r reading
+		err := value.DecodeNew([]byte(input), &r)
+		got := errorText(err)
+		if err == nil {
+			got = string(value.MustEncode(r))
+		}
+		if !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %s, want %s", input, got, want)
+		}
+	}
+}
+
+func TestStoredDataIsReadAsEncodingJSONReadsIt(t *testing.T) {
+	var got struct {
+		T     int `json:"t"`
+		Color [3]int
+	}
+	const data = `{"t":7,"T":8,"color":[255]}`
+	if err := value.Decode([]byte(data), &got); err != nil || got.T != 8 || got.Color != [3]int{255} {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if !value.HasCaseVariants([]byte(data)) || value.HasCaseVariants([]byte(`[{"t":"T"},{"t":"\"T\":"}]`)) {
+		t.Error("HasCaseVariants is wrong")
+	}
+}
+
+func TestUnknownReaderMayGetAnyNumber(t *testing.T) {
+	if got, err := value.Encode(map[string]any{"id": int64(1<<60 + 1)}); err != nil {
+		t.Errorf("got %s, %v", got, err)
+	}
+	if got, err := value.Encode([]any{*big.NewInt(1)}); !value.IsLoss(err) {
+		t.Errorf("a value in an interface has no address, but is accepted as %s", got)
 	}
 }
