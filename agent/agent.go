@@ -265,10 +265,20 @@ type Error struct {
 	RetryAfter time.Duration
 	// Detail is a traceback for the operator. Unlike Message, it is never published.
 	Detail string
+	// Mismatch is set if a workflow's code does not match its journal. Like Detail, it is never published.
+	Mismatch *Mismatch
 
 	// Exhausted says that the agent's process has run out of memory or file descriptors, so the node replaces it. It
 	// has no effect for a Go or an HTTP agent.
 	Exhausted bool
+}
+
+// Mismatch describes what a workflow does in place of a recorded operation, so that the node can show the operator which
+// argument has changed.
+type Mismatch struct {
+	ID        string          // of the recorded operation
+	Operation string          // the new one, as the journal would record it
+	Effect    json.RawMessage // its call, command or message, as in a reply; nil: it is too large
 }
 
 // Error returns the code and the message.

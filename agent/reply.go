@@ -129,6 +129,7 @@ func decodeError(path string, raw json.RawMessage) (*Error, error) {
 		"code":        text(&code),
 		"message":     text(&e.Message),
 		"detail":      text(&e.Detail),
+		"mismatch":    mismatch(&e.Mismatch),
 		"exhausted":   boolean(&e.Exhausted),
 		"retry_after": duration(&e.RetryAfter, 0),
 	})
@@ -144,4 +145,13 @@ func decodeError(path string, raw json.RawMessage) (*Error, error) {
 		return nil, fmt.Errorf("%s.retry_after: allowed only with code busy", path)
 	}
 	return &e, nil
+}
+
+func mismatch(to **Mismatch) field {
+	return func(path string, raw json.RawMessage) error {
+		m := new(Mismatch)
+		*to = m
+		_, err := object(path, raw, fields{"id": text(&m.ID), "operation": text(&m.Operation), "effect": rawObject(&m.Effect)})
+		return err
+	}
 }

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
+	"postrider/internal/replay"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -234,6 +236,7 @@ func (e *Executor) finishStep(ctx context.Context, a *attempt) (*claim, error) {
 		err = e.write(ctx, w, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, f) })
 	default:
 		f := e.failureOf(a, stepErr)
+		f.detail = cmp.Or(replay.ExplainMismatch(ctx, e.store, c.run, c.state, stepErr), f.detail)
 		outcome = string(f.status)
 		err = e.writeResult(ctx, w, func(ctx context.Context, tx *sqlite.Tx) error { return e.storeFailure(ctx, tx, c, f) })
 		e.announceFailure(context.WithoutCancel(ctx), c, stepErr, f)

@@ -13,7 +13,6 @@ import (
 
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
-	"postrider/internal/rawjson"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
 	"postrider/internal/replay"
@@ -149,35 +148,13 @@ func differenceLines(d *replay.Difference) []string {
 		add("path", d.Path)
 	}
 	if d.Path != "" {
-		recorded, replayed := shownValues(d.Recorded, d.Replayed)
+		recorded, replayed := replay.ShownValues(d.Recorded, d.Replayed)
 		add("recorded", recorded)
 		add("replayed", replayed)
 	}
 	add("error", d.Error)
 	add("detail", d.Detail)
 	return lines
-}
-
-// shownValues returns two JSON values for one line each. If they are long and begin alike, it leaves out most of that start.
-func shownValues(recorded, replayed []byte) (a, b string) {
-	const width = 200
-	same := 0
-	for same < min(len(recorded), len(replayed)) && recorded[same] == replayed[same] {
-		same++
-	}
-
-	show := func(value []byte) string {
-		if value == nil {
-			return "(none)"
-		}
-		rawjson.JoinLines(value)
-		text := string(value)
-		if same > width/2 {
-			text = "…" + text[len(record.Truncate(text, same-width/4)):]
-		}
-		return record.Shorten(text, width)
-	}
-	return show(recorded), show(replayed)
 }
 
 func extent(o replay.Occurrences) string {

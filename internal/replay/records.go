@@ -34,10 +34,19 @@ type outboxRow struct {
 	data                                  []byte
 }
 
-var outboxQuery = `SELECT
-		o.step, o.recorded_us, o.kind, o.type, COALESCE(o.subject, ''), COALESCE(o.topic, ''),
-		COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''),
-		COALESCE(o.attributes, ''), o.retain IS 1, o.uplink IS 1, o.expires_us IS NOT NULL, o.data
+const outboxColumns = `o.step, o.recorded_us, o.kind, o.type, COALESCE(o.subject, ''), COALESCE(o.topic, ''),
+	COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''),
+	COALESCE(o.attributes, ''), o.retain IS 1, o.uplink IS 1, o.expires_us IS NOT NULL, o.data`
+
+// fields returns the destinations for outboxColumns.
+func (o *outboxRow) fields() []any {
+	return []any{
+		&o.step, &o.recordedUS, &o.kind, &o.typ, &o.subject, &o.topic, &o.node, &o.agent, &o.run,
+		&o.inputID, &o.attributes, &o.retain, &o.uplink, &o.expires, &o.data,
+	}
+}
+
+var outboxQuery = `SELECT ` + outboxColumns + `
 	FROM ` + chain.Records.Range("?1", "?2", "?3") + `
 	ORDER BY o.lsn`
 
@@ -47,12 +56,7 @@ func readOutbox(ctx context.Context, tx *sqlite.Snapshot, branch, after, upTo in
 		return nil, nil
 	}
 
-	return sqlite.All(ctx, tx, "list records", outboxQuery, []any{branch, after, upTo}, func(o *outboxRow) []any {
-		return []any{
-			&o.step, &o.recordedUS, &o.kind, &o.typ, &o.subject, &o.topic, &o.node, &o.agent, &o.run,
-			&o.inputID, &o.attributes, &o.retain, &o.uplink, &o.expires, &o.data,
-		}
-	})
+	return sqlite.All(ctx, tx, "list records", outboxQuery, []any{branch, after, upTo}, (*outboxRow).fields)
 }
 
 // readRecords reads the step's records, which are among the LSNs (after, upTo], and its pause.

@@ -9,6 +9,7 @@
 // history.go and records.go read a step. effects.go, commands.go and cancellations.go compare it with a reply, using
 // diff.go. report.go groups the results. unfinished.go and check.go decide whether code can continue a run, also for the
 // node's start and reloads, and watcher.go keeps track of the runs that the running code cannot continue.
+// mismatch.go finds the arguments behind two different checksums in a journal.
 package replay
 
 import (
@@ -184,7 +185,12 @@ func (p *replayer) check(ctx context.Context, r *run, code Code, kind string) er
 		return err
 	}
 
-	problems, err := u.Check(ctx, p.target(r.agent, code))
+	t := p.target(r.agent, code)
+	if t.Ask != nil {
+		t.Ask = p.explaining(r.id, t.Ask)
+	}
+
+	problems, err := u.Check(ctx, t)
 	for _, problem := range problems {
 		if !problem.Reported { // those come last
 			kind = Stranded

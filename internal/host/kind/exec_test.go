@@ -51,7 +51,7 @@ func testCounter(t *testing.T, a agent.Agent) {
 	}
 }
 
-const wantFeatures = `"features":["batches","cancel_calls","cancel_unapproved","cancel_unstarted","cancellable","check_warning","confirmed","detail","exhausted","parallel","pause","reply_to","revisions","topics","types","unattended","usage","withdraw"],`
+const wantFeatures = `"features":["batches","cancel_calls","cancel_unapproved","cancel_unstarted","cancellable","check_warning","confirmed","detail","exhausted","mismatch","parallel","pause","reply_to","revisions","topics","types","unattended","usage","withdraw"],`
 
 func TestRequestHasTheSenderOfACommand(t *testing.T) {
 	t.Parallel()

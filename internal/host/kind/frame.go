@@ -14,7 +14,8 @@ import (
 // features lists the additions to the reply that this node accepts. An older node rejects them as unknown, so an agent
 // that must work on both needs the list.
 const features = `["batches","cancel_calls","cancel_unapproved","cancel_unstarted","cancellable","check_warning","confirmed",` +
-	`"detail","exhausted","parallel","pause","reply_to","revisions","topics","types","unattended","usage","withdraw"]`
+	`"detail","exhausted","mismatch","parallel","pause","reply_to","revisions","topics","types","unattended",` +
+	`"usage","withdraw"]`
 
 // appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the
 // data, because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever

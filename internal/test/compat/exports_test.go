@@ -36,6 +36,10 @@ var newExports = map[string]string{
 
 	"durable.WorkflowDef.NoOverlap": "A workflow with a topic must choose, and may drop a message while its previous run is unfinished.",
 
+	"agent.Error.Mismatch":                "A program that decodes an SDK's replies for a node passes on the argument that has changed.",
+	"agent.Mismatch: ID Operation Effect": "See agent.Error.Mismatch.",
+	"agent.Mismatch":                      "See agent.Error.Mismatch.",
+
 	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
 	"query.CallInfo.Version":     "A program needs it for admin.Deciding.ExpectVersion.",
 	"query.CallInfo.Replaceable": "A program that has resolved a call learns that the result did not fit.",
