@@ -205,7 +205,7 @@ func perform(w *durable.Workflow, s statement) (err error) {
 	case "sequence":
 		err = sequence(w, s.Body)
 	case "gather", "all":
-		_, err = gather(w, branches(w, s.Body)...)
+		err = durable.All(w, branches(w, s.Body)...)
 	case "race":
 		err = race(w, s.Body)
 	case "select", "receives":
@@ -223,9 +223,9 @@ func perform(w *durable.Workflow, s statement) (err error) {
 	return err
 }
 
-func branches(w *durable.Workflow, body []statement) (functions []func() (nothing, error)) {
+func branches(w *durable.Workflow, body []statement) (functions []func() error) {
 	for _, s := range body {
-		functions = append(functions, func() (nothing, error) { return nil, execute(w, s) })
+		functions = append(functions, func() error { return execute(w, s) })
 	}
 	return functions
 }
@@ -234,7 +234,7 @@ func branches(w *durable.Workflow, body []statement) (functions []func() (nothin
 func race(w *durable.Workflow, body []statement) error {
 	var futures []*durable.Future[nothing]
 	for _, f := range branches(w, body) {
-		futures = append(futures, durable.Go(w, f))
+		futures = append(futures, durable.Go(w, func() (nothing, error) { return nil, f() }))
 	}
 
 	_, err := futures[first(w, futures)].Wait()
