@@ -13,7 +13,7 @@ from postrider._adapters import deps as _deps
 from postrider._values import notes as _notes
 
 SDK = Path(postrider.__file__).parent
-FOLDERS = ["_base", "_values", "_agents", "_workflow", "_devices", "_guesses", "_host", "_client", "_sim", "_adapters"]
+FOLDERS = ["_base", "_values", "_agents", "_workflow", "_devices", "_host", "_client", "_sim", "_adapters"]
 PUBLIC = ["__init__.py", "openai_agents.py", "pydantic_ai.py"]
 
 

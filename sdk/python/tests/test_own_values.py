@@ -24,6 +24,12 @@ from postrider._values import types as _types
 calls = []
 
 
+@pytest.fixture
+def app():
+    calls.clear()
+    return App()
+
+
 def to_cents(euros):
     calls.append(euros)
     return euros * 100
