@@ -52,6 +52,7 @@ var differences = []struct{ since, language, text string }{
 	{"0.7.0", "", "Every app and client is strict: validators convert only data from outside, and an invalid question fails."},
 	{"0.7.0", "python", "No validator checks or normalizes an instance that your code has changed, or a stored state."},
 	{"0.7.0", "python", "An on_handoff function runs once, and not in replays, unless replayed has the handoff's tool name."},
+	{"0.7.0", "node", "The end of a workflow stops a Vercel agent that is still running, instead of waiting for it."},
 	{"0.7.0", "", "A handler gets the broker's retained message only if it sets retained to true, also in a Sim."},
 	{"0.7.0", "", "Under serve, the log has only the type and the line of an exception. Its text is in runs show."},
 	{"0.7.0", "", "In a Sim, an idempotent call becomes uncertain only after an hour of retries, which needs advance."},
