@@ -1,6 +1,7 @@
 // The effects that handlers and workflows have in common.
 
 import * as json from "../base/json.js";
+import { MAX_EFFECTS, MAX_REPLY, exceeded, leastSize, tooLarge } from "../base/limits.js";
 import * as time from "../base/time.js";
 import { checkOptions, checkText } from "../values/validators.js";
 import { ValueRules } from "./rules.js";
@@ -21,6 +22,9 @@ export class Reply {
   /** @type {json.Fields} */
   fields = {};
   enabled = true;
+  /** The number of effects that the node accepts. */
+  limit = MAX_EFFECTS;
+  #bytes = 0;
 
   constructor(rules = new ValueRules(new Map())) {
     this.rules = rules;
@@ -38,12 +42,31 @@ export class Reply {
     return notes ? { data, types: { js: notes } } : { data };
   }
 
+  clear() {
+    this.fields = {};
+    this.#bytes = 0;
+  }
+
   /**
+   * Stops a loop at the node's limits. The reply then stays beyond them, so catching the error hides nothing.
    * @param {string} field
    * @param {unknown} item
    */
   add(field, item) {
-    if (this.enabled) (this.fields[field] ??= []).push(item);
+    if (!this.enabled) return;
+    if (this.#excess) throw exceeded(this.#excess);
+
+    (this.fields[field] ??= []).push(item);
+    this.#bytes += leastSize(item);
+    if (this.#bytes > MAX_REPLY) throw exceeded(this.#excess);
+  }
+
+  get #excess() {
+    if (this.#bytes > MAX_REPLY) return tooLarge("the step's reply", MAX_REPLY);
+
+    const { events = [], commands = [], messages = [], calls = [], cancel = [] } = this.fields;
+    const count = Math.max(events.length + commands.length + messages.length + calls.length, cancel.length);
+    return count > this.limit ? `the step has more than ${this.limit} effects; spread them over several steps` : "";
   }
 
   /**
@@ -66,6 +89,8 @@ export class Reply {
 
   /** Returns the fields of emit, publish and send. Unlike the others, they leave nothing to wait for. */
   sent() {
+    if (this.#excess) return {};
+
     const { events, messages } = this.fields;
     const commands = this.fields.commands?.filter((/** @type {json.Fields} */ c) => !c.id && !c.reply_to);
     return json.withoutEmpty({ events, messages, commands });

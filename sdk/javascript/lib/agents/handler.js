@@ -395,7 +395,7 @@ export class HandlerAgent {
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       if (!asker) throw new Refused(failureText(error), { summary: summary(error), cause: error });
-      reply.fields = {};
+      reply.clear();
       reply.answer(asker, FAILED_ANSWER, failure.answer(error));
       return reply.fields;
     } finally {

@@ -108,8 +108,8 @@ export class StepError extends Error {
    * @param {{ summary?: string, cause?: unknown }} [options]
    */
   constructor(message, options = {}) {
-    super(message, options);
-    this.summary = options.summary ?? message;
+    super(shorten(message), options);
+    this.summary = options.summary ?? this.message;
   }
 }
 
@@ -121,6 +121,9 @@ export class Stuck extends StepError {}
 
 /** The code has gone on with a wrong idea of what happened, so even an abort sends nothing that it has published. */
 export class Misled extends Stuck {}
+
+/** The step has passed one of the node's limits. */
+export class Exceeded extends Stuck {}
 
 /** An error that can name its line only if the step has traced its promises. */
 export class Untraced extends Stuck {}
@@ -200,7 +203,7 @@ export function summary(error) {
 
 /** @param {unknown} error */
 export function lastLine(error) {
-  const text = (error instanceof Error ? String(error.message) : inspect(error)).split("\n", 1)[0];
+  const text = shorten(error instanceof Error ? String(error.message) : inspect(error)).split("\n", 1)[0];
   return text ? `${summary(error)}: ${text}` : summary(error);
 }
 
@@ -213,12 +216,27 @@ export function detail(error, depth = 0) {
   if (!(error instanceof Error)) return `${inspect(error, { depth: 0 })}\n`;
 
   const cause = error.cause === undefined || depth === 5 ? "" : `Caused by ${detail(error.cause, depth + 1)}`;
-  return `${error.stack ?? error.message}\n${cause}`;
+  const stack = String(error.stack ?? error.message); // its frames follow the message
+  return `${shorten(stack.slice(0, -MAX_FAILURE_TEXT))}${stack.slice(-MAX_FAILURE_TEXT)}\n${cause}`;
+}
+
+const MAX_FAILURE_TEXT = 16 << 10; // bytes; it fits into an event even if JSON escapes each of them
+
+/**
+ * Cuts the text of an error, which must never be what the node refuses.
+ * @param {string} text
+ */
+export function shorten(text) {
+  if (3 * text.length <= MAX_FAILURE_TEXT) return text;
+
+  const start = Buffer.alloc(MAX_FAILURE_TEXT);
+  const { read, written } = new TextEncoder().encodeInto(text, start);
+  return read === text.length ? text : `${start.toString("utf8", 0, written)}…`;
 }
 
 /** @param {Error} error */
 export function failureText(error) {
-  return String(error.message || error.constructor.name);
+  return shorten(String(error.message || error.constructor.name));
 }
 
 /**

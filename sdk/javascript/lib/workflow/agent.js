@@ -18,7 +18,7 @@ import {
 } from "../base/errors.js";
 import { watchSideEffects } from "../base/guard.js";
 import * as json from "../base/json.js";
-import { MAX_STATE } from "../base/limits.js";
+import { ADVICE, MAX_STATE } from "../base/limits.js";
 import { Step } from "./step.js";
 import { SKIP_UNDO, failedUndo } from "./undo.js";
 
@@ -196,8 +196,7 @@ async function stepOrAbort(step, heartbeat) {
   journal.text.print(reply.state);
   if (journal.text.size <= MAX_STATE) return reply;
   if (step.lifecycle.ending) return { ...reply, state: { ...reply.state, inherited: undefined, journal: [] } };
-  const remedy = "that limit is fixed, so keep large data in a file, and pass a reference to it";
-  const full = new Stuck(`the state has reached its size limit; ${remedy}`);
+  const full = new Stuck(`the state has reached its size limit; ${ADVICE}`);
   return abort(step, full, execution.leftover(), { effects: step.reply.fields, inputApplied: true });
 }
 

@@ -1,6 +1,6 @@
 // What a workflow has started in parallel, and what becomes of it at the end.
 
-import { Cancelled, Misled, isFailed } from "../base/errors.js";
+import { Cancelled, MAX_TEXT, Misled, failureText, isFailed } from "../base/errors.js";
 import { Operation, Withdrawn } from "./scheduler.js";
 
 export const ENDED = "the workflow has ended";
@@ -145,6 +145,6 @@ export class Branches {
    * @param {Error} failure
    */
   warnUnawaited(operation, failure) {
-    this.#execution.warn("workflow.unawaited_failure", { operation, error: failure.message });
+    this.#execution.warn("workflow.unawaited_failure", { operation, error: failureText(failure).slice(0, MAX_TEXT) });
   }
 }

@@ -3,6 +3,7 @@
 import { ASK_PREFIX, Effects, command } from "../agents/effects.js";
 import { Restart, Stuck, log } from "../base/errors.js";
 import * as json from "../base/json.js";
+import { ADVICE } from "../base/limits.js";
 import { currentScope, misuse } from "../base/scope.js";
 import { location, withStack } from "../base/stack.js";
 import * as time from "../base/time.js";
@@ -12,7 +13,7 @@ import { uncovered } from "./messages.js";
 import { Extent } from "./runtime/extent.js";
 import { watchMissingMembers } from "./runtime/patches.js";
 import { Operation } from "./scheduler.js";
-import { UndoHandle, withdrawUndo } from "./undo.js";
+import { UndoHandle, checkRoom, withdrawUndo } from "./undo.js";
 
 /** @import { AnyFunction, CallArguments } from "../agents/tool.js" */
 /** @import { Validator } from "../values/validators.js" */
@@ -129,8 +130,7 @@ export class Workflow extends Effects {
       const text = json.stringify(json.encode(value));
       const size = Buffer.byteLength(text);
       if (size > MAX_PROGRESS) {
-        const remedy = "that limit is fixed, so keep large data in a file, and pass a reference to it";
-        throw new RangeError(`ctx.status takes at most ${MAX_PROGRESS} bytes, not ${size}; ${remedy}`);
+        throw new RangeError(`ctx.status takes at most ${MAX_PROGRESS} bytes, not ${size}; ${ADVICE}`);
       }
       this.#execution.journal.progress = json.parse(text);
     });
@@ -430,6 +430,7 @@ export class Workflow extends Effects {
     }
     if (!scheduler.halted) return scheduler.guard(body);
 
+    scheduler.throwIfExceeded();
     if (scheduler.ended) {
       scheduler.flow.needsReplay = true;
       log(`${location(new Error()) ?? "the workflow"} uses ctx after its step has ended, which has no effect`);
@@ -541,6 +542,7 @@ export class Workflow extends Effects {
   /** @param {import("./journal.js").Undo} undo */
   #register(undo, { followsAction = true } = {}) {
     const execution = this.#execution;
+    checkRoom(execution, undo);
     if (followsAction && execution.unattended && execution.acted.length > 0) undo.after = execution.acted.pop();
     execution.signatures.restoreNotes(undo, execution.undo.length);
     execution.undo.push(undo);

@@ -14,6 +14,7 @@ import {
   isFailed,
   log,
 } from "../base/errors.js";
+import { MAX_WORKFLOW_EFFECTS, exceeded } from "../base/limits.js";
 import { withoutEmpty } from "../base/json.js";
 import { stableFrames, synchronousLocation } from "../base/stack.js";
 import { restore } from "../values/failure.js";
@@ -42,6 +43,8 @@ const MAX_REFUSALS = 10_000;
 
 // This limits the events workflow.not_called, because a step's effects are limited.
 const MAX_NOT_CALLED = 1000;
+
+const TOO_MANY_OPEN = "at most 10000 calls, and as many questions and timers, can be open at once; wait for some first";
 
 const MAX_BACKOFF = 300; // in seconds
 const LONG_SLEEP_MS = 60_000;
@@ -99,6 +102,8 @@ export class Execution {
   acted = [];
   /** The compensation has left an action in place. */
   incomplete = false;
+  /** @type {number | undefined} At least the size of undo. It is unknown until a new step registers an item. */
+  undoBytes;
   /** @type {Map<string, { stack?: string }> | undefined} Collects the call sites of new operations. */
   sites;
   /** @type {(() => void)[]} What must happen only once, although a process may take a step twice to check it. */
@@ -148,7 +153,7 @@ export class Execution {
     this.#request = request;
     this.#lateActs = [];
     this.registered = [];
-    this.reply.fields = {};
+    this.reply.clear();
     this.fingerprints.load(this.journal.first);
     this.signatures.load(this.journal.first);
   }
@@ -255,6 +260,10 @@ export class Execution {
       return { operation };
     }
 
+    if (this.open.size >= 2 * MAX_WORKFLOW_EFFECTS && this.journal.live && !wait.compensation) {
+      throw exceeded(TOO_MANY_OPEN);
+    }
+
     const label = `${wait.kind} ${wait.name}`.trimEnd();
     if (followsStop) this.record("cleanup");
     const id = this.record(`${label} ${detail}`.trimEnd());
@@ -263,6 +272,17 @@ export class Execution {
     if (["sleep", "receive", "select", "message"].includes(wait.kind)) this.branches.waits.push({ label, operation });
     else if (wait.kind !== "run" && this.stopped === undefined) this.races.act(this.inputs.unread);
     return { id, operation };
+  }
+
+  /** Fails the step if no later one could cancel all open operations. */
+  checkOpen() {
+    if (2 * this.open.size <= MAX_WORKFLOW_EFFECTS) return;
+
+    const { call = [], ask = [] } = Object.groupBy(this.open.values(), (wait) => wait.kind);
+    const timers = [...this.open.values()].filter((wait) => wait.timer);
+    if (Math.max(call.length, ask.length + timers.length) > MAX_WORKFLOW_EFFECTS) {
+      throw new Stuck(`${this.scheduler.waitingAt()}: ${TOO_MANY_OPEN}`);
+    }
   }
 
   /**

@@ -1,6 +1,6 @@
 // Gives a workflow's inputs to its receive and select operations.
 
-import { Refused, Stuck } from "../base/errors.js";
+import { Refused, Stuck, shorten } from "../base/errors.js";
 import { Changed, Invalid } from "../values/validators.js";
 
 /** @import { Fields } from "../base/json.js" */
@@ -56,7 +56,7 @@ export class Inputs {
         if (error instanceof Changed) throw this.rejection(error);
         this.#markRead(entry);
         this.#execution.record(`skip ${entry.step}`);
-        this.#execution.warn("workflow.input_rejected", { type: entry.type, error: `invalid input: ${error.message}` });
+        this.#execution.warn("workflow.input_rejected", { type: entry.type, error: shorten(`invalid input: ${error.message}`) });
       }
     }
   }

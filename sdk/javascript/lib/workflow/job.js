@@ -12,6 +12,7 @@ import {
   summary,
 } from "../base/errors.js";
 import * as json from "../base/json.js";
+import { MAX_STATE, leastSize, tooLarge } from "../base/limits.js";
 import { callWithin, within } from "../base/scope.js";
 import * as failure from "../values/failure.js";
 import { typeNotes } from "../values/notes.js";
@@ -51,6 +52,7 @@ export async function execute({ id, agent, label, fn, args }, scope) {
   }
 
   const data = json.encode(value);
+  if (leastSize(data) > MAX_STATE) throw new Stuck(tooLarge(`the result of ctx.${label}`, MAX_STATE));
   new Reading(undefined, { data, notes: typeNotes(value) }, "result").audit(`ctx.${label} in ${agent}`);
   return resultEntry(id, "ok", data, "");
 }
@@ -89,6 +91,8 @@ export function later(ms, action) {
 export class Job {
   /** @type {Outcome | undefined} */
   outcome;
+  /** The size of its result. */
+  size = 0;
   /** No reply has deferred the run since the job was started. */
   fresh = true;
   began = performance.now();

@@ -4,6 +4,7 @@
 // starts is stored: after a crash, the next step starts each open function again.
 
 import { Stuck } from "../base/errors.js";
+import { MAX_STATE, leastSize, tooLarge } from "../base/limits.js";
 import { Job, later } from "./job.js";
 
 /** @import { Fields } from "../base/json.js" */
@@ -194,6 +195,7 @@ export class Jobs {
     if (!job.interrupted) {
       run.jobs.delete(id);
       run.jobs.set(id, job);
+      limitResults(run, job);
       job.cancelExpiry = later(this.#limits.outcomeMs, () => this.#forget(run, id));
       this.#wake(run.key, job.outcome?.entry);
     }
@@ -283,4 +285,18 @@ function checkStarts({ execution }, missing, starts) {
 
   for (const id of spent) delete starts[id];
   return reason;
+}
+
+/**
+ * Drops a result unless the run's state could hold it with the others that wait for a step.
+ * @param {RunJobs} run
+ * @param {Job} ended
+ */
+function limitResults(run, ended) {
+  if (ended.outcome?.entry?.status !== "ok") return;
+
+  const size = leastSize(ended.outcome.entry.data);
+  const total = run.jobs.values().reduce((sum, job) => sum + job.size, size);
+  if (total > MAX_STATE) ended.outcome = { error: new Stuck(tooLarge("the sum of the results of ctx.run", MAX_STATE)) };
+  else ended.size = size;
 }

@@ -170,6 +170,7 @@ export class Lifecycle {
     const { execution } = this;
     this.started = this.returned = true;
     this.asker = asker;
+    execution.reply.limit = Infinity; // the node's refusal makes the next attempt perform the list singly
     execution.undo = [...undo];
     execution.allUndos = [...undo];
     if (not_undone) execution.incomplete = true;

@@ -1,6 +1,6 @@
 // The MQTT messages that start a workflow or end its waits.
 
-import { summary } from "../base/errors.js";
+import { shorten, summary } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { checkFilter, covers } from "../base/topics.js";
 import { warn } from "../base/warnings.js";
@@ -50,7 +50,7 @@ export function offer(execution, input) {
       if (matches) waits.push(id);
     } catch (thrown) {
       // A device's odd payload must not pause the run, whose timeout may raise an alarm.
-      error ??= thrown instanceof Invalid ? thrown.message : summary(thrown);
+      error ??= thrown instanceof Invalid ? shorten(thrown.message) : summary(thrown);
     }
   }
   if (waits.length > 0) return { kind: "message", waits, ...content };

@@ -1,6 +1,6 @@
 // Runs a workflow's code until all of it waits, and halts it after a bug.
 
-import { Cancelled, Misled, Restart, Stuck, isExpected, isFailed, logError } from "../base/errors.js";
+import { Cancelled, Exceeded, Misled, Restart, Stuck, isExpected, isFailed, logError } from "../base/errors.js";
 import { ensureLocation, location, runningLine, synchronousLocation } from "../base/stack.js";
 import { Flow } from "./runtime/causes.js";
 import { microtasks, watchMissingMembers } from "./runtime/patches.js";
@@ -267,6 +267,11 @@ export class Scheduler {
   halt(error) {
     this.halted = this.flow.needsReplay = true;
     this.#bug ??= { error };
+  }
+
+  /** Throws if the step has halted at a limit. Nothing else would end a loop that never waits. */
+  throwIfExceeded() {
+    if (!this.ended && this.#bug?.error instanceof Exceeded) throw this.#bug.error;
   }
 
   haltCaughtRestart() {

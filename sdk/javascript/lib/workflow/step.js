@@ -6,6 +6,7 @@ import { CANCEL_ANSWER, Reply, askerOf } from "../agents/effects.js";
 import { Diverged, Refused, RunFailed, Stuck, Untraced, log } from "../base/errors.js";
 import { REMEDY } from "../base/guard.js";
 import * as json from "../base/json.js";
+import { MAX_WORKFLOW_EFFECTS } from "../base/limits.js";
 import { within } from "../base/scope.js";
 import { isPlain } from "../values/verbatim.js";
 import { changesCaller, seeds } from "./cache/isolation.js";
@@ -55,6 +56,7 @@ export class Step {
     this.request = request;
     this.journal = new Journal(request.state, request.original_name);
     this.reply = new Reply(agent.tools.rules);
+    this.reply.limit = MAX_WORKFLOW_EFFECTS;
     this.scheduler = new Scheduler(agent.declaration);
     this.execution = new Execution(request, agent, this.journal, this.reply, this.scheduler);
     this.lifecycle = new Lifecycle(agent, request, this.execution);
@@ -362,6 +364,10 @@ export class Step {
   #checkLimits(entry) {
     const { execution } = this;
     const { length } = this.journal.entries;
+    const isUnread = execution.inputs.unread.at(-1) === entry;
+    if (isUnread && execution.inputs.unread.length > MAX_UNREAD) {
+      throw new Refused(`the workflow has ${MAX_UNREAD} unread inputs, and waits for ${this.#waiting().join(", ")}`);
+    }
 
     // A run that is at the limit can still clean up.
     if (execution.cleanup.count > 0 && length > 2 * MAX_ENTRIES) {
@@ -369,12 +375,10 @@ export class Step {
     }
     if (execution.stopped !== undefined) return;
 
-    if (execution.inputs.unread.at(-1) === entry) {
-      if (execution.inputs.unread.length > MAX_UNREAD) {
-        throw new Refused(`the workflow has ${MAX_UNREAD} unread inputs, and waits for ${this.#waiting().join(", ")}`);
-      }
-      if (!this.lifecycle.started) log(`the input "${entry.type}" is kept until the input "start" begins the workflow`);
+    if (isUnread && !this.lifecycle.started) {
+      log(`the input "${entry.type}" is kept until the input "start" begins the workflow`);
     }
+    if (entry.ops?.length) execution.checkOpen();
 
     if (length > MAX_ENTRIES) {
       const where = this.scheduler.waitingAt();

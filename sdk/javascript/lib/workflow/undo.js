@@ -1,6 +1,8 @@
 // Performs a workflow's undo list. Its items are JSON, so this needs none of the workflow's code.
 
 import { Uncertain, isExpected } from "../base/errors.js";
+import * as json from "../base/json.js";
+import { MAX_STATE, MAX_WORKFLOW_EFFECTS, exceeded, tooLarge } from "../base/limits.js";
 
 /** @import { Execution } from "./execution.js" */
 /** @import { Undo } from "./journal.js" */
@@ -11,6 +13,8 @@ import { Uncertain, isExpected } from "../base/errors.js";
  * @property {Operation} [started] The latest item's call, if that is already in flight.
  * @property {boolean} [singly] Each item starts in its own step, so that one which the node refuses blocks no other.
  */
+
+const MAX_BYTES = MAX_STATE / 2; // an abort needs the other half for its entries
 
 /** The type of the input with which an operator gives up the undo at which a run has paused. */
 export const SKIP_UNDO = "postrider.run.skip_undo";
@@ -45,6 +49,29 @@ export class UndoHandle {
   toJSON() {
     return null;
   }
+}
+
+/**
+ * Fails a new step unless the list has room for an item. A replay accepts the list that the run has stored.
+ * @param {Execution} execution
+ * @param {Undo} undo
+ */
+export function checkRoom(execution, undo) {
+  if (!execution.reply.enabled) {
+    execution.undoBytes = undefined;
+    return;
+  }
+
+  if (execution.registered.length >= MAX_WORKFLOW_EFFECTS) {
+    throw exceeded(`the step registers more than ${MAX_WORKFLOW_EFFECTS} undos`);
+  }
+
+  const size = Buffer.byteLength(json.stringify(undo));
+  if (execution.undoBytes === undefined || execution.undoBytes + size > MAX_BYTES) {
+    execution.undoBytes = Buffer.byteLength(json.stringify(execution.undo)); // items may have been withdrawn
+  }
+  execution.undoBytes += size;
+  if (execution.undoBytes > MAX_BYTES) throw exceeded(tooLarge("the undo list", MAX_BYTES));
 }
 
 /**

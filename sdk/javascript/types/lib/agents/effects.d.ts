@@ -25,6 +25,8 @@ export class Reply {
     /** @type {json.Fields} */
     fields: json.Fields;
     enabled: boolean;
+    /** The number of effects that the node accepts. */
+    limit: number;
     rules: ValueRules;
     /**
      * Returns the data and the types of a command.
@@ -36,7 +38,9 @@ export class Reply {
         data: unknown;
         types?: json.Fields;
     };
+    clear(): void;
     /**
+     * Stops a loop at the node's limits. The reply then stays beyond them, so catching the error hides nothing.
      * @param {string} field
      * @param {unknown} item
      */
@@ -60,6 +64,7 @@ export class Reply {
      * @param {json.Fields} [types]
      */
     answer(asker: json.Fields | undefined, type: string, data: unknown, types?: json.Fields): void;
+    #private;
 }
 /**
  * An item for a field of the reply. A workflow also records the action and its arguments in its journal.

@@ -31,6 +31,11 @@ export function lastLine(error: unknown): string;
  * @returns {string}
  */
 export function detail(error: unknown, depth?: number): string;
+/**
+ * Cuts the text of an error, which must never be what the node refuses.
+ * @param {string} text
+ */
+export function shorten(text: string): string;
 /** @param {Error} error */
 export function failureText(error: Error): string;
 /**
@@ -126,6 +131,9 @@ export class Stuck extends StepError {
 }
 /** The code has gone on with a wrong idea of what happened, so even an abort sends nothing that it has published. */
 export class Misled extends Stuck {
+}
+/** The step has passed one of the node's limits. */
+export class Exceeded extends Stuck {
 }
 /** An error that can name its line only if the step has traced its promises. */
 export class Untraced extends Stuck {

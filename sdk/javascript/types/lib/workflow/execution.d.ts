@@ -57,6 +57,8 @@ export class Execution {
     acted: string[];
     /** The compensation has left an action in place. */
     incomplete: boolean;
+    /** @type {number | undefined} At least the size of undo. It is unknown until a new step registers an item. */
+    undoBytes: number | undefined;
     /** @type {Map<string, { stack?: string }> | undefined} Collects the call sites of new operations. */
     sites: Map<string, {
         stack?: string;
@@ -119,6 +121,8 @@ export class Execution {
         id?: string;
         operation: Operation;
     };
+    /** Fails the step if no later one could cancel all open operations. */
+    checkOpen(): void;
     /**
      * @param {Fields} call
      * @param {string} current The checksum of its arguments.

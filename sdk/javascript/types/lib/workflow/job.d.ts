@@ -50,6 +50,8 @@ export class Job {
     constructor(request: string, limits: import("./jobs.js").Limits);
     /** @type {Outcome | undefined} */
     outcome: Outcome | undefined;
+    /** The size of its result. */
+    size: number;
     /** No reply has deferred the run since the job was started. */
     fresh: boolean;
     began: number;

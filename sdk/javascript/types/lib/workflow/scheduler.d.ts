@@ -116,6 +116,8 @@ export class Scheduler {
     report(): void;
     /** @param {unknown} error */
     halt(error: unknown): void;
+    /** Throws if the step has halted at a limit. Nothing else would end a loop that never waits. */
+    throwIfExceeded(): void;
     haltCaughtRestart(): void;
     /**
      * Halts if the body throws. A catch block in the workflow must not mistake a misuse of ctx for a failed operation.

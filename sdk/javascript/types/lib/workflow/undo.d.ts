@@ -5,6 +5,12 @@
  */
 export function failedUndo(state: any): string | undefined;
 /**
+ * Fails a new step unless the list has room for an item. A replay accepts the list that the run has stored.
+ * @param {Execution} execution
+ * @param {Undo} undo
+ */
+export function checkRoom(execution: Execution, undo: Undo): void;
+/**
  * @param {Execution} execution
  * @param {Undo} undo
  */
@@ -15,14 +21,6 @@ export function withdrawUndo(execution: Execution, undo: Undo): void;
  * @param {UndoOptions} options
  */
 export function performUndo(execution: Execution, { started, singly }: UndoOptions): Promise<void>;
-/** @import { Execution } from "./execution.js" */
-/** @import { Undo } from "./journal.js" */
-/** @import { Operation } from "./scheduler.js" */
-/**
- * @typedef {object} UndoOptions
- * @property {Operation} [started] The latest item's call, if that is already in flight.
- * @property {boolean} [singly] Each item starts in its own step, so that one which the node refuses blocks no other.
- */
 /** The type of the input with which an operator gives up the undo at which a run has paused. */
 export const SKIP_UNDO: "postrider.run.skip_undo";
 /** An item of a workflow's undo list, as ctx.undo returns it. */
