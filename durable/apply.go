@@ -191,7 +191,7 @@ func (x *execution) append(e *entry, salt string) {
 func (x *execution) apply(e *entry, live bool) {
 	x.entry, x.position, x.live, x.refusals = e, 0, live, 0
 	x.growth = growth{}
-	e.waive(live)
+	x.prepare(e, live)
 	x.incomplete = x.incomplete || e.NotUndone
 
 	switch op := x.byID(e.Op); {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 
 	"postrider/agent"
 	"postrider/durable/internal/value"
@@ -27,17 +28,28 @@ type content struct {
 
 	// waived has the rules that do not apply to the data.
 	waived value.Rules
+
+	// wereIgnored is for value.Rules.DecodeIgnoring. It is nil unless a journal has the data.
+	wereIgnored func(digest uint32) bool
 }
 
-// waive makes an entry's content follow its record. Unless isChecked is set, the data may be from a release that has
-// accepted a padded array or a rounded number.
-func (c *content) waive(isChecked bool) {
-	c.waived = 0
-	if !c.ExactNames {
-		c.waived |= value.ExactNames
+// prepare makes the reading of an entry's data follow the record. Unless isChecked is set, the data may be from a release that
+// has accepted a padded array or a rounded number.
+func (x *execution) prepare(e *entry, isChecked bool) {
+	e.waived = 0
+	if !e.ExactNames {
+		e.waived |= value.ExactNames
 	}
 	if !isChecked {
-		c.waived |= value.Whole
+		e.waived |= value.Whole
+	}
+
+	e.wereIgnored = func(digest uint32) bool {
+		isKnown := slices.Contains(x.entry.Ignored, digest)
+		if x.live && !isKnown {
+			x.entry.Ignored = append(x.entry.Ignored, digest)
+		}
+		return isKnown
 	}
 }
 
@@ -121,7 +133,7 @@ func decode[T any](c content, isNew bool) (v T, err error) {
 	if isNew {
 		rules |= value.Required
 	}
-	err = (rules &^ c.waived).Decode(data, &v)
+	err = (rules &^ c.waived).DecodeIgnoring(data, &v, c.wereIgnored)
 	return v, err
 }
 

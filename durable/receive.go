@@ -111,7 +111,7 @@ func (x *execution) offer(e *entry, ops ...*operation) (taken bool, err error) {
 		return false, nil
 	}
 
-	e.waive(isChecked)
+	x.prepare(e, isChecked)
 	taker, refusals := firstTaker(e, ops, true)
 	if taker == nil && !x.live {
 		taker, refusals = firstTaker(e, ops, false)

@@ -62,7 +62,7 @@ func parcelApp[P any]() durable.App {
 
 func TestMissingFieldIsRefusedOnlyInANewInput(t *testing.T) {
 	durabletest.Test(t, parcelApp[Parcel](), func(t *testing.T, n *Node) {
-		n.Send("w", "r", "start", Parcel{"a"})
+		n.Send("w", "r", "start", map[string]any{"id": "a", "unknown": 1})
 		n.Send("w", "r", "parcel", none{})
 		n.Send("w", "r", "parcel", Parcel{"b"})
 		n.Send("depot", "d", "store", Parcel{"c"})

@@ -30,7 +30,7 @@ type (
 	}
 )
 
-var firstReceipt = map[string]any{"Charge": map[string]string{"ChargeID": "ch_1"}}
+var firstReceipt = map[string]any{"Charge": map[string]string{"ChargeID": "ch_1", "extra": "x"}}
 
 // receiptApp stores an R in each possible place, and never passes it to an operation that a replay compares.
 func receiptApp[R any]() durable.App {
@@ -224,4 +224,23 @@ func TestStoredRunKeepsTheValuesThatItHasSeen(t *testing.T) {
 	if want := `"result":"{1700000000} [255 0 0] [] false"`; err != nil || !strings.Contains(string(out.State), want) {
 		t.Errorf("got %s, %v", out.State, err)
 	}
+}
+
+func TestAddedFieldIsNoRenameOfAMemberThatWasNeverRead(t *testing.T) {
+	type longerReceipt struct{ Charge struct{ ChargeID, Note string } }
+	durabletest.Test(t, receiptApp[receipt](), func(t *testing.T, n *Node) {
+		runs := []string{"start", "input", "result"}
+		n.Send("input", "input", "receipt", firstReceipt)
+		for _, run := range runs {
+			n.Send(run, run, "start", firstReceipt)
+		}
+
+		n.Deploy(receiptApp[longerReceipt]())
+		n.Advance(time.Hour)
+		for _, run := range runs {
+			if got := n.Show(run).Result; got != `{"Charge":{"ChargeID":"ch_1","Note":""}}` {
+				t.Errorf("%s: %+v", run, n.Show(run))
+			}
+		}
+	})
 }

@@ -39,8 +39,15 @@ func Decode(data []byte, to any) error { return Rules(0).Decode(data, to) }
 // DecodeNew reads a new input, with all rules.
 func DecodeNew(data []byte, to any) error { return (Required | Whole | ExactNames).Decode(data, to) }
 
+// ErrRenamed says that stored data has a value which no field reads, and also lacks a required field.
+var ErrRenamed = errors.New("the stored data has a value that no field reads")
+
 // Decode reads JSON into the variable that to points at, which must be zero.
-func (r Rules) Decode(data []byte, to any) error {
+func (r Rules) Decode(data []byte, to any) error { return r.DecodeIgnoring(data, to, nil) }
+
+// DecodeIgnoring is Decode for data whose sender may have added members. If values are left unread, it passes a digest of their
+// names to wereIgnored, unless that is nil. Values that the first reader has ignored too are no sign of a renamed field.
+func (r Rules) DecodeIgnoring(data []byte, to any, wereIgnored func(digest uint32) bool) error {
 	if r == 0 && jsonv2.Unmarshal(data, to, withoutUnread) == nil { // the usual case, in which a scan can find nothing
 		return nil
 	}
@@ -51,16 +58,29 @@ func (r Rules) Decode(data []byte, to any) error {
 		return unmarshal(data, to)
 	}
 
-	data, problem := scan(data, t, r)
+	data, found := scan(data, t, r)
 	if err := unmarshal(data, to); err != nil {
 		return err
 	}
-	if problem != nil && string(rawjson.TrimSpace(data)) == "null" && encodesItself(t) {
-		if encoded, _ := marshal(to); string(encoded) == "null" { // an optional value
-			return nil
-		}
+	if found.problem != nil && !isOptionalNull(data, to) {
+		return found.problem
 	}
-	return problem
+
+	if found.unread == 0 || wereIgnored != nil && wereIgnored(found.unread) || found.missing == "" {
+		return nil
+	}
+	return fmt.Errorf("%w, and lacks the field %s (if that was renamed, restore its JSON name, and if it is new, "+
+		"make it optional with omitzero)", ErrRenamed, found.missing)
+}
+
+// isOptionalNull reports whether the data is null, and the decoded value writes itself as null too.
+func isOptionalNull(data []byte, decoded any) bool {
+	if string(rawjson.TrimSpace(data)) != "null" || !encodesItself(reflect.TypeOf(decoded).Elem()) {
+		return false
+	}
+
+	encoded, _ := marshal(decoded)
+	return string(encoded) == "null"
 }
 
 // unmarshal keeps the user's values out of its errors.

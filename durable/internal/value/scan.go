@@ -3,8 +3,8 @@ package value
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"hash/crc32"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,9 +15,6 @@ import (
 
 // This file compares JSON with the type that will read it, and finds what encoding/json would not report.
 
-// ErrRenamed says that stored data has a value which no field reads, and also lacks a required field.
-var ErrRenamed = errors.New("the stored data has a value that no field reads")
-
 // scanner reads valid JSON once, so it ignores the errors of rawjson.
 type scanner struct {
 	data  []byte
@@ -25,33 +22,33 @@ type scanner struct {
 	rules Rules
 	path  []string
 
-	problem   error // the first one
-	missing   string
-	hasUnread bool
+	findings
 
 	// outranked has the names that ExactNames ignores.
 	outranked []span
 }
 
+type findings struct {
+	problem error  // the first one, other than a value of another type
+	missing string // the path of the first required field that the data lacks
+	unread  uint32 // a digest of the names of the values that no field reads; 0 if there are none
+}
+
 type span struct{ start, end int }
 
-// scan returns the JSON to decode, and the first problem other than a value of another type.
-func scan(data []byte, t reflect.Type, rules Rules) ([]byte, error) {
+// scan also returns the JSON to decode.
+func scan(data []byte, t reflect.Type, rules Rules) ([]byte, findings) {
 	s := scanner{data: data, rules: rules, path: make([]string, 0, 8)}
 	s.value(t)
-
-	switch {
-	case s.outranked != nil:
-		data = bytes.Clone(data)
-		for _, name := range s.outranked {
-			copy(data[name.start+1:name.end-1], bytes.Repeat([]byte(","), name.end-name.start)) // no field has such a name
-		}
-		return scan(data, t, rules&^ExactNames)
-	case s.problem == nil && s.hasUnread && s.missing != "":
-		return data, fmt.Errorf("%w, and lacks the field %s (if that was renamed, restore its JSON name; "+
-			"if it is new, make it optional with omitzero)", ErrRenamed, s.missing)
+	if s.outranked == nil {
+		return data, s.findings
 	}
-	return data, s.problem
+
+	data = bytes.Clone(data)
+	for _, name := range s.outranked {
+		copy(data[name.start+1:name.end-1], bytes.Repeat([]byte(","), name.end-name.start)) // no field has such a name
+	}
+	return scan(data, t, rules&^ExactNames)
 }
 
 func (s *scanner) where() string { return strings.TrimPrefix(strings.Join(s.path, ""), ".") }
@@ -232,7 +229,7 @@ func (s *scanner) object(shape *shape) {
 
 		s.colon()
 		if i < 0 {
-			s.unread(string(name), shape)
+			s.ignore(name, shape)
 			continue
 		}
 		s.member(&shape.fields[i], &fields[i])
@@ -264,15 +261,15 @@ func (s *scanner) member(f *field, earlier *seen) {
 	s.pop(2)
 }
 
-// unread skips a member that no field reads.
-func (s *scanner) unread(name string, shape *shape) {
+// ignore skips a member that no field reads.
+func (s *scanner) ignore(name []byte, shape *shape) {
 	if isZero(s.skip()) {
 		return
 	}
 
-	s.hasUnread = true
+	s.unread = max(1, crc32.Update(s.unread, crc32.IEEETable, name))
 	for _, f := range shape.dropped {
-		if f.name == "" || strings.EqualFold(f.name, name) {
+		if f.name == "" || strings.EqualFold(f.name, string(name)) {
 			s.push(".", f.goName)
 			s.lose(f.droppedError().reason)
 			s.pop(2)
