@@ -22,8 +22,8 @@ var refund = durable.NewTool("refund", func(_ context.Context, cents int) (strin
 	return fmt.Sprint("refunded ", cents), nil
 })
 
-// A workflow continues where it was after a crash. Any step may execute it again from its first line, so locks, files
-// and deferred cleanup belong in a tool or in durable.Run.
+// A workflow continues where it was after a crash. Any step may execute it again from its first line, so locks and files
+// belong in a tool or in durable.Run.
 func order(w *durable.Workflow, cents int) (string, error) {
 	receipt, err := charge.Call(w, cents)
 	if err != nil {
