@@ -55,7 +55,7 @@ func TestFrameworkPinAPI(t *testing.T) {
 	tree := frameworkTree(t, stackUnderTest(t).sdk)
 	check := func(l language, program string, modules ...string) {
 		lister := filepath.Join(currentStack().apps, l.name, "list_api"+l.extension)
-		out := runTool(t, tree, installed("venv/bin/"+program), append([]string{lister}, modules...)...)
+		out := runTool(t, tree, interpreterFor(program), append([]string{lister}, modules...)...)
 		released.CheckPin(t, "api-adapters-"+l.name+".txt", strings.Split(strings.TrimSpace(out), "\n"))
 	}
 

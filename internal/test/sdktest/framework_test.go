@@ -56,10 +56,18 @@ func (f framework) prepare(t testing.TB, env ...string) *agentNode {
 // installed returns a path in the frameworks' environment.
 func installed(path string) string { return filepath.Join(repository, ".ci", "frameworks", path) }
 
+// interpreterFor returns the machine's Node.js, or the Python that has the frameworks' libraries.
+func interpreterFor(program string) string {
+	if program == "node" {
+		return program
+	}
+	return installed("venv/bin/" + program)
+}
+
 // newNode prepares a node whose project has a copy of the SDK from the binary sdkOf.
 func (f framework) newNode(t testing.TB, s stack, sdkOf func(testing.TB) string, env ...string) *agentNode {
 	t.Helper()
-	f.interpreter = func() (string, error) { return installed("venv/bin/" + f.program), nil }
+	f.interpreter = func() (string, error) { return interpreterFor(f.program), nil }
 	p := s.newProject(t, f.language)
 	must(t, os.Symlink(installed("node_modules"), filepath.Join(p.dir, "node_modules")))
 

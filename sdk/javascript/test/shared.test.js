@@ -52,6 +52,8 @@ function asVersion(version, reply) {
 
 for (const file of readdirSync(new URL("../stored/journals", TESTDATA))) {
   for (const [name, { app, request, reply }] of Object.entries(read(`../stored/journals/${file}`))) {
+    if (reply.state?.next?.kind === "doomed") continue; // only an SDK before 0.7.0 begins such an interruption
+
     test(`journal ${file}: ${name}`, async () => {
       const got = json.parse(await programs.get(build(app, () => 1)).step({ ...request, features: FEATURES }));
       assert.deepEqual(asVersion(parseInt(file), got), reply);
