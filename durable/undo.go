@@ -190,7 +190,7 @@ func (x *execution) perform(u *undoItem, started *operation) error {
 	if len(stored.Calls) == 0 {
 		x.markRollback()
 		u.sent = true
-		if x.record(u.Name + " " + u.Checksum); x.live {
+		if x.recordEffect(u.Name+" "+u.Checksum, func() json.RawMessage { return u.Effect }); x.live {
 			x.out.Messages = append(x.out.Messages, stored.Messages...)
 			x.out.Commands = append(x.out.Commands, stored.Commands...)
 		}

@@ -79,6 +79,10 @@ func explainMismatch(
 	if json.Unmarshal(m.Effect, &now) != nil {
 		return ""
 	}
+	if text := now.Text; text != nil && strings.HasPrefix(*text, "{") && rawjson.Valid([]byte(*text)) {
+		now.Data = []byte(*text) // so that the change is found within it
+		now.Text = nil
+	}
 
 	recorded, err := readEffect(ctx, store, runID, op, position, total)
 	switch {

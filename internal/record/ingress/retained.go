@@ -66,11 +66,11 @@ func (in *Ingress) isState(r Rule, topic string) bool {
 	return (declared|others)&RetainedAlways != 0
 }
 
-// DescribeRetained lists the choices that apply to a rule, or returns "" if it has only the default.
+// DescribeRetained lists the choices that apply to a rule, or returns "" if it only ignores stored messages.
 func (in *Ingress) DescribeRetained(r Rule) string {
 	var choices []string
 	declared, others := in.choice(r, "")
-	if declared != 0 {
+	if declared&RetainedAlways != 0 {
 		choices = append(choices, in.RetainedRules[r].String())
 	}
 

@@ -15,6 +15,7 @@ import (
 var apps = map[string]func() durable.App{
 	"asks":      asks,
 	"bench":     bench,
+	"changed":   changed,
 	"client":    client,
 	"generated": generated,
 	"lost":      lost,
