@@ -240,7 +240,7 @@ func TestUnattendedRunFailsIfARollbackIsIncomplete(t *testing.T) {
 	}
 }
 
-// The node withdraws all calls that have not started when a workflow fails, and an undo may be among them.
+// A failure withdraws the calls that have not started, but not that of an undo.
 func TestFailureDuringARollbackLosesNoUndo(t *testing.T) {
 	for _, end := range []string{"fails", "panics"} {
 		app := durable.App{charge, refund.Approve(), ship, ship.Fake(failingTimes(1)),

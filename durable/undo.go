@@ -104,18 +104,22 @@ func (x *execution) compensate(err error, cause string, started *operation) {
 	x.fail(err, cause)
 }
 
-// withdrawUnstarted withdraws the calls of earlier steps that have not started. The node makes no exception for an undo.
+// withdrawUnstarted withdraws the calls of earlier steps that have not started, except that of an undo.
 func (x *execution) withdrawUnstarted() {
-	isEarlierCall := func(op *operation) bool { return op.Kind == "call" && !op.Compensation && !x.isNew(op) }
-	if x.cancelled != nil || x.find(isEarlierCall) == nil {
+	var calls []string
+	for _, op := range x.ops {
+		if op.Kind == "call" && !op.Compensation && !x.isNew(op) {
+			calls = append(calls, op.ID)
+		}
+	}
+	if !x.live || x.cancelled != nil || calls == nil {
 		return
 	}
 
-	if x.live {
+	if x.find(func(op *operation) bool { return op.Compensation }) != nil {
+		x.out.CancelUnstarted = calls
+	} else {
 		x.out.Withdraw = agent.WithdrawUnstarted
-	}
-	for _, op := range x.ops {
-		op.reissue = op.Compensation
 	}
 }
 
@@ -198,14 +202,13 @@ func (x *execution) perform(u *undoItem, started *operation) error {
 	}
 
 	return x.repeat(u.Retry, time.Duration(u.Backoff*float64(time.Second)), true, func() error {
-		op := started
-		started = nil
-		for op == nil || op.reissue && errors.Is(op.err, ErrCancelled) {
-			op = &operation{opened: opened{Compensation: true}}
-			x.markRollback()
-			_ = x.call(op, stored.Calls[0], x.checksumOf(u.undo)) // op has the error
+		if op := started; op != nil {
+			started = nil
+			return x.wait(op)
 		}
-		return op.err
+
+		x.markRollback()
+		return x.call(&operation{opened: opened{Compensation: true}}, stored.Calls[0], x.checksumOf(u.undo))
 	})
 }
 

@@ -466,7 +466,8 @@ export class Step {
     const failed = execution.open.get(execution.find("resume") ?? "");
     if (failed && !failed.compensation) return { state, next: "continue", pause: execution.gathers.interruptions.question };
     if (failed) {
-      const remedy = `resume the run to retry it, or skip it with postrider runs resume ${this.request.run} --skip-undo`;
+      const skip = `postrider runs resume ${this.request.run} --skip-undo --expect-step ${this.request.step}`;
+      const remedy = `resume the run to retry it, or skip it with ${skip}`;
       return { state, next: "continue", pause: `the compensation ${failed.name} has failed; ${remedy}` };
     }
     if (pause) return { state, next: "continue", pause };
