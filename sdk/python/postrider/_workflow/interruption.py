@@ -80,7 +80,8 @@ class Interruptions:
         sound = [branch for branch in gather.branches if not self._count_failures(branch)]
         others = [(branch, of) for branch, of in self._unfinished(sound, gather) if branch not in self._cancelled]
         others = [(b, of) for b, of in others if not (gather.is_plain and of.is_plain and self._is_call(b))]
-        if not self._adopt("cancel branches", bool(others) and gather.fail_fast is None):
+        stop_spares_them = gather.fail_fast is True and running(gather.block) is not None
+        if not self._adopt("cancel branches", bool(others) and (gather.fail_fast is None or stop_spares_them)):
             return
 
         execution = self._execution
