@@ -80,7 +80,9 @@ export class Stop {
   }
 
   #end() {
-    warn("the end of the workflow has stopped an agent; await the agent if it must finish, or else abort its abortSignal");
+    if (this.#execution.stopped === undefined) {
+      warn("the end of the workflow has stopped an agent; await the agent if it must finish, or else abort its abortSignal");
+    }
     this.error = new Withdrawn(ENDED);
     this.outcome = this.#execution.branches.stopAgent();
     this.#execution.withdraw(this, this.error);
