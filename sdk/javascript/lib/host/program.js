@@ -112,7 +112,9 @@ export class Program {
     const fail = (/** @type {unknown} */ thrown) => {
       const error = readable(thrown);
       const exhausted = isExhaustion(error) || undefined;
-      return answer({ error: { ...(unattended ? unattendedError(error) : attendedError(error, agent)), exhausted } });
+      const mismatch = error instanceof Stuck && request.features?.includes("mismatch") ? error.mismatch : undefined;
+      const fields = unattended ? unattendedError(error) : attendedError(error, agent);
+      return answer({ error: { ...fields, exhausted, mismatch } });
     };
 
     if (!FEATURES.every((feature) => request.features?.includes(feature))) {

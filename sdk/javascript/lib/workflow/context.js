@@ -328,8 +328,8 @@ export class Workflow extends Effects {
 
       const detail = `${json.checksum([run, data])} ${timed(timeout)}`;
       const child = type === "start" && !detach ? { agent, run } : undefined;
-      const fields = { validator, child, detach: Boolean(detach) };
-      const { id, operation } = this.#execution.start({ kind: "ask", name: `${agent} ${type}`, ...fields }, detail);
+      const fields = { name: `${agent} ${type}`, validator, child, detach: Boolean(detach) };
+      const { id, operation } = this.#execution.start({ kind: "ask", ...fields }, detail, question);
       if (id !== undefined) {
         this.#execution.reply.add("commands", { ...question, id: ASK_PREFIX + id });
         if (timeout != null) this.#execution.setTimer(id, time.due(timeout));
@@ -453,7 +453,7 @@ export class Workflow extends Effects {
     const execution = this.#execution;
     const cancelled = this.#guard(() => {
       const { field, item, action, args } = build();
-      const refusal = action === undefined ? undefined : execution.act(action, json.checksum(args));
+      const refusal = action === undefined ? undefined : execution.act(action, json.checksum(args), item);
       if (execution.stopped === undefined) execution.races.act(execution.inputs.unread);
       if (!refusal) execution.reply.add(field, item);
       return refusal;
@@ -577,7 +577,7 @@ export class Workflow extends Effects {
       const fields = { fn, args: json.copy(args), brief: true, retried: Boolean(options.retry), stop, limit };
       const attempt = () => {
         const recorded = execution.stopped === undefined ? execution.fingerprints.identify(fn, name) : name;
-        const { id, operation } = execution.start({ kind: "run", name: recorded, ...fields }, detail);
+        const { id, operation } = execution.start({ kind: "run", name: recorded, ...fields }, detail, { args });
         if (id !== undefined && due) execution.setTimer(id, due);
         return operation;
       };

@@ -175,13 +175,14 @@ export class Execution {
    * Records an operation, or compares it with the journal. It returns undefined if the workflow has halted.
    * @param {string} operation
    * @param {() => string | undefined} [where]
+   * @param {Fields} [effect] The operation's call, command or message.
    */
-  record(operation, where) {
+  record(operation, where, effect) {
     const { journal, scheduler } = this;
     if (scheduler.halted) return undefined;
 
     const id = journal.record(operation);
-    if (id === undefined) scheduler.halt(journal.mismatch(where?.() ?? scheduler.caller(), `does "${operation}"`));
+    if (id === undefined) scheduler.halt(journal.otherOperation(where?.() ?? scheduler.caller(), operation, effect));
     return id;
   }
 
@@ -190,8 +191,9 @@ export class Execution {
    * that has seen Cancelled is cleaning up.
    * @param {string} action
    * @param {string} checksum
+   * @param {Fields} effect
    */
-  act(action, checksum) {
+  act(action, checksum, effect) {
     const { block } = this.cleanup;
     const unsafe = this.undo.length > 0 && !this.scheduler.flow.cause.cancelled && !block;
     if (this.stopped !== undefined && this.journal.adopt(`unsent ${action}`, unsafe)) {
@@ -207,7 +209,7 @@ export class Execution {
       return interruption;
     }
 
-    this.record(`${action} ${checksum}`);
+    this.record(`${action} ${checksum}`, undefined, effect);
     if (this.journal.live && this.sites) this.noteSite("message", new Error());
     if (this.journal.live && !block && this.scheduler.cancellation()) {
       this.#lateActs.push({ line: this.scheduler.caller(), trace: this.scheduler.flow.running });
@@ -242,9 +244,10 @@ export class Execution {
    * Opens an operation. Without an ID, it has not been opened: it throws Cancelled, or never finishes.
    * @param {Wait} wait
    * @param {string} [detail]
+   * @param {Fields} [effect]
    * @returns {{ id?: string, operation: Operation }}
    */
-  start(wait, detail = "") {
+  start(wait, detail = "", effect = wait.call) {
     const operation = new Operation(this.scheduler);
     const interruption = wait.compensation ? undefined : this.gathers.interruptions.refusal(operation);
     const { block } = this.cleanup;
@@ -266,7 +269,7 @@ export class Execution {
 
     const label = `${wait.kind} ${wait.name}`.trimEnd();
     if (followsStop) this.record("cleanup");
-    const id = this.record(`${label} ${detail}`.trimEnd());
+    const id = this.record(`${label} ${detail}`.trimEnd(), undefined, effect);
     if (id !== undefined) this.open.set(id, { label, operation, block, ...wait });
     if (this.journal.live) operation.origin = this.noteSite(wait.call || wait.fn ? label : wait.kind, operation.origin);
     if (["sleep", "receive", "select", "message"].includes(wait.kind)) this.branches.waits.push({ label, operation });

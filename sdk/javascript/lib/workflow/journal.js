@@ -1,11 +1,13 @@
 // A workflow's stored state. The Python SDK's journal.py describes its format, which both SDKs share.
 
 import { Stuck } from "../base/errors.js";
-import { withoutEmpty } from "../base/json.js";
+import { encode, stringify, withoutEmpty } from "../base/json.js";
 import { isJournal } from "../base/limits.js";
 import { JournalText } from "./journaltext.js";
 
 /** @import { Fields } from "../base/json.js" */
+
+const MAX_SHOWN_EFFECT = 1 << 20; // bytes
 
 export const VERSION = 4;
 
@@ -255,6 +257,22 @@ export class Journal {
       `the code does not match the run's journal: ${where} now ${action}, but step ${this.entry.step} recorded ` +
         `${recorded}; ${remedy}, then resume the run`,
     );
+  }
+
+  /**
+   * Is like mismatch, for an operation. The node compares its effect with the stored one.
+   * @param {string} where
+   * @param {string} operation
+   * @param {Fields} [effect]
+   */
+  otherOperation(where, operation, effect) {
+    const error = this.mismatch(where, `does "${operation}"`);
+    if (effect === undefined) return error;
+
+    const plain = encode(effect);
+    const fits = Buffer.byteLength(stringify(plain)) <= MAX_SHOWN_EFFECT;
+    error.mismatch = { id: `${this.entry.tag}.${this.position}`, operation, effect: fits ? plain : undefined };
+    return error;
   }
 
   /**

@@ -144,7 +144,7 @@ async function settle(execution, undo, isWithdrawn, { started, singly }) {
  */
 function perform(execution, { field, effect, name, checksum, retry, backoff }, started) {
   if (field !== "calls") {
-    execution.record(`${name} ${checksum}`);
+    execution.record(`${name} ${checksum}`, undefined, effect);
     return execution.reply.add(field, effect);
   }
 

@@ -128,6 +128,8 @@ export class Refused extends StepError {
 }
 /** The run cannot continue until a person has changed something. The message must hold no user data. */
 export class Stuck extends StepError {
+    /** @type {object | undefined} The error's field of that name, which only the operator sees. */
+    mismatch: object | undefined;
 }
 /** The code has gone on with a wrong idea of what happened, so even an abort sends nothing that it has published. */
 export class Misled extends Stuck {

@@ -96,15 +96,17 @@ export class Execution {
      * Records an operation, or compares it with the journal. It returns undefined if the workflow has halted.
      * @param {string} operation
      * @param {() => string | undefined} [where]
+     * @param {Fields} [effect] The operation's call, command or message.
      */
-    record(operation: string, where?: () => string | undefined): string | undefined;
+    record(operation: string, where?: () => string | undefined, effect?: Fields): string | undefined;
     /**
      * Records a message or a command. It returns Cancelled to stop a branch that continues after a started call. A branch
      * that has seen Cancelled is cleaning up.
      * @param {string} action
      * @param {string} checksum
+     * @param {Fields} effect
      */
-    act(action: string, checksum: string): Cancelled | undefined;
+    act(action: string, checksum: string, effect: Fields): Cancelled | undefined;
     /** The code goes on. If it has acted since a Cancelled without passing that on, it did so in a catch block. */
     checkSwallowed(): void;
     /** Returns the error for an operation after the workflow has stopped. */
@@ -115,9 +117,10 @@ export class Execution {
      * Opens an operation. Without an ID, it has not been opened: it throws Cancelled, or never finishes.
      * @param {Wait} wait
      * @param {string} [detail]
+     * @param {Fields} [effect]
      * @returns {{ id?: string, operation: Operation }}
      */
-    start(wait: Wait, detail?: string): {
+    start(wait: Wait, detail?: string, effect?: Fields): {
         id?: string;
         operation: Operation;
     };

@@ -5,7 +5,6 @@
  * @returns {Fields}
  */
 export function withNext({ inherited, original_name, journal, ...earlier }: Fields, next: Fields): Fields;
-/** @import { Fields } from "../base/json.js" */
 export const VERSION: 4;
 /**
  * An item of the undo list: an effect for a field of the reply, and the operation that records it.
@@ -129,6 +128,13 @@ export class Journal {
      * @param {string} action
      */
     mismatch(where: string, action: string): Stuck;
+    /**
+     * Is like mismatch, for an operation. The node compares its effect with the stored one.
+     * @param {string} where
+     * @param {string} operation
+     * @param {Fields} [effect]
+     */
+    otherOperation(where: string, operation: string, effect?: Fields): Stuck;
     /**
      * Returns the state to store. The status comes first, so that people see it.
      * @param {Fields} status
