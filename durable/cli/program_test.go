@@ -90,6 +90,14 @@ func shop(version string, charge, refund durable.Tool[Order, string]) durable.Ap
 	case "connect":
 		greeter := durable.NewAgent("greeter", durable.OnConnect("hello", func(n *int, _ *durable.Step) error { *n++; return nil }))
 		return durable.App{greeter}
+	case "receipt":
+		return receiptApp[struct{ ChargeID string }]()
+	case "added field":
+		return receiptApp[struct{ ChargeID, Note string }]()
+	case "renamed field":
+		return receiptApp[struct {
+			ChargeID string `json:"charge_id"`
+		}]()
 	case "twice":
 		return durable.App{charge, charge}
 	}
