@@ -33,7 +33,8 @@ type toolArgs struct {
 
 // waiting lists the statements that an SDK must await. Without an await, they run in a branch.
 var waiting = []string{
-	"act", "held", "call", "ask", "ask for an integer", "sleep", "receive", "message", "select", "gather", "fail fast", "run",
+	"act", "held", "call", "ask", "ask for an integer", "sleep", "receive", "message", "select", "gather", "fail fast",
+	"fail late", "with await", "run",
 }
 
 func waits(statement any) bool {
@@ -192,7 +193,9 @@ func (s *scope) wait(name string, args list, options object) (any, error) {
 		return durable.Retry(s.w, integer(options["retry"]), time.Second, func() (any, error) {
 			return durable.Run(s.w, "fake", toolArgs{}, s.p.fake(text(args[0])))
 		})
-	case "gather":
+	case "with await":
+		return s.evaluate(args[0])
+	case "gather", "fail late":
 		if s.p.failsTogether {
 			return all(s.w, s.branches(args))
 		}

@@ -31,7 +31,7 @@ type statement struct {
 	// Asyncio makes Python use its counterpart: TaskGroup, gather, wait, sleep, or wait_for around a wait or a plain call.
 	Asyncio bool `json:"asyncio,omitempty"`
 
-	FailFast bool `json:"fail_fast,omitempty"` // of a gather
+	FailFast *bool `json:"fail_fast,omitempty"` // of a gather
 
 	Agent  string `json:"agent,omitempty"` // attended or unattended
 	Detach bool   `json:"detach,omitempty"`
@@ -239,7 +239,7 @@ func (g *generator) compound(depth int) *statement {
 		if g.oneIn(3) {
 			s.Body = append(s.Body, g.add("sequence", g.simple(), g.ending(depth)))
 		}
-		s.FailFast = g.oneOf("", "", "fast") != ""
+		s.FailFast = []*bool{nil, new(false), new(true)}[g.IntN(3)]
 	case "race":
 		s.Body = []*statement{g.timer("sleep"), g.mostlyWithUndo(g.call()), g.mostlyWithUndo(g.call())}[g.IntN(2):]
 		for _, branch := range s.Body {
@@ -264,7 +264,7 @@ func (g *generator) ending(depth int) *statement {
 			last.Tool, last.Decision = "plain", ""
 		}
 		both := g.add(kind, endless, g.add("sequence", last, g.add("fail")))
-		both.FailFast = true
+		both.FailFast = []*bool{nil, new(true)}[g.IntN(2)]
 		return g.add("sequence", g.withUndo(g.add("publish")), g.call(), both) // a call from the failing step would stay
 	case "wait": // ends only if the cancellation reaches this run
 		signal := g.add("send")

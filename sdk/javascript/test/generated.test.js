@@ -49,6 +49,7 @@ function generate(next, depth) {
     (scope) => sequence(scope).catch(handle),
     (scope) => scope.ctx.gather(...branches(scope)),
     (scope) => scope.ctx.gather(...branches(scope), { failFast: true }),
+    (scope) => scope.ctx.gather(...branches(scope), { failFast: false }),
     (scope) => scope.ctx.gather(...branches(scope)).catch(handle),
     (scope) => Promise.all(branches(scope)),
     (scope) => Promise.race(branches(scope)),

@@ -97,7 +97,7 @@ function perform(ctx, s) {
     case "sequence":
       return sequence(ctx, body);
     case "gather":
-      return ctx.gather(...body.map((branch) => execute(ctx, branch)), { failFast: "fail_fast" in s });
+      return ctx.gather(...body.map((branch) => execute(ctx, branch)), { failFast: s.fail_fast });
     case "all":
       return Promise.all(body.map((branch) => execute(ctx, branch)));
     case "race":

@@ -124,8 +124,7 @@ async def perform(ctx: Workflow, s: Statement) -> None:
     elif kind == "sequence":
         await sequence(ctx, body)
     elif kind in ("gather", "all"):
-        fail_fast = "fail_fast" in s
-        await ctx.gather(*(execute(ctx, branch) for branch in body), fail_fast=fail_fast)
+        await ctx.gather(*(execute(ctx, branch) for branch in body), fail_fast=s.get("fail_fast"))
     elif kind == "race" and body[0]["kind"] == "run":  # a return would wait for a ctx.gather of an endless function
         await perform_with_asyncio(ctx, s)
     elif kind == "race":  # Python has none, so the first branch wins
