@@ -264,7 +264,7 @@ test("a function runs once after another branch has failed", async () => {
       for (let i = 0; i < 40; i++) await ctx.run(executed, i);
     }
     await ctx.call("act");
-    await ctx.gather(fail(), read());
+    await ctx.gather(fail(), read(), { failFast: false });
   };
 
   const a = new Run(workflow, undefined, "a", CONCURRENT);
@@ -328,7 +328,7 @@ test("a second execution of the run does not reach a kept workflow", () =>
 
       current = "set";
       ctx.undo(revert);
-      await ctx.gather(fail(), repeat()).catch(() => (current = "handled"));
+      await ctx.gather(fail(), repeat(), { failFast: false }).catch(() => (current = "handled"));
     });
     assert.deepEqual([...seen], ["set"]);
   }));

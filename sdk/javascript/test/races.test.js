@@ -231,7 +231,7 @@ test("the oldest input wins a race even if its branch throws", async () => {
   }
 });
 
-const declined = (ctx) => ctx.gather(act(ctx, "refuse"), ctx.receive("address"));
+const declined = (ctx) => ctx.gather(act(ctx, "refuse"), ctx.receive("address"), { failFast: false });
 
 for (const [name, loser] of Object.entries({ direct: declined, "in a function": async (ctx) => await declined(ctx) })) {
   test(`a gather that has lost a race has no pending failure: ${name}`, async () => {

@@ -59,7 +59,7 @@ const workflows = {
     const listen = async () => ctx.emit("heard", await ctx.receive("go"));
     return (await ctx.gather(ctx.run(work, name), listen()))[0];
   },
-  booking: (ctx, name) => ctx.gather(ctx.run(work, name), ctx.call("see")),
+  booking: (ctx, name) => ctx.gather(ctx.run(work, name), ctx.call("see"), { failFast: false }),
   recovering: (ctx, name) => workflows.booking(ctx, name).catch(() => [name]),
   async verbose(ctx, lines) {
     for (;;) {

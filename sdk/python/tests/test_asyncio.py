@@ -515,7 +515,7 @@ def test_the_failure_of_a_task_is_pending_until_it_is_awaited():
 def test_a_timeout_around_a_gather_ends_its_pending_failure():
     async def flow(ctx):
         with contextlib.suppress(Failure, TimeoutError, asyncio.TimeoutError):
-            await wait_for(ctx.gather(act(ctx, "refuse"), ctx.receive("address")), 5)
+            await wait_for(ctx.gather(act(ctx, "refuse"), ctx.receive("address"), fail_fast=False), 5)
         await ctx.receive("next")
 
     sim = Shop(flow).start().sim

@@ -344,7 +344,7 @@ def test_a_function_runs_once_after_another_branch_has_failed(cache):
             await ctx.run(executed.write, f"{ctx.run_name}{i} ")
 
     async def flow(ctx):
-        await ctx.gather(fail(ctx), read(ctx))
+        await ctx.gather(fail(ctx), read(ctx), fail_fast=False)
 
     app = app_of(flow, concurrent=True)
     runs = [Run(app, cache, name) for name in "ab"]
@@ -440,7 +440,7 @@ def test_a_second_execution_of_the_run_does_not_reach_a_kept_workflow(cache, alw
         set_current("set")
         ctx.undo("act")
         try:
-            await ctx.gather(fail(ctx), repeat(ctx, lambda: current))
+            await ctx.gather(fail(ctx), repeat(ctx, lambda: current), fail_fast=False)
         except Failure:
             set_current("handled")
 

@@ -328,7 +328,7 @@ def test_functions_start_after_a_gather_has_failed():
         ctx.publish("valve", await ctx.run(str, "closed"))
 
     async def flow(ctx):
-        await ctx.gather(ctx.run(refuse), branch(ctx))
+        await ctx.gather(ctx.run(refuse), branch(ctx), fail_fast=False)
 
     app = App()
     app.workflow(concurrent=True)(flow)

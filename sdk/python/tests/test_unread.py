@@ -126,6 +126,8 @@ def test_no_input_vanishes_or_is_read_twice(seed):
             shop.sim.advance("1s")
         else:
             shop.sim.send("flow", "r", dice.choice("ab"), sent := sent + 1)
+        while shop.sim.status("r") == "paused":  # at a restart after a cancelled branch
+            shop.sim.resume("r")
     shop.sim.cancel("r")
 
     read = [value for values in shop.events("read") for value in values]
