@@ -2,14 +2,12 @@ package scenariotest
 
 import "cmp"
 
-// withAll lists the scenarios whose gather is durable.All. In the others, it is durable.Go and Wait.
+// withAll lists the scenarios whose gather is durable.All, as it is throughout interruption.json.
+// In the others, it is durable.Go and Wait.
 var withAll = []string{
 	"calls: a failed branch withdraws an approval",
 	"gather: a started call finishes and is undone",
 	"gather: a stopped branch publishes in finally",
-	"gather: a workflow that recovers after an interruption fails all the same",
-	"gather: branches without undo finish their own cleanup",
-	"gather: no branch acts after an unhandled failure",
 	"gather: the branches stop if the workflow cannot recover",
 	"gather: the failing step makes its last call",
 	"gather: the undo waits for an interrupted child",
@@ -29,28 +27,41 @@ var withAll = []string{
 // of the combinations if others pass.
 var exceptions = map[string][]string{
 	"a cancelled branch makes no call, not even to clean up": {
-		"gather: branches without undo finish their own cleanup",
+		"interruption: a cancelled branch cleans up",
+		"interruption: a finally block is not cancelled",
+		"interruption: a wait in a finally block is not cancelled",
 		"gather: the failing step makes its last call",
 		"strict: a branch cleans up after its call is withdrawn",
 		"strict: a child continues without approvals, and its undo can be approved",
 	},
 	"All takes functions, and cancels no operation that has started before it": {
+		"interruption: a failure cancels nothing outside its gather #3-4",
 		"strict: a branch's call is withdrawn even if it was started before the gather",
 		"strict: a failure withdraws no approval outside its gather #5",
 	},
+	"All has no option to let the other branches continue": {
+		"interruption: an earlier failure cancels nothing",
+		"interruption: that declaration needs no guard #1",
+		"interruption: the other branches continue if the gather declares that",
+	},
 	"it has the operations with which the SDKs stop a gather": {
+		"interruption: a call is not made beside a check that has already failed",
+		"interruption: a started idempotent call keeps its retries",
 		"journals/3: a failure in a gather",
 		"journals/3: the end of an interruption",
 		"journals/3: the interruption of a gather",
 		"strict: a withdrawal does not wait for another branch's function",
 	},
 	"the workflow may continue after the error of All": {
-		"gather: a workflow that recovers after an interruption fails all the same",
+		"interruption: a workflow that restarts without a cancelled branch's work pauses",
+		"interruption: a workflow that returns without a cancelled branch's work pauses",
+		"interruption: an unattended workflow fails in place of that pause",
 		"strict: fail_fast ends the workflow whatever surrounds it",
 		"strict: of the failing step's calls, fail_fast makes only those that nothing awaits",
 		"strict: the code around fail_fast can publish #3 6",
 	},
 	"Publish and Send work after a cancellation": {
+		"interruption: a cancelled branch gets the result of its started call, and then stops #2",
 		"gather: a started call finishes and is undone",
 		"stop: nothing is sent after a call that outlasts the cancellation",
 		"stop: only a branch that has seen Cancelled publishes",

@@ -160,7 +160,8 @@ func readScenarios(path string) (all []scenario) {
 			}
 			all = append(all, scenario{file + ": " + m.key, i + 1, func(t *testing.T) string {
 				p := &player{pending: instructions, variables: object{}, parts: object{}, mayPause: !isScripted}
-				p.deep, p.failsTogether = deepList(m.key), slices.Contains(withAll, file+": "+m.key)
+				p.deep = deepList(m.key)
+				p.failsTogether = file == "interruption" || slices.Contains(withAll, file+": "+m.key)
 				for name, value := range shared {
 					p.variables[name] = decode(value)
 				}
