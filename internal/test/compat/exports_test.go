@@ -31,6 +31,8 @@ var newExports = map[string]string{
 	"durabletest.Node.SkipUndo": "A test checks what a workflow does after an operator has skipped an undo.",
 
 	"durable: Undo UndoEffects":         "A workflow withdraws an undo that a later action has made wrong.",
+	"durable.Tool.Undo":                 "It returns a durable.Undo.",
+	"durable.Workflow.Undo":             "Its result's methods return a durable.Undo.",
 	"durable.Undo.Withdraw":             "See durable.Undo.",
 	"durable.UndoEffects: Publish Send": "See durable.Undo.",
 

@@ -223,6 +223,7 @@ var arrows = map[string][]string{
 	"internal/host/app": {
 		"agent", "internal/glob", "internal/host/kind", "internal/host/subprocess", "internal/host/tool", "internal/record",
 		"internal/record/ingress", "internal/replay", "internal/schedule", "internal/setup",
+		"internal/record/journal",
 	},
 	"internal/host/llm": {
 		"agent", "internal/glob", "internal/host/endpoint", "internal/record", "internal/record/ingress",

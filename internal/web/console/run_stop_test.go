@@ -67,3 +67,19 @@ func TestStalePageSkipsNoOtherUndo(t *testing.T) {
 		t.Errorf("the audit log has %v", got)
 	}
 }
+
+type oldWorkflow struct{ agent.Func }
+
+func (oldWorkflow) CannotSkipUndo() bool { return true }
+
+func TestSkipIsRefusedForAnOldSDK(t *testing.T) {
+	s := newSite(t, func(o *node.Options) {
+		o.Agents["a"] = oldWorkflow{func(context.Context, agent.Step) (agent.Effects, error) {
+			const state = `{"postrider_journal":4,"journal":[{"tag":"t","kind":"start","ops":["fail","resume void"]}]}`
+			return agent.Effects{State: []byte(state), Pause: "an undo has failed"}, nil
+		}}
+	})
+	s.send("r", "t", "1")
+
+	s.await("/runs/default/r", "The undo void").submit("Skip the undo").wantStatus(409).wantText("too old to skip an undo")
+}
