@@ -1,5 +1,6 @@
 // Package durable declares typed tools, workflows and agents, which a node runs with its guarantees. Start with
 // [NewTool], [NewWorkflow] and [App]. Package cli gives the program a command line, and package durabletest tests it.
+// Package durablevet checks the source of its workflows.
 //
 // # Workflows
 //
@@ -16,8 +17,12 @@
 // # Values
 //
 // Inputs, arguments, results and states are stored as JSON. A type with an unexported field is refused, because that
-// field would be lost. A new input or argument must have every field that is not a pointer, omitempty or omitzero.
-// Unknown fields are ignored, and stored values may lack any field.
+// field would be lost. So is a value that JSON would change, such as a string that is not valid UTF-8. A [time.Time] keeps
+// its instant and its offset, but not the rules of its zone.
+//
+// A new input or argument must have every field that is not a pointer, omitempty or omitzero. Unknown members are ignored.
+// A stored value may lack such a field, unless it also has a value that no field reads: the field may then have been
+// renamed, and the run pauses.
 //
 // An MQTT payload is given to a string or a []byte as it is, and is read as JSON for any other type. A number may also
 // be written as +021.5, and a bool as ON or OFF. The type struct{} accepts any data.

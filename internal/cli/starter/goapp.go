@@ -23,6 +23,8 @@ go %s
 
 require postrider v0.0.0
 
+tool postrider/durable/cmd/durablevet
+
 // Postrider's module has no public address, so it comes from a checkout.
 replace postrider => %q
 `
