@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/durable"
+	"postrider/durable/internal/value"
 	"postrider/internal/builtin"
 	"postrider/internal/test/testkit"
 )
@@ -235,5 +236,107 @@ func TestOversizedFailureIsStillAFailure(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// allocated returns the bytes that f allocates.
+func allocated(f func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+func TestHugeValueIsRefusedBeforeItIsCopied(t *testing.T) {
+	type report struct{ Pages map[string][]any }
+	huge := strings.Repeat("x", 64<<20)
+	nested := report{map[string][]any{"a": {1, &huge}}}
+	fetch := durable.NewTool("fetch", func(context.Context, int) (report, error) { return nested, nil })
+
+	for name, f := range map[string]func(*W){
+		"event":   func(w *W) { w.Emit("e", nested) },
+		"message": func(w *W) { w.Publish(durable.Message{Topic: "t", Payload: huge}) },
+		"status":  func(w *W) { w.Status(huge) },
+		"undo":    func(w *W) { durable.NodeTool[report, none]("x").Undo(w, nested) },
+		"tool":    func(w *W) { _, _ = fetch.Call(w, 0); panic("stop") },
+		"function": func(w *W) {
+			_, _ = durable.Run(w, "f", 0, func(context.Context, int) (report, error) { return nested, nil })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			start(t, durable.App{refund, fetch, durable.NewWorkflow("w", func(w *W, _ none) (string, error) {
+				refund.Undo(w, 0)
+				_ = w.Sleep(time.Second)
+				f(w)
+				return "", nil
+			}).Unattended()}, func(t *testing.T, n *Node) {
+				if bytes := allocated(func() { n.Advance(time.Minute) }); bytes > 16<<20 {
+					t.Errorf("%d bytes were allocated", bytes)
+				}
+				want(n, "failed;", "refund]")
+			})
+		})
+	}
+}
+
+// stepAfter takes a step of a run whose journal has a start with these operations, and then the other entries.
+func stepAfter(t *testing.T, f func(*W, none) (string, error), ops, entries string, in agent.Input) (agent.Effects, error) {
+	declared, err := builtin.Of(t.Context(), appOf(f), nil)
+	testkit.Must(t, err)
+
+	state := `{"postrider_journal":4,"journal":[{"kind":"start","tag":"a","ops":[` + ops + `]}` + entries + `]}`
+	return declared.Agents["w"].Step(t.Context(), agent.Step{Agent: "w", State: []byte(state), Input: &in})
+}
+
+func TestStoredRunBeyondTheLimitsContinues(t *testing.T) {
+	page := strings.Repeat("x", 100<<10)
+	out, err := stepAfter(t, func(w *W, _ none) (string, error) {
+		for range 100 {
+			w.Undo().Publish(durable.Message{Topic: "t", Payload: page})
+		}
+		for range 11_000 {
+			refund.Undo(w, 0)
+		}
+		return durable.Receive[string](w, "go", durable.Forever)
+	}, `"receive go"`, "", agent.Input{Type: "go", Data: []byte(`""`)})
+	if err != nil || out.Next != agent.Done {
+		t.Errorf("next %q, error %v", out.Next, err)
+	}
+}
+
+func TestUnreadInputsAreLimitedDuringTheUndoList(t *testing.T) {
+	f := func(w *W, _ none) (string, error) {
+		refund.Undo(w, 0)
+		return "", durable.Fail("refused")
+	}
+
+	ops := `"fail","call refund ` + value.Checksum(0) + `"`
+	_, err := stepAfter(t, f, ops, strings.Repeat(`,{"kind":"input","type":"x"}`, 1000), agent.Input{Type: "x"})
+	if !strings.Contains(fmt.Sprint(err), "1000 unread inputs") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestArgumentOfRunHasNoLimit(t *testing.T) {
+	_, err := firstStep(t, appOf(func(w *W, _ none) (string, error) {
+		return durable.Run(w, "f", strings.Repeat("x", 17<<20), func(context.Context, string) (string, error) { return "", nil })
+	}))
+	testkit.Must(t, err)
+}
+
+func TestEndlessNestingDoesNotOverflowTheStack(t *testing.T) {
+	type link struct{ Next *link }
+	var list *link
+	for range 1_000_000 {
+		list = &link{list}
+	}
+
+	_, err := firstStep(t, appOf(func(w *W, _ none) (string, error) {
+		w.Emit("e", list)
+		return "", nil
+	}))
+	if !strings.Contains(fmt.Sprint(err), "nested more than") {
+		t.Errorf("got %.200v", err)
 	}
 }

@@ -96,7 +96,7 @@ func (x *execution) deliverInput(e *entry) {
 	switch taken, err := x.offer(e, x.ops...); {
 	case err != nil:
 		x.reject(err)
-	case !taken && x.live && x.stopped == nil && len(x.unread) > maxUnread:
+	case !taken && x.live && len(x.unread) > maxUnread:
 		x.report(refusal("the workflow has %d unread inputs", maxUnread))
 	}
 }

@@ -45,6 +45,14 @@ func Encode(v any) (json.RawMessage, error) { return EncodeFor(v, nil) }
 
 // EncodeFor is Encode for a value that will be decoded into the type t, unless t is nil. It also refuses what that would lose.
 func EncodeFor(v any, t reflect.Type) (json.RawMessage, error) {
+	if err := CheckSize(v); err != nil {
+		return nil, err
+	}
+	return EncodeUnstored(v, t)
+}
+
+// EncodeUnstored is EncodeFor for a value of any size, which the node never stores.
+func EncodeUnstored(v any, t reflect.Type) (json.RawMessage, error) {
 	switch v := v.(type) {
 	case nil:
 		return []byte("null"), nil
@@ -151,6 +159,10 @@ func marshal(v any) ([]byte, error) { return jsonv2.Marshal(v, lenient) }
 // EncodeState is EncodeFor for a pointer to a state. It keeps the members of the stored state that the struct lacks, so
 // that a rollback to older code loses nothing.
 func EncodeState(state any, stored json.RawMessage) (json.RawMessage, error) {
+	if err := CheckSize(state); err != nil {
+		return nil, err
+	}
+
 	t := reflect.TypeOf(state).Elem()
 	b, err := encode(state, t)
 	if err != nil || t.Kind() != reflect.Struct || encodesItself(t) || decodesItself(t) {

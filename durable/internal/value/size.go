@@ -56,6 +56,7 @@ func (m *meter) add(v reflect.Value, depth int) {
 }
 
 func (m *meter) addFields(v reflect.Value, depth int) {
+	m.count(len("{}"))
 	for _, f := range shapeOf(v.Type()).fields {
 		item, err := v.FieldByIndexErr(f.index)
 		if err != nil { // it is within an embedded nil pointer
