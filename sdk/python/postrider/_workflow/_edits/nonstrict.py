@@ -6,7 +6,9 @@ from ..._agents.tool import ModelArguments, Request, Tools
 from ..._base import json as _json
 from ..._base.json import Object
 from ..._values import normalized as _normalized, validators as _validators
+from ..gathers import Gathers
 from ..journal import Journal
+from ..scheduler import Operation
 
 ACCEPT = "strict"  # the name for ctx.changed with which the code accepts the values as they are
 
@@ -17,6 +19,23 @@ class NonStrict:
         self.applies = False
         self.accepted = False
         self._read: str | None = None  # a value that the code has got, and that the old SDK would have normalized
+        self._is_old_entry = False
+        self._failed: list[Operation[Any]] = []  # the gathers that were failing after the old SDK's last entry
+
+    def begin(self, entry: Object, is_strict: bool) -> None:
+        self._is_old_entry = not is_strict
+        if entry["kind"] == "start":
+            self.applies = not is_strict
+
+    def note_failures(self, gathers: Gathers) -> None:
+        if self._is_old_entry:
+            self._failed = [gather.operation for gather in gathers.failing()]
+
+    def keeps_approvals(self, gathers: Gathers) -> bool:
+        """Reports whether each failing gather is one whose branches the old SDK has left running, with their approvals."""
+        if not self._failed or gathers.no_approvals or gathers.interrupted():
+            return False
+        return all(gather.operation in self._failed for gather in gathers.failing())
 
     def note_read(self, hint: Any, value: Any, path: str) -> None:
         if self.applies and self._read is None and not self._journal.legacy:
