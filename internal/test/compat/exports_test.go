@@ -42,6 +42,8 @@ var newExports = map[string]string{
 	"agent.Mismatch: ID Operation Effect": "See agent.Error.Mismatch.",
 	"agent.Mismatch":                      "See agent.Error.Mismatch.",
 
+	"durable.Failure.Is": "A workflow tests for a declared Failure with errors.Is.",
+
 	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
 	"query.CallInfo.Version":     "A program needs it for admin.Deciding.ExpectVersion.",
 	"query.CallInfo.Replaceable": "A program that has resolved a call learns that the result did not fit.",
