@@ -50,6 +50,7 @@ var differences = []struct{ since, language, text string }{
 	{"0.6.0", "node", "An uncaught exception in a callback of a tool or of a function of ctx.run fails only that function."},
 
 	{"0.7.0", "", "Every app and client is strict: validators convert only data from outside, and an invalid question fails."},
+	{"0.7.0", "", "A failure in ctx.gather cancels its other branches, unless the option to fail fast is false."},
 	{"0.7.0", "python", "No validator checks or normalizes an instance that your code has changed, or a stored state."},
 	{"0.7.0", "python", "An on_handoff function runs once, and not in replays, unless replayed has the handoff's tool name."},
 	{"0.7.0", "node", "The end of a workflow stops a Vercel agent that is still running, instead of waiting for it."},

@@ -37,7 +37,7 @@ test("a mismatch names the line", async () => {
 
 test("an old node is refused", async () => {
   const { error } = await step(appWith(refuse), "w", { input: START, features: undefined });
-  assert.match(error.message, /needs Postrider 0.6.0/);
+  assert.match(error.message, /needs Postrider 0.7.0/);
 });
 
 test("a bug's text stays out of the published message", async () => {

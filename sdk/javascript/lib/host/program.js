@@ -29,7 +29,7 @@ import { Ignored } from "./ignored.js";
 /** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
 
 /** The newest feature of a node that the SDK relies on. */
-export const FEATURES = ["confirmed"];
+export const FEATURES = ["cancel_unstarted"];
 
 /** @type {WeakMap<object, Program>} */
 export const programs = new WeakMap();
@@ -118,7 +118,7 @@ export class Program {
     };
 
     if (!FEATURES.every((feature) => request.features?.includes(feature))) {
-      return answer({ error: { code: "retryable", message: "this SDK needs Postrider 0.6.0 or later" } });
+      return answer({ error: { code: "retryable", message: "this SDK needs Postrider 0.7.0 or later" } });
     }
 
     try {
