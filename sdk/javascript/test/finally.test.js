@@ -26,15 +26,16 @@ test("a disposer acts after the started call of a cancelled branch", async () =>
   const log = [];
   const app = shopWith((line) => log.push(line));
   app.workflow("flow", async (ctx) => {
-    const valve = {
+    const open = () => ({
+      opened: ctx.call("act", { what: "lose open" }),
       async [Symbol.asyncDispose]() {
         await ctx.call("act", { what: "close" });
       },
-    };
+    });
     const water = async () => {
       {
-        await using _ = valve;
-        await ctx.call("act", { what: "lose open" });
+        await using valve = open();
+        await valve.opened;
       }
       await ctx.call("act", { what: "ship" });
     };
