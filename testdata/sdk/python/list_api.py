@@ -83,7 +83,7 @@ def tuple_facts() -> Iterator[str]:
     """Describes the items of Sim's lists. Tests unpack them and compare them with tuples, so they cannot grow."""
     app = postrider.App()
     has_starts = "topic" in inspect.signature(app.workflow).parameters
-    options: dict[str, Any] = {"topic": "bell"} if has_starts else {}
+    options: dict[str, Any] = {"topic": "bell", "overlap": False} if has_starts else {}
 
     async def ring(ctx: postrider.Workflow) -> None:
         ctx.emit("rung")
