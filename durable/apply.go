@@ -258,7 +258,7 @@ func (x *execution) deliverError(op *operation, e *entry) {
 		f.matchesNothing = !e.Comparable
 	}
 	if agent.CallStatus(e.Status) == agent.CallCancelled && !op.Compensation {
-		err = cmp.Or(x.stopped, op.branch.cancelled, err)
+		err = cmp.Or(x.refusalOf(op.branch), err)
 	}
 	x.finish(op, err)
 }
@@ -276,6 +276,7 @@ func (x *execution) deliverResult(op *operation, e *entry) {
 	if op.Kind == "call" || op.Kind == "ask" {
 		x.acted = append(x.acted, op.ID)
 	}
+	op.entry = e
 	x.finish(op, nil)
 }
 

@@ -178,7 +178,7 @@ func (d Devices[V]) hold(h Holder, name string, v V, duration time.Duration, loc
 	}
 
 	// A replay does not compare the duration or the lock, so an edit of them strands no run.
-	e.sink.undoOnce(d.command("release", name, nil))
+	e.sink.noteHold(d.command("release", name, nil), lock)
 	e.sink.act(d.command("hold", name, data, v))
 }
 

@@ -32,6 +32,7 @@ func Go[T any](w *Workflow, f func() (T, error)) *Future[T] {
 		}
 
 		x.endBranch(&future.scope)
+		x.keepTake(&future.scope, future.value)
 		if b.err != nil {
 			x.futures = append(x.futures, b)
 		}
@@ -41,13 +42,27 @@ func Go[T any](w *Workflow, f func() (T, error)) *Future[T] {
 
 // Wait returns what the branch has returned.
 func (f *Future[T]) Wait() (T, error) {
-	f.w.enter().await(f.Done)
+	x := f.w.enter()
+	f.setLost(false)
+	x.await(f.Done)
+
 	f.b.waited = true
+	if !x.markSeen(f.b) {
+		var zero T
+		return zero, newError(ErrCancelled, "the branch was cancelled")
+	}
 	return f.value, f.b.err
 }
 
 // Done reports whether the branch has returned.
-func (f *Future[T]) Done() bool { return f.b.done }
+func (f *Future[T]) Done() bool {
+	if t := f.b.take; f.b.done && t != nil && !t.returned {
+		f.w.x.markSeen(f.b)
+	}
+	return f.b.done
+}
+
+func (f *Future[T]) setLost(lost bool) { f.scope.lost = lost }
 
 // Cancel makes the waits of the branch, and of those that it has started, return [ErrCancelled]. A call that has not
 // started is withdrawn, and a child is cancelled. A started call still returns its outcome, so use Wait to learn whether
@@ -55,6 +70,8 @@ func (f *Future[T]) Done() bool { return f.b.done }
 //
 // If the branch then returns an error, the undos that it and its branches have registered are performed before it is done.
 // So call Wait before a fallback.
+//
+// If the branch has only received an input and returned it, that input is unread again, unless Wait takes it first.
 func (f *Future[T]) Cancel() {
 	x := f.w.enter()
 	f.scope.cancelled = true
@@ -63,11 +80,21 @@ func (f *Future[T]) Cancel() {
 
 // First waits until one of the futures is done, and returns its index. The others continue.
 func First(w *Workflow, futures ...interface{ Done() bool }) (index int) {
+	setLost := func(isLost func(i int) bool) {
+		for i, f := range futures {
+			if own, ok := f.(interface{ setLost(bool) }); ok {
+				own.setLost(isLost(i))
+			}
+		}
+	}
+
+	setLost(func(int) bool { return false })
 	w.enter().await(func() bool {
 		// The method expression interface{ Done() bool }.Done would crash go vet, which go test runs in each app.
 		index = slices.IndexFunc(futures, func(f interface{ Done() bool }) bool { return f.Done() })
 		return index >= 0
 	})
+	setLost(func(i int) bool { return i != index })
 	return index
 }
 

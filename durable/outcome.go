@@ -38,6 +38,8 @@ func (x *execution) end(result any, err error) {
 
 	restart, restarts := errors.AsType[*restartError](err)
 	switch {
+	case x.cleanupErr != nil:
+		err = x.finalError(err)
 	case restarts && x.stopped != nil:
 		err = x.stopped
 	case x.interrupted != nil && (err == nil || kindOf(err) != ErrUncertain): //nolint:errorlint // a sentinel
@@ -59,9 +61,11 @@ func (x *execution) startAgain(data json.RawMessage) {
 	x.record("restart")
 	x.stop(newError(ErrCancelled, "the workflow restarts"), false)
 
-	if x.drain(); x.cancelled != nil {
-		x.compensate(x.cancelled, "", nil)
+	x.drain()
+	if err := x.finalError(x.cancelled); err != nil {
+		x.compensate(err, "", nil)
 	} else {
+		x.reportUnread(true)
 		x.restart = data
 	}
 }
@@ -75,6 +79,11 @@ func (x *execution) succeed(result any) {
 	x.record("return")
 	x.stop(newError(ErrCancelled, "the workflow has ended"), false)
 	x.drain()
+	if x.cleanupErr != nil { // of a branch that the end has cancelled
+		x.record("fail")
+		x.compensate(x.cleanupErr, "", nil)
+		return
+	}
 
 	x.answer(typeAnswer, encoded)
 	x.conclude(agent.Event{Type: "workflow.done", Data: encoded})
@@ -114,9 +123,7 @@ func (x *execution) answer(typ string, data json.RawMessage) {
 }
 
 func (x *execution) conclude(last agent.Event) {
-	if len(x.unread) > 0 {
-		x.emit("workflow.unread", x.countUnread())
-	}
+	x.reportUnread(false)
 	if x.live {
 		x.out.Events = append(x.out.Events, last)
 	}

@@ -20,6 +20,9 @@ const maxUnread = 1000
 // received. An input that is not a valid T becomes a dead letter or is skipped with an event, and the wait continues.
 func Receive[T any](w *Workflow, typ string, timeout time.Duration) (data T, err error) {
 	_, err = Select(w, timeout, Case(typ, &data, nil))
+	if err == nil {
+		w.x.running.Load().take.value = data
+	}
 	return data, err
 }
 
@@ -60,6 +63,7 @@ func Select(w *Workflow, timeout time.Duration, cases ...SelectCase) (typ string
 		x.setTimer(op, timeout, "")
 	}
 	err = x.wait(op)
+	x.noteTake(op, nil)
 	return op.taken, err
 }
 
@@ -73,6 +77,7 @@ func timed(timeout time.Duration) string {
 
 // takeUnread skips invalid inputs, because it is too late to make them dead letters.
 func (x *execution) takeUnread(op *operation) bool {
+	x.returnCancelled()
 	for _, e := range slices.Clone(x.unread) {
 		taken, err := x.offer(e, op)
 		if taken {
@@ -93,7 +98,7 @@ func (x *execution) takeUnread(op *operation) bool {
 
 func (x *execution) deliverInput(e *entry) {
 	x.unread = append(x.unread, e)
-	switch taken, err := x.offer(e, x.ops...); {
+	switch taken, err := x.offer(e, x.receiversOf(e)...); {
 	case err != nil:
 		x.reject(err)
 	case !taken && x.live && len(x.unread) > maxUnread:
@@ -124,6 +129,7 @@ func (x *execution) offer(e *entry, ops ...*operation) (taken bool, err error) {
 		x.record(pass)
 	}
 	taker.taken = e.Type
+	taker.entry = e
 	x.record(take)
 	x.markRead(e)
 	x.finish(taker, nil)
@@ -194,6 +200,7 @@ func ReceiveMessage[T any](
 		x.setTimer(op, timeout, filter)
 	}
 	err = x.wait(op)
+	x.noteTake(op, payload)
 	return topic, payload, err
 }
 
@@ -254,6 +261,7 @@ func (x *execution) deliverMessage(e *entry) {
 		} else if _, err := op.accept(e.content, false); err != nil {
 			x.reject(err)
 		} else {
+			op.entry = e
 			x.finish(op, nil)
 		}
 	}

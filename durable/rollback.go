@@ -15,6 +15,7 @@ type scope struct {
 	branch *branch // nil for an attempt
 
 	cancelled bool // Cancel has been called for the branch
+	lost      bool // First has chosen another future, and nothing has waited for this one since
 	failed    bool // the undos of this scope and of those within it are due
 }
 
@@ -42,7 +43,7 @@ func (x *execution) attempt(f func() error, isRepeated func(error) bool) error {
 	defer func() { b.scope = s.parent }()
 
 	err := f()
-	if !isRepeated(err) || x.stopped != nil || b.cancelled != nil {
+	if !isRepeated(err) || x.refusalOf(b) != nil {
 		return err
 	}
 

@@ -33,7 +33,7 @@ func (x *execution) cancel(e *entry) {
 	x.cancelled = cmp.Or(x.cancelled, cancellation(e.Reason))
 	x.stop(x.cancelled, true)
 	for _, op := range x.ops {
-		if op.Kind == "call" && !op.Compensation && x.live {
+		if op.Kind == "call" && !op.Compensation && !op.isCleanup() && x.live {
 			x.out.CancelCalls = append(x.out.CancelCalls, op.ID)
 		}
 	}
@@ -48,16 +48,20 @@ func (x *execution) cancel(e *entry) {
 }
 
 // stop ends all waits, and refuses new operations. Calls and children stay open, because they may be acting. An undo
-// continues.
+// continues, and so does cleanup. That delays the undo list, so the holds end now.
 func (x *execution) stop(err error, cancelChildren bool) {
 	x.stopped = cmp.Or(x.stopped, err)
 	if cancelChildren {
+		x.stoppedByError = true
 		x.ops, x.timedOut = append(x.ops, x.timedOut...), nil
 	}
 
 	for _, op := range slices.Clone(x.ops) {
 		switch {
-		case op.Kind == "call" || op.Cancelling || op.Compensation:
+		case op.Cancelling || op.Compensation:
+		case op.isCleanup():
+			x.record(journal.OpKeep + " " + op.ID)
+		case op.Kind == "call":
 		case op.Child != nil && cancelChildren && !x.isNew(op):
 			x.cancelChild(op)
 		default:
@@ -67,26 +71,27 @@ func (x *execution) stop(err error, cancelChildren bool) {
 			x.finish(op, x.stopped)
 		}
 	}
+
+	if x.find((*operation).isCleanup) != nil {
+		x.releaseHolds()
+	}
 }
 
 // cancelBranches is stop for some branches and those that they have started.
 func (x *execution) cancelBranches(roots ...*branch) {
 	err := newError(ErrCancelled, "the branch was cancelled")
-	var cancelled []*branch
 	for _, b := range x.branches {
-		if b.cancelled == nil && slices.ContainsFunc(roots, b.isWithin) {
-			b.cancelled, cancelled = err, append(cancelled, b)
+		for _, root := range roots {
+			if b.isWithin(root) {
+				b.cancelled = cmp.Or(b.cancelled, err)
+				b.cancelledAt = max(b.cancelledAt, root.firstBlock.level())
+			}
 		}
 	}
 
+	x.withdrawCancelled()
 	if x.stopped != nil {
 		return
-	}
-
-	for _, op := range slices.Clone(x.ops) {
-		if slices.Contains(cancelled, op.branch) && !op.Compensation {
-			x.withdraw(op, err)
-		}
 	}
 
 	x.timedOut = slices.DeleteFunc(x.timedOut, func(ask *operation) bool {
@@ -99,8 +104,22 @@ func (x *execution) cancelBranches(roots ...*branch) {
 	})
 }
 
+// withdrawCancelled withdraws the operations of the cancelled branches, unless the stop has already dealt with them.
+func (x *execution) withdrawCancelled() {
+	for _, op := range slices.Clone(x.ops) {
+		isStopped := x.stopped != nil && !op.isCleanup()
+		if op.withdrawn || op.Cancelling || op.Compensation || isStopped {
+			continue
+		}
+		if err := x.refusalOf(op.branch); err != nil {
+			x.withdraw(op, err)
+		}
+	}
+}
+
 // withdraw ends an operation. A call or a child of an earlier step may be acting, so its result decides.
 func (x *execution) withdraw(op *operation, err error) {
+	op.withdrawn = true
 	if op.Kind == "call" || op.Kind == "ask" {
 		x.record("withdraw " + op.ID)
 	}
@@ -150,8 +169,9 @@ func (x *execution) endChild(op *operation, e *entry) {
 	}
 
 	err := errorOf(op.String(), e)
-	if x.stopped != nil || kindOf(err) != ErrUncertain { //nolint:errorlint // a sentinel
-		err = cmp.Or(x.stopped, op.branch.cancelled, err)
+	isStopped := x.stopped != nil && !op.isCleanup()
+	if isStopped || kindOf(err) != ErrUncertain { //nolint:errorlint // a sentinel
+		err = cmp.Or(x.refusalOf(op.branch), err)
 	}
 	x.finish(op, err)
 }

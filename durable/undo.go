@@ -101,14 +101,14 @@ func (x *execution) compensate(err error, cause string, started *operation) {
 	for x.compensating = true; len(x.undo) > 0; started = nil {
 		x.settle(x.undo[len(x.undo)-1], started)
 	}
-	x.fail(err, cause)
+	x.fail(x.finalError(err), cause)
 }
 
 // withdrawUnstarted withdraws the calls of earlier steps that have not started, except that of an undo.
 func (x *execution) withdrawUnstarted() {
 	var calls []string
 	for _, op := range x.ops {
-		if op.Kind == "call" && !op.Compensation && !x.isNew(op) {
+		if op.Kind == "call" && !op.Compensation && !op.isCleanup() && !x.isNew(op) {
 			calls = append(calls, op.ID)
 		}
 	}
@@ -116,7 +116,7 @@ func (x *execution) withdrawUnstarted() {
 		return
 	}
 
-	if x.find(func(op *operation) bool { return op.Compensation }) != nil {
+	if x.find(func(op *operation) bool { return op.Compensation || op.isCleanup() }) != nil {
 		x.out.CancelUnstarted = calls
 	} else {
 		x.out.Withdraw = agent.WithdrawUnstarted

@@ -22,6 +22,7 @@ var newExports = map[string]string{
 	"admin.Deciding: ID Reason ExpectVersion Approve Reject Retry Resolve Fail": "See admin.Deciding.",
 
 	"durable.Tool: Timeout Concurrency": "A tool that needs longer than the others, or that has one connection, declares that.",
+	"durable.Workflow.Cleanup":          "A workflow bills what was used, or closes a valve, after it has been cancelled.",
 	"node.Node.StopTimeout":             "A program that limits its own shutdown must leave the node the time for its calls.",
 
 	"agent.Effects.CancelUnstarted": "An agent withdraws some of its calls, and those that may have acted keep their retries.",

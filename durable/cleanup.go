@@ -1,0 +1,135 @@
+package durable
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/record/journal"
+)
+
+// releaseTimeout is how long cleanup waits until a device's run has taken a release. That run may be paused.
+const releaseTimeout = 10 * time.Second
+
+// Cleanup calls f, in which all operations work even if the run or the branch has been cancelled, or is cancelled
+// meanwhile. It suits a defer statement, and then does nothing unless the function really returns:
+//
+//	defer w.Cleanup(func() error {
+//		kWh, err := readMeter.Call(w, station)
+//		...
+//	})
+//
+// If the run has stopped, its holds end first, but not its locks. The undo list waits for f, so give each wait a timeout.
+//
+// Cleanup returns the error of f. That error also fails the run when the workflow's function returns, because a defer
+// statement would lose it. So handle in f the errors that the run can survive.
+func (w *Workflow) Cleanup(f func() error) error {
+	x := w.enter()
+	b := x.running.Load()
+	k := &block{outer: b.block, depth: 1}
+	if k.outer != nil {
+		k.depth += k.outer.depth
+	}
+
+	b.block = k
+	defer x.leave(b, k)
+	if !b.panicking {
+		x.releaseHolds()
+		x.await(func() bool { return x.ofKind(journal.OpRelease) == nil })
+	}
+
+	err := f()
+	_, restarts := errors.AsType[*restartError](err)
+	if !restarts && kindOf(err) != ErrCancelled { //nolint:errorlint // a sentinel
+		x.cleanupErr = cmp.Or(x.cleanupErr, err)
+	}
+	return err
+}
+
+// block is a call of Cleanup. The branches that start in it belong to it until it ends.
+type block struct {
+	outer *block
+	depth int
+	ended bool
+}
+
+// level returns the depth of k, or of the nearest block around it, that has not ended. Outside all blocks, it is 0.
+func (k *block) level() int {
+	for ; k != nil; k = k.outer {
+		if !k.ended {
+			return k.depth
+		}
+	}
+	return 0
+}
+
+// leave ends a block. A stop or a cancellation now applies to the branches that the block leaves behind.
+func (x *execution) leave(b *branch, k *block) {
+	b.block = k.outer
+	k.ended = true
+	if x.closed.Load() || x.failed() != nil {
+		return
+	}
+
+	if x.stopped != nil {
+		x.stop(x.stopped, x.stoppedByError)
+	}
+	x.withdrawCancelled()
+}
+
+func (op *operation) isCleanup() bool { return op.block.level() > 0 }
+
+// refusalOf returns the error with which a new operation of b ends at once, or nil.
+func (x *execution) refusalOf(b *branch) error {
+	switch level := b.block.level(); {
+	case level == 0:
+		return cmp.Or(x.stopped, b.cancelled)
+	case level <= b.cancelledAt:
+		return b.cancelled
+	}
+	return nil
+}
+
+// finalError returns the error with which the run fails. Nothing may hide an unknown outcome.
+func (x *execution) finalError(err error) error {
+	if x.cleanupErr == nil || errors.Is(err, x.cleanupErr) || errors.Is(err, ErrUncertain) {
+		return err
+	}
+	return x.cleanupErr
+}
+
+// hold is the run's latest hold on a device.
+type hold struct {
+	release agent.Command
+	lock    bool
+	block   *block
+}
+
+func (x *execution) noteHold(release agent.Command, lock bool) {
+	x.holds = slices.DeleteFunc(x.holds, func(h hold) bool { return h.release.Run == release.Run })
+	x.holds = append(x.holds, hold{release, lock, x.running.Load().block})
+}
+
+// releaseHolds ends the holds of a run that fails. The undo list releases them again, together with the locks. Each release
+// is a question, so that cleanup can wait until the device has been commanded.
+func (x *execution) releaseHolds() {
+	if !x.stoppedByError {
+		return
+	}
+
+	x.holds = slices.DeleteFunc(x.holds, func(h hold) bool {
+		op := &operation{opened: opened{Kind: journal.OpRelease, Name: h.release.Run, Compensation: true}}
+		if !x.decide(op.String(), !h.lock && h.block.level() == 0) {
+			return false
+		}
+
+		op.ID = x.record(op.String())
+		x.ops = append(x.ops, op)
+		h.release.ID = askPrefix + op.ID
+		x.command(h.release)
+		x.setTimer(op, releaseTimeout, "")
+		return true
+	})
+}
