@@ -6,6 +6,8 @@ import "cmp"
 // In the others, it is durable.Go and Wait.
 var withAll = []string{
 	"calls: a failed branch withdraws an approval",
+	"cleanup: a failure in a gather cancels a branch after its cleanup block",
+	"cleanup: a failure in a gather inside a cleanup block cancels the other branches",
 	"gather: a started call finishes and is undone",
 	"gather: a stopped branch publishes in finally",
 	"gather: the branches stop if the workflow cannot recover",
@@ -26,7 +28,7 @@ var withAll = []string{
 // exceptions lists the scenarios that Go does not pass, by reason. An entry is "FILE: NAME", and then "#" and the numbers
 // of the combinations if others pass.
 var exceptions = map[string][]string{
-	"a cancelled branch makes no call, not even to clean up": {
+	"a cancelled branch makes no call outside Cleanup": {
 		"interruption: a cancelled branch cleans up",
 		"interruption: a finally block is not cancelled",
 		"interruption: a wait in a finally block is not cancelled",

@@ -261,6 +261,12 @@ func (s *scope) control(name string, args list, options object) (value any, err 
 		return values, err
 	case "try":
 		return s.try(args[0], options)
+	case "cleanup":
+		err = s.w.Cleanup(func() (err error) {
+			value, err = s.evaluate(args[0])
+			return err
+		})
+		return value, err
 	case "restart":
 		return nil, s.w.Restart(item(args, 0))
 	case "restart with the next number":
