@@ -227,7 +227,9 @@ func TestStoredRunKeepsTheValuesThatItHasSeen(t *testing.T) {
 }
 
 func TestAddedFieldIsNoRenameOfAMemberThatWasNeverRead(t *testing.T) {
-	type longerReceipt struct{ Charge struct{ ChargeID, Note string } }
+	type longerReceipt struct {
+		Charge struct{ ChargeID, Note string }
+	}
 	durabletest.Test(t, receiptApp[receipt](), func(t *testing.T, n *Node) {
 		runs := []string{"start", "input", "result"}
 		n.Send("input", "input", "receipt", firstReceipt)
