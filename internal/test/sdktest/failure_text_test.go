@@ -30,7 +30,7 @@ class Desk:
 @app.workflow
 async def caught(ctx, card: str):
     try:
-        await ctx.gather(ctx.call(charge, card), ctx.receive("address"))  # gather
+        await ctx.gather(ctx.call(charge, card), ctx.receive("address"), fail_fast=False)  # gather
     except Failure:
         pass
 @app.workflow
@@ -58,7 +58,7 @@ desk.on("refuse", (state, ctx, card) => { throw new Failure(card); }); // refusa
 
 app.workflow("caught", async (ctx, card) => {
   try {
-    await ctx.gather(ctx.call(charge, card), ctx.receive("address")); // gather
+    await ctx.gather(ctx.call(charge, card), ctx.receive("address"), { failFast: false }); // gather
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
   }

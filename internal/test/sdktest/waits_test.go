@@ -25,7 +25,7 @@ class Pricing:
     def quote(self, ctx) -> str: return "cheap"
 
 @app.workflow
-async def order(ctx): await ctx.gather(ctx.call(charge), ctx.receive("address"))
+async def order(ctx): await ctx.gather(ctx.call(charge), ctx.receive("address"), fail_fast=False)
 @app.workflow
 async def claim(ctx): await ctx.gather(ctx.call(refund), ctx.call(ship))
 @app.workflow
@@ -44,7 +44,7 @@ const ship = app.tool("ship", () => { throw new Error("read timed out"); });
 
 app.agent("pricing", { state: {} }).on("quote", () => "cheap");
 
-app.workflow("order", async (ctx) => void (await ctx.gather(ctx.call(charge), ctx.receive("address"))));
+app.workflow("order", async (ctx) => void (await ctx.gather(ctx.call(charge), ctx.receive("address"), { failFast: false })));
 app.workflow("claim", async (ctx) => void (await ctx.gather(ctx.call(refund), ctx.call(ship))));
 app.workflow("offer", async (ctx) => await ctx.ask("pricing", "p", "quote", null, { answer: integer, timeout: "1h" }));
 
