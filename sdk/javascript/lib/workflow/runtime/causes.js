@@ -47,6 +47,8 @@ export class Trace {
   since = 0;
   /** For an async function, when it has returned to its caller. That is known if it first awaits an operation. */
   suspended = Infinity;
+  /** @type {Lineage} */
+  lineage;
 
   /**
    * @param {Flow} flow
@@ -58,7 +60,6 @@ export class Trace {
     this.origin = flow.cause;
     this.batch = flow.batch;
     this.created = ++flow.clock;
-    /** @type {Lineage} */
     this.lineage = { created: this.created, creator: flow.running?.lineage };
     this.since = parent?.since ?? this.created;
     if (parent?.readers.length === 0)

@@ -47,13 +47,13 @@ export class Trace {
     since: number;
     /** For an async function, when it has returned to its caller. That is known if it first awaits an operation. */
     suspended: number;
+    /** @type {Lineage} */
+    lineage: Lineage;
     flow: Flow;
     parent: Trace | undefined;
     origin: Cause;
     batch: Candidate[];
     created: number;
-    /** @type {Lineage} */
-    lineage: Lineage;
     /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
     get inExecutor(): boolean;
     /**
