@@ -45,6 +45,8 @@ export class Gathers {
   noApprovals = false;
   /** @type {Set<string>} The asks whose children know of such a failure. */
   #notified = new Set();
+  /** @type {Set<string> | undefined} See noteFailure. */
+  #spared;
   #mayFailFast = false;
   /** @type {Gather[]} Those that were failing at the entry WILL_FAIL. */
   #unhandled = [];
@@ -58,8 +60,10 @@ export class Gathers {
   }
 
   /** @param {Fields} entry */
-  begin({ no_approvals, notified }) {
+  begin({ no_approvals, notified, js }) {
     this.interruptions.begin();
+    if (js?.gathers) this.#spared = new Set(js.gathers.spared);
+    if (this.execution.journal.live) this.#noteFailure(() => this.#failingActions().map(([id]) => id));
     if (no_approvals) this.noApprovals = true;
     if (notified) for (const id of notified) this.#notified.add(id);
   }
@@ -172,7 +176,8 @@ export class Gathers {
     const { stopped, journal, reply } = this.execution;
     if (stopped !== undefined) return;
 
-    const actions = this.noApprovals ? this.#actions() : this.#failingActions();
+    this.#noteFailure(() => []);
+    const actions = this.noApprovals ? this.#actions() : this.#failingActions().filter(([id]) => !this.#spared?.has(id));
     const calls = actions.filter(([, { kind }]) => kind === "call").map(([id]) => id);
     if (calls.length > 0) reply.fields.cancel_unapproved = calls;
 
@@ -185,6 +190,16 @@ export class Gathers {
       (journal.entry.notified ??= []).push(id);
       this.#notified.add(id);
     }
+  }
+
+  /**
+   * Marks the first entry in which this SDK sees a failing gather. If an SDK before 0.7.0 has seen it first, that has
+   * either withdrawn the approvals of the open actions, or left them for good.
+   * @param {() => string[]} spared
+   */
+  #noteFailure(spared) {
+    if (this.#spared || this.failing().length === 0) return;
+    this.#spared = new Set((this.execution.journal.notes("gathers").spared = spared()));
   }
 
   /** Returns the open calls, and the asks whose children may be running, apart from cleanup. */

@@ -90,7 +90,9 @@ export class Interruptions {
    * @param {Gather} gather
    */
   #decide(gather) {
-    const failures = countFailures(gather);
+    // A withdrawn call is no news after a failure, which may have caused it.
+    const errors = errorsOf(gather);
+    const failures = errors.filter(isFailed).length || Math.min(errors.length, 1);
     if (failures <= (this.#failures.get(gather) ?? 0)) return false;
     this.#failures.set(gather, failures);
 
@@ -217,14 +219,14 @@ export class Interruptions {
 }
 
 /**
- * A gather that is itself a branch has failed with its first branch, since no code in between can catch that.
+ * Returns the failures and the withdrawals. Those of a gather that is itself a branch count, since no code can catch them.
  * @param {Gather} gather
- * @returns {number}
+ * @returns {unknown[]}
  */
-function countFailures({ branches, inner }) {
+function errorsOf({ branches, inner }) {
   const errors = branches.map(({ error }) => error).filter((error) => !(error instanceof Interruption));
   const own = errors.filter((error) => isFailed(error) || error instanceof Withdrawn);
-  return inner.reduce((sum, gather) => sum + (gather.operation.done ? 0 : countFailures(gather)), own.length);
+  return [...own, ...inner.filter(({ operation }) => !operation.done).flatMap(errorsOf)];
 }
 
 /**
@@ -237,7 +239,7 @@ function unfinished(of) {
     const trace = of.traces[i];
     const inner = of.inner.find(({ operation }) => operation.trace === trace);
     if (branch.done || !trace) return [];
-    if (inner) return countFailures(inner) > 0 ? [] : unfinished(inner);
+    if (inner) return errorsOf(inner).length > 0 ? [] : unfinished(inner);
     return [{ promise: of.promises[i], trace, of }];
   });
 }

@@ -24,7 +24,7 @@ export const VERSION = 4;
  */
 
 /** @typedef {{ undo: Undo[], open: Fields[], not_undone?: boolean }} Leftover What an abort must finish. */
-/** @typedef {"classes" | "defaults" | "functions" | "parameters" | "values"} Topic */
+/** @typedef {"classes" | "defaults" | "functions" | "parameters" | "values" | "gathers"} Topic */
 /** @typedef {{ turns: number, input_tokens: number, output_tokens: number }} Usage */
 
 /** The entries of a run, and the position within the entry that is being replayed or written. */

@@ -72,12 +72,14 @@ class Interruptions:
 
     def _decide(self, gather: Gather) -> None:
         """Cancels the others after a new failure. A replay follows the record, whatever fail_fast says now."""
-        failures = self._count_failures(gather.operation)
+        # A withdrawn call is no news after a failure, which may have caused it.
+        errors = self._errors(gather.operation)
+        failures = sum(not isinstance(error, Withdrawn) for error in errors) or min(len(errors), 1)
         if failures <= self._failures.get(gather.operation, 0):
             return
         self._failures[gather.operation] = failures
 
-        sound = [branch for branch in gather.branches if not self._count_failures(branch)]
+        sound = [branch for branch in gather.branches if not self._errors(branch)]
         others = [(branch, of) for branch, of in self._unfinished(sound, gather) if branch not in self._cancelled]
         others = [(b, of) for b, of in others if not (gather.is_plain and of.is_plain and self._is_call(b))]
         stop_spares_them = gather.fail_fast is True and running(gather.block) is not None
@@ -92,12 +94,16 @@ class Interruptions:
             self._cancelled[branch] = _Cancellation(error, self._has_work(branch), gather.line)
             self._cancel(branch, error)
 
-    def _count_failures(self, operation: Operation[Any]) -> int:
-        """A gather that is itself a branch has failed with its first branch, since no code in between can catch that."""
+    def _errors(self, operation: Operation[Any]) -> list[BaseException]:
+        """Returns the failures and the withdrawals. Those inside a gather count, since no code can catch them."""
         if operation in self._gathers:
-            return sum(map(self._count_failures, self._gathers[operation].branches))
+            return [error for branch in self._gathers[operation].branches for error in self._errors(branch)]
         error = operation._error
-        return isinstance(error, (Failure, Uncertain, Withdrawn)) and not isinstance(error, Interruption)
+        return (
+            [error]
+            if isinstance(error, (Failure, Uncertain, Withdrawn)) and not isinstance(error, Interruption)
+            else []
+        )
 
     def _unfinished(self, branches: list[Operation[Any]], of: Gather) -> Iterator[tuple[Operation[Any], Gather]]:
         for branch in branches:

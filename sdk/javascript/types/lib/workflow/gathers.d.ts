@@ -37,7 +37,7 @@ export class Gathers {
     execution: import("./execution.js").Execution;
     interruptions: Interruptions;
     /** @param {Fields} entry */
-    begin({ no_approvals, notified }: Fields): void;
+    begin({ no_approvals, notified, js }: Fields): void;
     /**
      * @param {PromiseLike<unknown>[]} promises
      * @param {boolean} [failFast]

@@ -18,7 +18,7 @@ export const VERSION: 4;
  * @property {number} [backoff] In seconds.
  */
 /** @typedef {{ undo: Undo[], open: Fields[], not_undone?: boolean }} Leftover What an abort must finish. */
-/** @typedef {"classes" | "defaults" | "functions" | "parameters" | "values"} Topic */
+/** @typedef {"classes" | "defaults" | "functions" | "parameters" | "values" | "gathers"} Topic */
 /** @typedef {{ turns: number, input_tokens: number, output_tokens: number }} Usage */
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {
@@ -169,7 +169,7 @@ export type Leftover = {
     open: Fields[];
     not_undone?: boolean;
 };
-export type Topic = "classes" | "defaults" | "functions" | "parameters" | "values";
+export type Topic = "classes" | "defaults" | "functions" | "parameters" | "values" | "gathers";
 export type Usage = {
     turns: number;
     input_tokens: number;
