@@ -72,7 +72,7 @@ class NonStrict:
             return None
         return (
             f"the run began in an app that was not strict, whose validators would have changed {path}; put the SDK of "
-            f'0.6.0 back, or give it the right value and accept that with ctx.changed("{ACCEPT}"), then resume the run'
+            f'0.6.0 back, pass the right value, or accept this one with ctx.changed("{ACCEPT}"), then resume the run'
         )
 
     def stored_effect(self, effect: Object, name: str, checksum: str) -> Object:
