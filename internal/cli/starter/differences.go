@@ -61,6 +61,7 @@ var differences = []struct{ since, language, text string }{
 	{"0.7.0", "", "In a Sim, an idempotent call becomes uncertain only after an hour of retries, which needs advance."},
 	{"0.7.0", "", "In a Sim, a result beyond the size limit makes any call uncertain."},
 	{"0.7.0", "", "With retry, an exception in a function of ctx.run becomes a Failure in any workflow, instead of pausing it."},
+	{"0.7.0", "", "A failure's text is cut after 16 KiB. An undo list of more than 8 MiB pauses its run."},
 }
 
 // Differences returns the behaviors in which the SDK differs from an earlier version, each as a line of text.
