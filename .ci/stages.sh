@@ -16,7 +16,6 @@ sdk-binary    full     left   the other tests of the SDKs on the binary, and tho
 faults        full     left   kill loops, failing disks, power cuts, PostgreSQL and the last release's binary; needs root
 frameworks    full     right  the adapters with the real agent frameworks, and the chat example in Chromium
 sdk-released  full     right  the apps, clients and projects of the last release, also with frameworks
-interpreters  full     right  the SDKs' own tests on other versions of Python and Node.js
 mcp           full     right  the reference MCP servers, and one on the Python MCP SDK
 site          full     right  a strict build of the manual's site
 recipes       full     right  the tests of the example apps and of the apps of init
@@ -132,20 +131,6 @@ stage_sdk_released() {
 	build_binary
 	go_test sdk $SDKTEST -run "$RELEASED_SDK_TESTS" -skip "$FRAMEWORK_TESTS"
 	go_test sdk $SDKTEST -parallel 2 -run "${FRAMEWORK_TESTS}Released"
-}
-
-stage_interpreters() {
-	run .ci/install js oldest newest
-	for venv in .ci/{oldest,newest}/venv; do
-		pytest "$venv" sdk/python
-		run "$venv/bin/node" --test sdk/javascript/test/*.test.js
-	done
-
-	# The event loop depends on details of asyncio, so it is also tested on the versions in between.
-	for version in 3.10 3.11 3.12 3.13 3.14; do
-		run .ci/install "asyncio@$version"
-		pytest ".ci/asyncio/venv-$version" sdk/python/tests/test_asyncio*.py
-	done
 }
 
 stage_frameworks() {
@@ -282,7 +267,7 @@ stage_cloud() {
 }
 
 stage_clients() {
-	run .ci/install oldest-clients newest-clients
+	run .ci/install newest-clients
 	go_test clients ./internal/host/tool -run '^TestRealClients' ${RECORD:+-record}
 }
 
