@@ -5,7 +5,6 @@ import functools
 import http.client
 import json
 import subprocess
-import sys
 from pathlib import Path
 
 import agents
@@ -23,7 +22,7 @@ from pydantic_ai.providers.openai import OpenAIProvider
 from postrider import App, Failure, Sim, openai_agents
 from postrider.pydantic_ai import durable
 
-SERVER = [Path(sys.executable).with_name("node"), Path(__file__).parents[1] / "javascript/provider_server.mjs"]
+SERVER = ["node", Path(__file__).parents[1] / "javascript/provider_server.mjs"]
 
 server = subprocess.Popen(SERVER, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 atexit.register(server.communicate)
