@@ -162,6 +162,9 @@ func (x *execution) abort(a abortion, singly bool) {
 	}
 	x.out, x.live, x.state.Next = a.sent, true, nil
 	x.emit(journal.TypeAborted, map[string]string{"reason": reason})
+	if len(x.state.Unread) > 0 { // a replay begins at the abort, and so forgets them
+		x.emit("workflow.unread", x.state.Unread)
+	}
 	x.skipInAbort(e)
 	x.append(e, "/abort")
 

@@ -13,7 +13,7 @@ import { step as replyTo } from "./support.js";
 const APPS = { garden, home };
 const METHODS = "advance approve cancel reconnect reject resolve resume retry send settle start stop".split(" ");
 const REPORTS =
-  "aborted cancel_unconfirmed failed interrupted not_called not_sent not_undone undo_failed undo_skipped".split(" ");
+  "aborted cancel_unconfirmed failed interrupted not_called not_sent not_undone undo_failed undo_skipped unread".split(" ");
 
 const mapValues = (object, fn) => Object.fromEntries(Object.entries(object).map(([key, value]) => [key, fn(value, key)]));
 const eachKey = (check) => (want) => Object.entries(want).forEach(([key, value]) => check(key, value));

@@ -47,14 +47,17 @@ test("an input that the code awaits after its gather has failed is read once", a
 });
 
 test("an input in a branch that has lost a race is reported", async () => {
-  const shop = await Shop.start(async (ctx) => {
-    await Promise.race([wrapped(ctx, "a"), ctx.sleep("1s")]);
-    await ctx.sleep("1m");
-  });
-  await shop.sim.advance("1s");
-  await shop.sim.send("flow", "r", "a", 1);
-  await shop.sim.advance("1m");
-  assert.deepEqual(shop.events("unread"), [{ a: 1 }]);
+  for (const loser of [(ctx) => wrapped(ctx, "a"), (ctx) => Promise.all([ctx.receive("a"), ctx.receive("b")])]) {
+    const shop = await Shop.start(async (ctx) => {
+      await Promise.race([loser(ctx), ctx.sleep("1s")]);
+      await ctx.sleep("1m");
+    });
+    await shop.sim.advance("1s");
+    await shop.sim.send("flow", "r", "a", 1);
+    await shop.sim.send("flow", "r", "b", 2);
+    await shop.sim.advance("1m");
+    assert.deepEqual(shop.events("unread"), [{ a: 1, b: 1 }]);
+  }
 });
 
 test("no input vanishes or is read twice", async () => {

@@ -236,6 +236,7 @@ function abort(failed, thrown, leftover, { effects = {}, singly = false, inputAp
   else step.reply.fields = effects;
 
   step.execution.warn("workflow.aborted", { reason: reason(error) });
+  if (request.state?.unread) step.execution.warn("workflow.unread", request.state.unread); // a replay forgets them from now on
   if (skipped) step.execution.warn("workflow.undo_skipped", { operation: skipped.name });
   return step.abort(entry, failed.execution.registered.length > 0);
 }

@@ -173,7 +173,7 @@ export class Races {
 
   /** Returns the inputs that the losers have taken, and that no other code has seen. */
   heldByLosers() {
-    return [...this.losers].flatMap((member) => (member.operation ? [] : (takenBy(member)?.entry ?? [])));
+    return [...this.losers].flatMap((member) => takenBy(member)?.entry ?? []);
   }
 
   /** @param {Operation} operation A receive that is awaited again after it has given its input back. */
