@@ -74,7 +74,7 @@ async def chat(ctx: Workflow, history: list[Exchange] | None = None) -> None:
 async def answer(ctx: Workflow, earlier: list[Message], question: str) -> Exchange:
     exchange = [{"role": "user", "content": question}]
     for _ in range(MAX_TURNS):
-        reply = await ctx.run(complete, earlier + exchange, retry=RETRIES)
+        reply = await request(ctx, earlier + exchange)
         if "error" in reply:
             raise Failure(reply["error"])
 
@@ -87,6 +87,16 @@ async def answer(ctx: Workflow, earlier: list[Message], question: str) -> Exchan
                 result = result[:MAX_RESULT] + " (truncated)"
             exchange.append({"role": "tool", "tool_call_id": call["id"], "content": result})
     raise Failure(f"the model has not answered in {MAX_TURNS} turns")
+
+
+async def request(ctx: Workflow, messages: list[Message]) -> Message:
+    """Retries only a Failure. The option retry would also repeat a request with a wrong key, instead of pausing."""
+    for attempt in range(RETRIES):
+        try:
+            return await ctx.run(complete, messages)
+        except Failure:
+            await ctx.sleep(min(2**attempt, 300))
+    return await ctx.run(complete, messages)
 
 
 async def use_tool(ctx: Workflow, function: dict[str, str]) -> str:

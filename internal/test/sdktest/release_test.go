@@ -96,6 +96,9 @@ func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 	const (
 		templates = "internal/cli/starter/templates/"
 		inference = "sdk/javascript/test/inference.ts"
+
+		// That test needs the changelog's upgrade step for the option retry of ctx.run.
+		pytest = ".ci/python/venv/bin/pytest -q -k 'not test_a_wrong_key_pauses_the_run' "
 	)
 
 	t.Parallel()
@@ -110,7 +113,7 @@ func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 	removeProbes(t, filepath.Join(tree, "testdata", "sdk"))
 
 	for _, check := range []string{
-		".ci/python/venv/bin/pytest -q examples/*/test_*.py " + templates + "python/test_*.py",
+		pytest + "examples/*/test_*.py " + templates + "python/test_*.py",
 		mypy + "testdata/sdk/python", // on its own, because it has a module of the same name as an example
 		mypy + "$(ls examples/*/*.py | grep -Ev '^examples/(chat|feed|traces)/') " + templates + "python/*.py",
 		"node --test examples/*/*.test.mjs " + templates + "node/*.test.mjs",

@@ -316,6 +316,28 @@ testAll("the end waits for an agent's started call, and no request follows", asy
   assert.deepEqual([chat.result, chat.sim.calls, chat.requests.length], ["late", ["pay"], 1]);
 });
 
+testAll("a failure in another branch ends an agent", async (chatOf) => {
+  const workflow = async (ctx, messages, generate) => {
+    const ask = async () => await (await generate({ messages })).text;
+    const check = () => ctx.receive("stop").then(() => Promise.reject(new Failure("declined")));
+    await ctx.gather(ask(), check()).catch(() => {});
+    await ctx.receive("never");
+  };
+
+  for (const waitsFor of ["approval", "started call", "retry"]) {
+    const pay = payment({ execute: () => Promise.reject(new Error("read timed out")) });
+    const options = { workflow, unattended: false, approve: waitsFor === "approval" ? ["pay"] : [] };
+    const chat = chatOf({ tools: { pay } }, [waitsFor === "retry" ? outage() : PAY, PAY], options);
+    await chat.turn();
+    await chat.stop();
+    if (waitsFor === "started call") await chat.sim.resolve("pay", "paid");
+    await chat.sim.advance("1h");
+
+    const { sim, run, requests } = chat;
+    assert.deepEqual([sim.state(run).waiting, sim.awaitingApproval, requests.length], [["receive never"], [], 1], waitsFor);
+  }
+});
+
 testAll("no agent begins after the end", async (chatOf) => {
   const later = [
     (ctx, ask) => ask(),

@@ -1,6 +1,7 @@
 """The rules that both Python adapters share."""
 
 import asyncio
+import contextlib
 import os
 import re
 import threading
@@ -312,6 +313,30 @@ def test_agents_run_in_parallel_and_fail_separately(scene, kind):
     agent = kind(scene.app, pay)
     sim = scene.run(lambda ctx: ctx.gather(branch(ctx), branch(ctx), branch(ctx)), 400, PAY, PAY)
     assert (sim.result("r"), len(scene.requests)) == (["model_refused", "paid 1", "paid 1"], 5)
+
+
+@pytest.mark.parametrize("concurrent", [False, True])
+@pytest.mark.parametrize("waits_for", ["approval", "started call", "retry"])
+def test_a_failure_in_another_branch_ends_an_agent(scene, kind, waits_for, concurrent):
+    async def check(ctx):
+        await ctx.receive("declined")
+        raise Failure("declined")
+
+    async def body(ctx):
+        with contextlib.suppress(Failure):
+            await ctx.gather(agent.ask(ctx), check(ctx))
+        await ctx.receive("never")
+
+    def lose(euros):
+        raise ConnectionResetError
+
+    agent = kind(scene.app, pay, flag=waits_for == "approval")
+    sim = scene.run(body, 503 if waits_for == "retry" else PAY, PAY, concurrent=concurrent, pay=lose)
+    sim.send("support", "r", "declined")
+    if waits_for == "started call":
+        sim.resolve("pay", "paid 1")
+    sim.advance("1h")
+    assert (sim.state("r")["waiting"], sim.awaiting_approval, len(scene.requests)) == (["receive never"], [], 1)
 
 
 def test_dynamic_instructions_run_once_and_the_output_has_its_type(scene, kind):
