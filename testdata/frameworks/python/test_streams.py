@@ -1,6 +1,7 @@
 """Streams in both Python adapters, with Chat Completions and with Responses."""
 
 import asyncio
+import contextlib
 import gc
 import itertools
 import json
@@ -187,6 +188,29 @@ def test_a_timeout_waits_for_a_started_call(scene, kind):
     sim.advance("1h")
     sim.resolve("pay", "paid")
     assert "timed out" in sim.error("r") and len(scene.requests) == 1
+
+
+@pytest.mark.parametrize("waits_for", ["approval", "started call", "retry"])
+def test_a_failure_in_another_branch_ends_a_stream(scene, kind, waits_for):
+    async def check(ctx):
+        await ctx.receive("declined")
+        raise Failure("declined")
+
+    async def body(ctx):
+        with contextlib.suppress(Failure):
+            await ctx.gather(agent.ask(ctx), check(ctx))
+        await ctx.receive("never")
+
+    def lose(euros):
+        raise ConnectionResetError
+
+    agent = kind(scene.app, approve=["pay"] if waits_for == "approval" else [])
+    sim = scene.run(body, 503 if waits_for == "retry" else PAY, PAY, pay=lose)
+    sim.send("support", "r", "declined")
+    if waits_for == "started call":
+        sim.resolve("pay", "paid 1")
+    sim.advance("1h")
+    assert (sim.state("r")["waiting"], sim.awaiting_approval, len(scene.requests)) == (["receive never"], [], 1)
 
 
 @pytest.mark.parametrize("concurrent", [False, True])

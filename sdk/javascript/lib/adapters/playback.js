@@ -15,6 +15,7 @@ const ignore = () => {};
 
 export class Playback {
   #scheduler;
+  #beginning;
   /** @type {Promise<unknown>} Only a reader handles it, so the run reports a failure that no reader has got. */
   #outcome = Promise.resolve();
   #failed = false;
@@ -29,6 +30,7 @@ export class Playback {
   /** @param {Scheduler} scheduler */
   constructor(scheduler) {
     this.#scheduler = scheduler;
+    this.#beginning = scheduler.flow.now();
     scheduler.streamAdvice = TIMER_ADVICE;
   }
 
@@ -47,6 +49,15 @@ export class Playback {
   async turn() {
     await this.#scheduler.idle(Number.MAX_SAFE_INTEGER); // before the workflow's end, which waits for operations
     await this.#paused;
+  }
+
+  /**
+   * Starts a request or a call in the branch that has begun the agent. A stream's callbacks do not show that branch.
+   * @template T
+   * @param {() => T} start
+   */
+  inBranch(start) {
+    return this.#scheduler.flow.within(this.#beginning, start);
   }
 
   /**

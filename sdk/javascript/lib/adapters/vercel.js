@@ -226,7 +226,7 @@ class AgentRun {
   async #inTurn(start) {
     await this.#playback?.turn();
     if (!this.#fatal) {
-      const operation = start();
+      const operation = this.#playback ? this.#playback.inBranch(start) : start();
       this.#pending.add(operation);
       await Promise.allSettled([operation]);
       this.#pending.delete(operation);

@@ -126,6 +126,23 @@ export class Flow {
     return new Trace(this);
   }
 
+  /**
+   * Calls a function as a part of the branch in which a trace was created.
+   * @template T
+   * @param {Trace} trace
+   * @param {() => T} fn
+   */
+  within(trace, fn) {
+    const { running, cause } = this;
+    this.running = trace;
+    this.cause = { ...cause, interrupted: trace.origin.interrupted };
+    try {
+      return fn();
+    } finally {
+      Object.assign(this, { running, cause });
+    }
+  }
+
   /** Notes that the running code is thrown Cancelled without an await. */
   markCancelled() {
     this.cause = { ...this.cause, cancelled: true };

@@ -90,6 +90,13 @@ export class Flow {
     trace(promise: Promise<unknown>): Trace;
     /** Returns the trace that a new promise would get. */
     now(): Trace;
+    /**
+     * Calls a function as a part of the branch in which a trace was created.
+     * @template T
+     * @param {Trace} trace
+     * @param {() => T} fn
+     */
+    within<T>(trace: Trace, fn: () => T): T;
     /** Notes that the running code is thrown Cancelled without an await. */
     markCancelled(): void;
     /** @param {number} time That of an Interruption which the running code is thrown without an await. */
