@@ -37,11 +37,11 @@ func TestBadValueFailsOnlyItsRun(t *testing.T) {
 
 		type trial struct{ workflow, fault, want string }
 		trials := []trial{
-			{"in_workflow", "oversized", "invalid effects: the reply is longer than"},
+			{"in_workflow", "oversized", "reply has more than 33554432 bytes"},
 			{"in_workflow", "allocation", "paused: agent says pause: " + p.either("MemoryError", "RangeError")},
 			{"in_workflow", "no-text", "paused: agent says pause: " + p.either("NoText", "TypeError")},
 			{"in_workflow", "no-members", "paused: agent says pause: " + p.either("NoMembers", "TypeError")},
-			{"in_function", "oversized", "invalid effects: the reply is longer than"},
+			{"in_function", "oversized", "has more than 16777216 bytes"},
 			{"in_function", "no-members", "failed"},
 			{"in_function", "failure-data", "failed"},
 			{"in_tool", "oversized", "uncertain: the tool ran, but its result exceeds"},
