@@ -68,6 +68,7 @@ const STATEMENTS = {
   "reject unhandled": () => void Promise.resolve().then(STATEMENTS.bug),
   "never settle": () => new Promise(() => {}),
   "Promise.all": (s, ...branches) => Promise.all(branches.map(s.evaluate)),
+  "Promise.allSettled": (s, ...branches) => Promise.allSettled(branches.map(s.evaluate)),
   "Promise.race": (s, ...branches) => Promise.race(branches.map(s.evaluate)),
 };
 export const BUG_LOCATION = `^TypeError at ${lineOf(import.meta, "bug")}$`;

@@ -43,7 +43,16 @@ async def in_aexit(ctx):
         await act(ctx, "ship")
 
 
-@pytest.mark.parametrize("session", [in_finally, in_aexit])
+async def in_callback(ctx):
+    async with contextlib.AsyncExitStack() as stack:
+        stack.push_async_callback(ctx.call, "act", what="bill")
+        stack.callback(ctx.publish, "valve", "CLOSE")
+        stack.push_async_callback(act, ctx, "read")
+        await act(ctx, "lose")
+        await act(ctx, "ship")
+
+
+@pytest.mark.parametrize("session", [in_finally, in_aexit, in_callback])
 def test_finally_calls_and_publishes_after_a_cancellation(session):
     async def flow(ctx):
         ctx.undo("act", what="undo")
@@ -54,6 +63,22 @@ def test_finally_calls_and_publishes_after_a_cancellation(session):
     shop.sim.resolve("act")
     assert (shop.log, shop.published) == (["lose", "read", "bill", "undo"], ["CLOSE"])
     assert shop.events("not_called") == [{"operation": "call act"}]
+
+
+def test_a_callback_of_an_exit_stack_acts_after_the_started_call_of_a_cancelled_branch():
+    async def water(ctx):
+        async with contextlib.AsyncExitStack() as stack:
+            stack.push_async_callback(act, ctx, "close")
+            await act(ctx, "lose")
+        await act(ctx, "ship")
+
+    async def flow(ctx):
+        await ctx.gather(water(ctx), ctx.receive("never", timeout="1s"))
+
+    shop = Shop(flow).start()
+    shop.sim.advance("1s")
+    shop.sim.resolve("act")
+    assert (shop.log, shop.sim.status("r")) == (["lose", "close"], "failed")
 
 
 def test_a_cancellation_keeps_the_calls_and_retries_of_finally_but_not_its_waits():
@@ -72,6 +97,18 @@ def test_a_cancellation_keeps_the_calls_and_retries_of_finally_but_not_its_waits
     shop.sim.cancel("r")
     shop.sim.approve("held")
     assert (shop.log, shop.sim.status("r")) == (["refuse", "refuse", "held bill"], "failed")
+
+
+def test_a_function_that_finally_cannot_run_is_reported():
+    async def flow(ctx):
+        try:
+            await ctx.receive("never")
+        finally:
+            await ctx.run(dict)
+
+    shop = Shop(flow).start()
+    shop.sim.cancel("r")
+    assert shop.events("not_called") == [{"operation": "run dict"}]
 
 
 def test_except_makes_no_call_after_a_cancellation():

@@ -31,7 +31,7 @@ import { Interruption, Operation, Withdrawn } from "./scheduler.js";
 const CUT_SHORT =
   "ctx.gather has cancelled a branch after a failure, so the workflow would end without that work; " +
   "to let the other branches finish, pass { failFast: false }";
-const CHOICE = "resume the run to accept its result, or cancel it to perform its undo list";
+const CHOICE = "resume the run to accept its result and undo nothing, or cancel it to perform its undo list";
 
 export class Interruptions {
   /** Why the run has paused. */

@@ -24,7 +24,7 @@ _CUT_SHORT = (
     "{line}: ctx.gather has cancelled a branch after a failure, so the workflow would end without that work; "
     "to let the other branches finish, pass fail_fast=False"
 )
-_CHOICE = "; resume the run to accept its result, or cancel it to perform its undo list"
+_CHOICE = "; resume the run to accept its result and undo nothing, or cancel it to perform its undo list"
 
 
 class _Cancellation(NamedTuple):
@@ -192,8 +192,8 @@ class Interruptions:
             return False
 
         in_block = running(branch.block) not in (None, running(error.block))
-        blocks = _cleanup.around(_cleanup.lines(frames)) if self._execution.journal.live else ()
-        return not self._adopt("skip interruption", in_block or any(block.is_finally for block in blocks))
+        in_finally = self._execution.journal.live and _cleanup.is_in_finally(frames)
+        return not self._adopt("skip interruption", in_block or in_finally)
 
     def _adopt(self, name: str, wanted: bool) -> bool:
         """Records a decision, or follows the recorded one. The number tells the decisions of one entry apart."""

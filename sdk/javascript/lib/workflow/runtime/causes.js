@@ -28,6 +28,8 @@ export class Trace {
   cancelled = false;
   /** The time of the Interruption that it passes on. */
   interrupted = 0;
+  /** It is the result of Promise.allSettled, whose reader is thrown nothing. */
+  hidesErrors = false;
   /** @type {Promise<unknown> | undefined} Kept only if it has settled after a Cancelled. */
   promise;
   /** @type {Trace[]} One for each then and await. */
@@ -280,7 +282,7 @@ function settle(trace, promise) {
 
   if (take && take !== origin.take) trace.carry(take);
   trace.cancelled ||= Boolean(cancelled);
-  if (!trace.isOperation) trace.interrupted = interrupted;
+  if (!trace.isOperation && !trace.hidesErrors) trace.interrupted = interrupted;
   if (trace.cancelled) trace.promise = promise;
 
   // An async function has ended before its first await. Its caller has not seen what it was thrown.

@@ -66,7 +66,7 @@ export async function isolate(workflow, body) {
   if (!interceptsErrors) interceptErrors();
   if (isolated++ === 0) {
     restores = [mute(process.stdout), mute(process.stderr), refuseFetch(), ...COMBINATORS.map(observe)];
-    restores.push(watchPromises());
+    restores.push(observeAllSettled(), watchPromises());
   }
   try {
     await undefined; // see microtasks
@@ -133,6 +133,16 @@ function observe(kind) {
     const workflow = currentObserver();
     if (workflow === undefined || !args[0]?.[Symbol.iterator]) return combine.apply(self, args);
     return workflow.combine(kind, [...args[0]], (members) => combine.call(self, members));
+  });
+}
+
+/** A branch that collects the Cancelled of its parts has not seen it, and so is still cancelled. */
+function observeAllSettled() {
+  return replace(Promise, "allSettled", (collect, self, args) => {
+    const result = collect.apply(self, args);
+    const flow = currentObserver()?.flow;
+    if (flow) flow.trace(result).hidesErrors = true;
+    return result;
   });
 }
 

@@ -28,6 +28,8 @@ export class Trace {
     cancelled: boolean;
     /** The time of the Interruption that it passes on. */
     interrupted: number;
+    /** It is the result of Promise.allSettled, whose reader is thrown nothing. */
+    hidesErrors: boolean;
     /** @type {Promise<unknown> | undefined} Kept only if it has settled after a Cancelled. */
     promise: Promise<unknown> | undefined;
     /** @type {Trace[]} One for each then and await. */
