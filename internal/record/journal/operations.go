@@ -82,7 +82,7 @@ func (j *Journal) AwaitedTypes() (types []string) {
 // FailedUndo returns the operation resume with which the workflow has paused at an undo, or nil.
 func (j *Journal) FailedUndo() *Operation {
 	for _, op := range j.Operations(nil, false) {
-		if op.Kind == "resume" && op.Status == Waiting {
+		if op.Kind == "resume" && op.Name != "" && op.Status == Waiting { // without a name, it follows a gather
 			return op
 		}
 	}
