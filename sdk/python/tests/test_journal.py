@@ -96,7 +96,7 @@ def test_a_mismatch_names_the_line():
 
 
 def test_an_old_node_is_refused():
-    assert "0.6.0" in step(App(), "flow", features=[])["error"]["message"]
+    assert "0.7.0" in step(App(), "flow", features=[])["error"]["message"]
 
 
 @pytest.mark.parametrize("kind", ["dataclass", "pydantic"])

@@ -14,7 +14,8 @@ from nonstrict_app import app
 RELEASE = "195fe41"
 TESTS = Path(__file__).parent
 FEATURES = (
-    "cancel_calls cancellable check_warning confirmed detail parallel pause reply_to topics types unattended withdraw"
+    "cancel_calls cancel_unstarted cancellable check_warning confirmed detail parallel pause reply_to topics types "
+    "unattended withdraw"
 )
 SERVE = """
 import sys, json
