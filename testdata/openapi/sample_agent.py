@@ -8,6 +8,9 @@ EFFECTS: dict[str, dict[str, Any]] = {
     "finish": {"next": "done"},
     "pay": {"calls": [{"tool": "pay", "args": {"eur": 12.5}}]},
     "crash": {"calls": [{"tool": "crash", "args": None}]},
+    "failed_undo": {
+        "state": {"postrider_journal": 4, "journal": [{"step": 1, "tag": "t", "kind": "start", "ops": ["resume pay"]}]}
+    },
     "oversized": {"messages": [{"topic": "lamp/set", "text": "x" * 30_000}]},
     "everything": {
         "commands": [{"type": "timer", "in": "30d"}, {"agent": "a@far", "run": "r", "type": "order"}],

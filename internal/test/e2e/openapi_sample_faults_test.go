@@ -153,6 +153,7 @@ func (s *apiSample) addRuns() {
 		"dropInputsOfAllTenants":    {"terminal", example{"run": "dropInputsOfAllTenants"}},
 		"resumeRun":                 {input: "message"},
 		"dropAndResumeRun":          {"message", example{"drop_older": "5m"}},
+		"skipUndo":                  {"failed_undo", example{"expect_step": 1}},
 	} {
 		s.node.send(id, run.input)
 		if s.examples[id] = (example{"run": id}); run.body != nil {
@@ -161,7 +162,7 @@ func (s *apiSample) addRuns() {
 	}
 
 	// resumeRuns leaves a run alone that an operator has paused.
-	for _, id := range []string{"resumeRun", "dropAndResumeRun"} {
+	for _, id := range []string{"resumeRun", "dropAndResumeRun", "skipUndo"} {
 		s.node.request("POST", apiRuns+id+"/pause", "")
 	}
 }
