@@ -29,6 +29,8 @@ func isolatedTerminal(t *testing.T) *terminal {
 		mkdir -p /run/bin /run/systemd/system
 		printf '#!/bin/sh\necho "$*" >>/run/systemctl.log\n' >/run/bin/systemctl
 		chmod +x /run/bin/systemctl
+		ln -s "$(python3 -c 'import sys; print(sys.executable)')" /run/bin/python3 # Debian's own are too old for the SDKs
+		ln -s "$(node -p process.execPath)" /run/bin/node
 		echo ready
 		exec sleep infinity`)
 	holder.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}

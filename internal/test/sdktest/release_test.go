@@ -59,8 +59,31 @@ func TestReleasedAppsRunOnTheCurrentNode(t *testing.T) {
 	for name, s := range releasedStack(t).upgrades() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if s.sdk == currentStack().sdk {
+				s.apps = releasedStack(t).apps
+				applyUpgradeSteps(t, s.apps)
+			}
 			s.testScenarios(t, nil)
 		})
+	}
+}
+
+// applyUpgradeSteps edits the release's apps as the changelog demands for the current SDK.
+func applyUpgradeSteps(t *testing.T, apps string) {
+	for file, replacements := range map[string][]string{
+		"python/strict.py":      {`App(strict=Path("version").read_text() != "1")`, "App()"},
+		"javascript/strict.mjs": {`{ strict: readFileSync("version", "utf8") !== "1" }`, ""},
+		"python/garden.py":      {`listen="taps/+"`, `overlap=False, listen="taps/+"`},
+		"javascript/garden.mjs": {`listen: "taps/+"`, `overlap: false, listen: "taps/+"`},
+		"javascript/home.mjs": {
+			"const Payment =", "const Cents = z.object({ amount: z.int() });\nconst Payment =",
+			"[Price]", "[Cents]", "answer: Price", "answer: Cents", "z.array(Price)", "z.array(Cents)", `"book", Price`, `"book", Cents`,
+		},
+	} {
+		path := filepath.Join(apps, file)
+		source, err := os.ReadFile(path)
+		must(t, err)
+		must(t, os.WriteFile(path, []byte(strings.NewReplacer(replacements...).Replace(string(source))), 0o644))
 	}
 }
 
@@ -111,6 +134,7 @@ func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
 	must(t, os.Rename(filepath.Join(filepath.Dir(old.sdk), inference), filepath.Join(tree, inference)))
 	must(t, os.Symlink(filepath.Join(repository, ".ci"), filepath.Join(tree, ".ci")))
 	removeProbes(t, filepath.Join(tree, "testdata", "sdk"))
+	applyUpgradeSteps(t, filepath.Join(tree, "testdata", "sdk"))
 
 	for _, check := range []string{
 		pytest + "examples/*/test_*.py " + templates + "python/test_*.py",

@@ -18,6 +18,8 @@ import { serve } from "./server.js";
 /** @import { Validator } from "../values/validators.js" */
 /** @import { Workflow } from "../workflow/context.js" */
 
+const NODE_VERSION = 26;
+
 /**
  * A tool's function. If its options have a result validator, ctx.call returns that validator's type.
  * @template F, O
@@ -34,6 +36,11 @@ export class App {
    * @param {{ strict?: true, version?: string | undefined }} [options]
    */
   constructor(options) {
+    if (parseInt(process.versions.node) < NODE_VERSION) {
+      const running = `${process.execPath} is ${process.version}`;
+      throw new Error(`the Postrider SDK needs Node.js ${NODE_VERSION} or later, but ${running}`);
+    }
+
     const { strict, version } = options ?? {};
     checkStrict("app", strict);
 

@@ -1,8 +1,3 @@
-/** @import { WorkflowOptions } from "../agents/subscription.js" */
-/** @import { AnyFunction, Arguments, Param, ToolOptions } from "../agents/tool.js" */
-/** @import { DeviceOptions } from "../devices/devices.js" */
-/** @import { Validator } from "../values/validators.js" */
-/** @import { Workflow } from "../workflow/context.js" */
 /**
  * A tool's function. If its options have a result validator, ctx.call returns that validator's type.
  * @template F, O
