@@ -24,7 +24,7 @@ faults        ^($CORE|internal/(cli|host))/|^schema\.sql$|^go\.(mod|sum)$
 faults        ^internal/test/(e2e|compat|released|bintest|mqtttest|pgtest)/|^testdata/(gateway|compat|stored|consumer)/
 faults        ^examples/|^docs/(.*/)?(postgres|upgrading|brokers)
 sdk-binary    ^(durable|internal/builtin)/
-sdk-binary    ^(sdk|testdata/sdk|internal/(host/(app|kind|tool)|replay|test/sdktest))/|^docs/unattended\.md$
+sdk-binary    ^(sdk|testdata/sdk|internal/(host/(agenthost|app|tool)|replay|test/sdktest))/|^docs/unattended\.md$
 frameworks    ^sdk/.*(adapters/|/(ai|pydantic_ai|openai_agents)\.)|^(testdata|testdata/stored/.*|\.ci)/frameworks/
 frameworks    ^testdata/compat/api-adapters-
 frameworks    ^(examples|testdata)/chat/|^internal/test/sdktest/framework_|^docs/(frameworks|streaming)\.md$
@@ -32,7 +32,7 @@ dist          ^packaging/|(^|/)(package\.json|pyproject\.toml)$|^\.ci/uv/|^\.doc
 platforms     _(linux|darwin|unix|other|arm)\.go$|^go\.(mod|sum)$|^packaging/.*\.go$
 measuring     ^(relay|internal/(mqtt|sqlite))/
 race-rest     \.go$|(^|/)(schema|node)\.sql$
-sdk-released  ^(sdk|internal/(host/(app|kind)|test/released))/|^internal/test/sdktest/.*(release|update)_
+sdk-released  ^(sdk|internal/(host/(agenthost|app)|test/released))/|^internal/test/sdktest/.*(release|update)_
 full-size     \.go$|(^|/)(schema|node)\.sql$"
 
 # The Go packages for the stages full-size and race-rest. If it is empty, they test all.

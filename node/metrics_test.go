@@ -17,7 +17,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/runner"
 	"postrider/fold"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/llm"
 	"postrider/internal/mqtt"
 	"postrider/internal/ops"
@@ -74,7 +74,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n", path), sqlite.Options{Create: true, Metrics: node})
 	must(t, err)
 	defer store.Close()
-	counter, err := kind.New("go", "counter", "counter", kind.ExecOptions{})
+	counter, err := agenthost.New("go", "counter", "counter", agenthost.ExecOptions{})
 	must(t, err)
 	box := outbox.New(store, "n")
 	node.MustRegister(box, executor.New(store, "n", map[string]agent.Agent{"counter": counter}, executor.Options{Metrics: node}))

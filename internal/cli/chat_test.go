@@ -21,7 +21,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/chat"
 	"postrider/internal/cli/cmdkit"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/llm"
 	"postrider/internal/ops"
 	"postrider/internal/test/llmtest"
@@ -58,7 +58,7 @@ func startChatNode(t *testing.T, model ...llmtest.Reply) *chatNode {
 	if len(model) > 0 {
 		file := filepath.Join(t.TempDir(), "bot.md")
 		n.must(os.WriteFile(file, []byte("---\nmodel: m\nbase_url: "+llmtest.Start(t, llmtest.Script(model...)).URL+"\ntools: look, pay\n---\nHelp.\n"), 0o600))
-		o.Agents, err = cmdkit.HostAgents([]string{"bot=llm:" + file}, kind.ExecOptions{}, llm.Options{Tools: o.Tools})
+		o.Agents, err = cmdkit.HostAgents([]string{"bot=llm:" + file}, agenthost.ExecOptions{}, llm.Options{Tools: o.Tools})
 		n.must(err)
 	}
 	n.Node, err = node.Open(t.Context(), n.db, o)

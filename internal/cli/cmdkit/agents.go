@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"postrider/agent"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/llm"
 	"postrider/internal/host/subprocess"
 )
 
 // HostAgents creates an agent for each value of --agent. An agent starts no process before its first step.
-func HostAgents(specs []string, o kind.ExecOptions, models llm.Options) (map[string]agent.Agent, error) {
+func HostAgents(specs []string, o agenthost.ExecOptions, models llm.Options) (map[string]agent.Agent, error) {
 	agents := map[string]agent.Agent{}
 	for _, spec := range specs {
 		name, hosted, err := HostAgent(spec, o, models)
@@ -40,7 +40,7 @@ func SpecNames(specs []string) (names []string) {
 // It skips invalid values, which HostAgents reports.
 func KeyVariables(specs []string) (names []string) {
 	for _, spec := range specs {
-		if _, kindName, path, err := kind.ParseSpec(spec); err == nil && kindName == "llm" {
+		if _, kindName, path, err := agenthost.ParseSpec(spec); err == nil && kindName == "llm" {
 			if f, err := llm.Load(path); err == nil {
 				names = append(names, f.SecretVariables()...)
 			}
@@ -50,8 +50,8 @@ func KeyVariables(specs []string) (names []string) {
 }
 
 // HostAgent creates the agent for one value of --agent.
-func HostAgent(flag string, o kind.ExecOptions, models llm.Options) (name string, hosted kind.Hosted, err error) {
-	name, kindName, spec, err := kind.ParseSpec(flag)
+func HostAgent(flag string, o agenthost.ExecOptions, models llm.Options) (name string, hosted agenthost.Hosted, err error) {
+	name, kindName, spec, err := agenthost.ParseSpec(flag)
 	if err == nil && kindName == "llm" {
 		model, err := HostModel(name, spec, models)
 		if err != nil {
@@ -60,7 +60,7 @@ func HostAgent(flag string, o kind.ExecOptions, models llm.Options) (name string
 		return name, llm.NewReloadable(name, model, models), nil
 	}
 	if err == nil {
-		hosted, err = kind.New(kindName, name, spec, o)
+		hosted, err = agenthost.New(kindName, name, spec, o)
 	}
 	if err != nil && !errors.Is(err, subprocess.ErrNoProgram) {
 		err = &UsageError{err}

@@ -12,8 +12,8 @@ import (
 
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/glob"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/endpoint"
-	"postrider/internal/host/kind"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
@@ -128,7 +128,7 @@ func (s *Settings) headerParser(receiver string, specs *[]string, rules *endpoin
 // httpNames returns the names of the agents or tools of kind http. It includes malformed values, which are reported later.
 func httpNames(specs []string) (names []string) {
 	for i, name := range cmdkit.SpecNames(specs) {
-		if _, kindName, _, err := kind.ParseSpec(specs[i]); err != nil || kindName == "http" {
+		if _, kindName, _, err := agenthost.ParseSpec(specs[i]); err != nil || kindName == "http" {
 			names = append(names, name)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/fold"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record"
@@ -77,7 +77,7 @@ func startComponents(ctx context.Context, o Options, db, foldDB string, fail fun
 	}
 	p.broker.Down()
 
-	counter, err := kind.New("go", agentName, "counter", kind.ExecOptions{Logger: o.Log})
+	counter, err := agenthost.New("go", agentName, "counter", agenthost.ExecOptions{Logger: o.Log})
 	if err != nil {
 		return nil, err
 	}

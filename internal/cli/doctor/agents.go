@@ -10,14 +10,14 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/internal/cli/cmdkit"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/llm"
 )
 
 func checkAgent(ctx context.Context, d Options, agent string) Finding {
-	name, _, _ := strings.Cut(kind.Redact(agent), "=")
+	name, _, _ := strings.Cut(agenthost.Redact(agent), "=")
 	check := "agent " + name
-	if name, kindName, path, err := kind.ParseSpec(agent); err == nil && kindName == "llm" {
+	if name, kindName, path, err := agenthost.ParseSpec(agent); err == nil && kindName == "llm" {
 		return checkModel(ctx, d, name, path)
 	}
 
@@ -43,7 +43,7 @@ func checkAgent(ctx context.Context, d Options, agent string) Finding {
 // dryRunAgent starts the agent described by one --agent value, invokes it for a step that is not committed, and stops
 // it.
 func dryRunAgent(ctx context.Context, d Options, spec string) (*executor.Dry, error) {
-	o := kind.ExecOptions{Procs: 1, StepTimeout: d.Exec.StepTimeout, Headers: d.Exec.Headers}
+	o := agenthost.ExecOptions{Procs: 1, StepTimeout: d.Exec.StepTimeout, Headers: d.Exec.Headers}
 	name, hosted, err := cmdkit.HostAgent(spec, o, llm.Options{})
 	if err != nil {
 		return nil, err
@@ -52,9 +52,9 @@ func dryRunAgent(ctx context.Context, d Options, spec string) (*executor.Dry, er
 	dry, err := executor.DryStep(ctx, hosted, name, d.Topics(), d.Exec.StartTimeout()+d.Exec.StepTimeout)
 	if _, outage := errors.AsType[*agent.OutageError](err); outage {
 		err = cmdkit.WithHint(err, "check that the service is running at this address; a node would wait for it")
-	} else if errors.Is(err, kind.ErrNoReply) {
+	} else if errors.Is(err, agenthost.ErrNoReply) {
 		err = cmdkit.WithHint(err, "for a slow agent, raise --step-timeout")
-	} else if errors.Is(err, kind.ErrNoStart) {
+	} else if errors.Is(err, agenthost.ErrNoStart) {
 		err = cmdkit.WithHint(err, "an agent reads its requests from stdin; "+
 			"if it needs longer to start, set --step-timeout to more than that limit")
 	}
@@ -91,7 +91,7 @@ func checkModel(ctx context.Context, d Options, name, path string) Finding {
 // builtinTools returns the tools that the llm agents perform by themselves. checkModel reports invalid files.
 func builtinTools(specs []string) (names []string) {
 	for _, spec := range specs {
-		if _, kindName, path, err := kind.ParseSpec(spec); err == nil && kindName == "llm" {
+		if _, kindName, path, err := agenthost.ParseSpec(spec); err == nil && kindName == "llm" {
 			if f, err := llm.Load(path); err == nil {
 				names = append(names, f.BuiltinTools()...)
 			}

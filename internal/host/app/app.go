@@ -28,7 +28,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
 	"postrider/internal/retry"
@@ -123,7 +123,7 @@ func newApp(set *Set, name, command string) *App {
 		current: generation{Declaration: &Declaration{}, version: -1},
 	}
 
-	a.pool = &pool{Shared: kind.NewShared(name, command, a.launch, set.o.Exec, gate{a}), app: a}
+	a.pool = &pool{Shared: agenthost.NewShared(name, command, a.launch, set.o.Exec, gate{a}), app: a}
 	return a
 }
 
@@ -280,7 +280,7 @@ func (a *App) startProcess(ctx context.Context) (*tool.AppProcess, error) {
 	return tool.StartApp(ctx, a.Name, a.launch, a.set.o.Tools, func(pid int) {
 		watching.Go(func() {
 			for active := time.Now(); retry.Sleep(ctx, limit/20); {
-				if busy, known := kind.Activity(pid); busy || !known {
+				if busy, known := agenthost.Activity(pid); busy || !known {
 					active = time.Now()
 				} else if time.Since(active) > limit {
 					cancel(fmt.Errorf("%w: it has been idle for %s without an answer", tool.ErrNoApp, limit))

@@ -16,8 +16,8 @@ import (
 	"postrider/agent"
 	"postrider/executor/query"
 	"postrider/internal/glob"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/app"
-	"postrider/internal/host/kind"
 	"postrider/internal/host/tool"
 	"postrider/internal/ops"
 	"postrider/internal/reload"
@@ -144,7 +144,7 @@ func start(t *testing.T, source string, s settings) *host {
 
 	var err error
 	h.set, err = app.Open(t.Context(), []string{h.command()}, app.Options{
-		Exec:  kind.ExecOptions{Reload: s.dev, Logger: log, Procs: 1},
+		Exec:  agenthost.ExecOptions{Reload: s.dev, Logger: log, Procs: 1},
 		Tools: tool.Options{Dir: ops.ToolDir(db), Logger: log, HiddenEnv: s.hidden, MaxResult: s.calls.MaxResult},
 
 		Approve:     s.calls.Approve,

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
 	"postrider/internal/record/ingress"
@@ -28,7 +28,7 @@ const pollInterval = 250 * time.Millisecond
 type Options struct {
 	// Exec configures each app's pool. With Exec.Reload, edits also replace the tool process, and that process logs
 	// exceptions.
-	Exec kind.ExecOptions
+	Exec agenthost.ExecOptions
 
 	// Tools configures the tool processes.
 	Tools tool.Options
@@ -77,7 +77,7 @@ func Open(ctx context.Context, commands []string, o Options) (*Set, error) {
 	s.stranded = replay.NewWatcher(s.runningCode, s.refreshDeclarations, s.log)
 
 	for i, command := range commands {
-		name := kind.ProgramName(command)
+		name := agenthost.ProgramName(command)
 		if slices.ContainsFunc(s.Apps, func(a *App) bool { return a.Name == name }) {
 			name = fmt.Sprintf("%s#%d", name, i+1)
 		}

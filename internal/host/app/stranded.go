@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/replay"
 )
 
@@ -40,7 +40,7 @@ func (s *Set) Attach(ctx context.Context, runs *replay.Runs) {
 				names = append(names, declared.Name)
 			}
 			if found, _ := runs.Any(ctx, names); found {
-				_, _ = a.pool.Check(ctx, kind.Probe(probe), true)
+				_, _ = a.pool.Check(ctx, agenthost.Probe(probe), true)
 			}
 		})
 	}

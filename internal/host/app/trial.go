@@ -11,7 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/glob"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/replay"
 )
 
@@ -26,7 +26,7 @@ type trial struct {
 	app       *App
 	runs      *replay.Runs
 	next      generation
-	candidate *kind.Candidate
+	candidate *agenthost.Candidate
 	version   int // the version of the files after the candidate started
 
 	checked   int
@@ -212,7 +212,7 @@ func (t *trial) oldProblems(ctx context.Context, u *replay.Unfinished, first rep
 // messageStart matches the part of an error that names its kind.
 var messageStart = regexp.MustCompile(`^[^:\d]*`)
 
-// running returns the running code as the target for the runs of an agent. mayForce is that of kind.Shared.Check.
+// running returns the running code as the target for the runs of an agent. mayForce is that of agenthost.Shared.Check.
 func (a *App) running(name string, mayForce bool) replay.Target {
 	ask := func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		return a.pool.Check(ctx, s, mayForce)

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/endpoint"
-	"postrider/internal/host/kind"
 	"postrider/internal/retry"
 )
 
@@ -83,7 +83,7 @@ func newServer(c serverConfig, o Options) *server {
 	} else {
 		s.env = append(append(minimalEnv(o.HiddenEnv), s.serverMarker), c.env...)
 		s.secrets = endpoint.SecretHider(&url.URL{}, c.secrets...)
-		s.source = kind.DescribeProgram(append([]string{expandHome(c.command)}, c.args...), expandHome(c.dir))
+		s.source = agenthost.DescribeProgram(append([]string{expandHome(c.command)}, c.args...), expandHome(c.dir))
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.killCtx, s.abort = context.WithCancel(context.Background())

@@ -17,8 +17,8 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/errcode"
+	"postrider/internal/host/agenthost"
 	"postrider/internal/host/endpoint"
-	"postrider/internal/host/kind"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/retry"
 )
@@ -170,7 +170,7 @@ func parseSpec(s string, o Options) (name string, t agent.Tool, err error) {
 	case kindName == "exec":
 		_, err := subprocess.CheckCommand(spec)
 		return name, &execTool{
-			groupFiles: o.groups, spooler: o.spooler, command: spec, source: kind.DescribeCommand(spec),
+			groupFiles: o.groups, spooler: o.spooler, command: spec, source: agenthost.DescribeCommand(spec),
 			maxResult: o.MaxResult, hiddenEnv: o.HiddenEnv,
 		}, err
 	case kindName == "http":

@@ -172,7 +172,7 @@ var arrows = map[string][]string{
 		"internal/backups", "internal/builtin",
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/cli/bench", "internal/cli/chat",
 		"internal/cli/cmdkit", "internal/cli/config", "internal/cli/demo", "internal/cli/doctor",
-		"internal/cli/starter", "internal/host/app", "internal/host/kind", "internal/host/llm",
+		"internal/cli/starter", "internal/host/app", "internal/host/agenthost", "internal/host/llm",
 		"internal/host/subprocess", "internal/mqtt", "internal/mqtt/devbroker", "internal/mqtt/presence",
 		"internal/ops", "internal/postgres", "internal/record", "internal/record/control", "internal/record/ingress",
 		"internal/record/journal", "internal/replay", "internal/sqlite", "internal/systemd", "internal/web/httpapi",
@@ -188,25 +188,25 @@ var arrows = map[string][]string{
 	},
 	"internal/cli/cmdkit": {
 		"agent", "executor", "executor/query", "fold", "internal/cli/demo", "internal/cli/starter",
-		"internal/host/kind", "internal/host/llm", "internal/host/subprocess", "internal/mqtt", "internal/record",
+		"internal/host/agenthost", "internal/host/llm", "internal/host/subprocess", "internal/mqtt", "internal/record",
 		"internal/ops", "internal/sqlite", "node", "outbox", "internal/host/app", "internal/host/tool",
 	},
 	"internal/cli/config": {
 		"agent", "executor/runner", "internal/cli/cmdkit", "internal/glob", "internal/host/app",
-		"internal/host/endpoint", "internal/host/kind", "internal/host/llm", "internal/host/subprocess",
+		"internal/host/endpoint", "internal/host/agenthost", "internal/host/llm", "internal/host/subprocess",
 		"internal/host/tool", "internal/mqtt", "internal/postgres", "internal/record", "internal/record/ingress",
 		"internal/schedule", "internal/secret", "internal/sqlite", "internal/systemd", "internal/web/httpapi",
 		"internal/wiring", "node", "internal/builtin",
 	},
 	"internal/cli/starter/templates/shop": {"durable", "durable/cli"},
 	"internal/cli/demo": {
-		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/kind", "internal/mqtt",
+		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/agenthost", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/record", "internal/sqlite", "outbox", "relay",
 	},
 	"internal/cli/doctor": {
 		"internal/record/journal", "internal/replay",
 		"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/cli/config", "internal/glob",
-		"internal/host/app", "internal/host/kind", "internal/host/llm", "internal/host/tool", "internal/mqtt",
+		"internal/host/app", "internal/host/agenthost", "internal/host/llm", "internal/host/tool", "internal/mqtt",
 		"internal/mqtt/presence", "internal/ops", "internal/record", "internal/record/control", "internal/setup",
 		"internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "internal/wiring", "node", "outbox",
 	},
@@ -217,11 +217,11 @@ var arrows = map[string][]string{
 	"internal/glob":                     {},
 	"internal/host/endpoint":            {"internal/glob", "internal/host/variables"},
 	"internal/host/variables":           {"internal/secret"},
-	"internal/host/kind": {
+	"internal/host/agenthost": {
 		"agent", "internal/host/endpoint", "internal/host/subprocess", "internal/record/ingress",
 	},
 	"internal/host/app": {
-		"agent", "internal/glob", "internal/host/kind", "internal/host/subprocess", "internal/host/tool", "internal/record",
+		"agent", "internal/glob", "internal/host/agenthost", "internal/host/subprocess", "internal/host/tool", "internal/record",
 		"internal/record/ingress", "internal/replay", "internal/schedule", "internal/setup",
 		"internal/record/journal",
 	},
@@ -232,7 +232,7 @@ var arrows = map[string][]string{
 	"internal/host/subprocess": {},
 	"internal/host/tool": {
 		"agent", "internal/glob", "internal/host/endpoint", "internal/host/subprocess", "internal/host/variables",
-		"internal/secret", "internal/host/kind",
+		"internal/secret", "internal/host/agenthost",
 	},
 	"internal/mqtt":           {"internal/secret"},
 	"internal/mqtt/devbroker": {"internal/freeport"},
@@ -352,7 +352,7 @@ var onlyImporters = map[string][]string{
 	},
 	"net/http": { // mqtt: for websockets
 		"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint",
-		"internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt",
+		"internal/host/agenthost", "internal/host/llm", "internal/test/llmtest", "internal/mqtt",
 		"internal/test/testkit", "internal/host/tool", "examples/go/assistant",
 	},
 	"github.com/cloudevents/sdk-go": nil, // an independent reader, for tests
