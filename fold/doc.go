@@ -53,9 +53,13 @@
 //	feed*             decides which events are visible, and writes and reads the change feed
 //	query*            reads runs, events, branches, nodes and gaps
 //	verify*           checks the stored events, alone or against a node's database
-//	repair*           finds gaps, and requests heads and resends
+//	scope.go          stores the tenant and the partitions that the fold follows
+//	gaps.go           finds the missing events of a run
+//	marks.go          tracks the events that a node has reported as undeliverable
+//	alarms.go         stores the silent nodes and the lasting gaps, for other processes
+//	repair*           requests heads and resends
 //	monitor*          tracks node presence, polls the nodes, and reports missing events
-//	loss*             finds the events that a node deleted before they arrived
+//	loss*             finds the events that a node deleted before they arrived, and accepts losses
 //	lag.go            finds out whether the fold is falling behind its broker
 //	retention*        prunes old events, and forgets expired runs
 //	retire*           stops monitoring a node until it returns
