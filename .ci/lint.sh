@@ -56,7 +56,8 @@ lint_python() {
 
 	# Each group has its own libraries, or repeats a module name of another. The SDK's own tests need no types.
 	local mypy=(env MYPYPATH=sdk/python "$tools/mypy" --cache-dir /dev/null)
-	local adapters=(sdk/python/postrider/{,_adapters/}{pydantic,openai}_*.py 'testdata/frameworks/*_app.py' 'testdata/mcp/*.py')
+	local adapters=(sdk/python/postrider/{pydantic_ai,openai_agents}.py sdk/python/postrider/_adapters/{pydantic_ai,openai_agents})
+	adapters+=('testdata/frameworks/*_app.py' 'testdata/mcp/*.py')
 	local scripts=(testdata/{agents,clients,consumer,openapi,tinymodel}'/*.py' 'internal/test/peerbench/*.py' testdata/home/run_hass.py)
 	local chat='examples/chat/*.py' feed='examples/feed/*.py' home='examples/home/*.py' packaging='packaging/*.py'
 	local traces=({examples,testdata}'/traces/*.py')

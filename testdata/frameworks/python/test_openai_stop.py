@@ -11,7 +11,7 @@ from agents.mcp import MCPServerStdio
 from agents.models.openai_provider import OpenAIProvider
 
 from postrider import Uncertain
-from postrider._adapters.openai_history import History
+from postrider._adapters.openai_agents.history import History
 from postrider.openai_agents import durable
 
 NOT_PERFORMED = "error: the run was stopped, and this call was not performed"

@@ -8,7 +8,7 @@ from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.toolsets import ExternalToolset
 
 from postrider import Paused
-from postrider._adapters import pydantic_version
+from postrider._adapters.pydantic_ai import version as pydantic_version
 from postrider.pydantic_ai import durable
 
 MODEL = "openai-chat:test"

@@ -12,16 +12,16 @@ from agents.tool_context import ToolContext
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
-from .._agents.tool import Call
-from .._base.errors import Failure
-from .._base.json import Object
-from .._values import notes as _notes
-from .._values.validators import is_plain
-from .failures import raised_by_tool
-from .framework import resolved
-from .openai_files import with_references
-from .openai_run import current_run
-from .tools import RESULT, FrameworkTool, Options, Source
+from ..._agents.tool import Call
+from ..._base.errors import Failure
+from ..._base.json import Object
+from ..._values import notes as _notes
+from ..._values.validators import is_plain
+from ..failures import raised_by_tool
+from ..framework import resolved
+from ..tools import RESULT, FrameworkTool, Options, Source
+from .files import with_references
+from .run import current_run
 
 _NOTE = "postrider/note"  # a key beside a tool's result
 

@@ -9,8 +9,8 @@ from pydantic_ai import AudioUrl, BinaryContent, DocumentUrl, FileUrl, ImageUrl,
 from pydantic_ai.models import Model, StreamedResponse
 from pydantic_ai.models.wrapper import WrapperModel
 
-from .._base.files import Files
-from . import files as _files
+from ..._base.files import Files
+from .. import files as _files
 
 _URLS: dict[str, type[FileUrl]] = {"audio": AudioUrl, "image": ImageUrl, "video": VideoUrl}
 

@@ -10,14 +10,14 @@ from typing import Any, NoReturn, cast
 from pydantic_ai import RunContext, RunUsage, Tool, exceptions, toolsets
 from pydantic_core import to_jsonable_python
 
-from .._agents.tool import Call, Outcome
-from .._base.errors import Failure
-from .._base.json import Object
-from . import pydantic_mcp as _mcp, pydantic_results as _results
-from .failures import raised_by_tool
-from .framework import AgentRun
-from .pydantic_approvals import check_genuine
-from .tools import APPROVAL, RETRY, FrameworkTool, Options, Source, refusal
+from ..._agents.tool import Call, Outcome
+from ..._base.errors import Failure
+from ..._base.json import Object
+from ..failures import raised_by_tool
+from ..framework import AgentRun
+from ..tools import APPROVAL, RETRY, FrameworkTool, Options, Source, refusal
+from . import mcp as _mcp, results as _results
+from .approvals import check_genuine
 
 raw_arguments: contextvars.ContextVar[Object] = contextvars.ContextVar("postrider.raw_arguments")
 

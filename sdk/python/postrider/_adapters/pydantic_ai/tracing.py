@@ -7,9 +7,9 @@ from pydantic_ai import Agent, InstrumentationSettings
 from pydantic_ai.capabilities import Instrumentation
 from pydantic_ai.models.instrumented import InstrumentedModel
 
-from .._base.json import Object
-from . import tracing as _tracing
-from .framework import AgentRun
+from ..._base.json import Object
+from .. import tracing as _tracing
+from ..framework import AgentRun
 
 _default_settings = functools.cache(InstrumentationSettings)  # each instance registers its metrics
 

@@ -3,7 +3,7 @@
 from pydantic_ai.messages import ModelResponse
 from pydantic_ai.models import StreamedResponse
 
-from .failures import BrokenStream, check_reason
+from ..failures import BrokenStream, check_reason
 
 _CUTS = ("length", "content_filter")
 

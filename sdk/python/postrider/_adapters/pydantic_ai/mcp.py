@@ -11,14 +11,15 @@ from pydantic import TypeAdapter
 from pydantic_ai import RunContext, RunUsage, ToolDefinition, exceptions, toolsets
 from pydantic_ai.messages import InstructionPart
 
-from .._agents.tool import Call
-from .._base.errors import Failure
-from .._base.files import Files
-from .._base.json import Object
-from . import mcp as _mcp, pydantic_results as _results
-from .framework import AgentRun
-from .pydantic_approvals import check_genuine
-from .tools import refusal
+from ..._agents.tool import Call
+from ..._base.errors import Failure
+from ..._base.files import Files
+from ..._base.json import Object
+from .. import mcp as _mcp
+from ..framework import AgentRun
+from ..tools import refusal
+from . import results as _results
+from .approvals import check_genuine
 
 _DEFINITION = TypeAdapter(ToolDefinition)
 

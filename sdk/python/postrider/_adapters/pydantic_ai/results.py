@@ -6,9 +6,9 @@ from typing import Any
 from pydantic import TypeAdapter
 from pydantic_ai import ToolReturn
 
-from .._base.files import Files
-from .pydantic_files import with_references
-from .tools import APPROVAL, CONTEXT, RESULT
+from ..._base.files import Files
+from ..tools import APPROVAL, CONTEXT, RESULT
+from .files import with_references
 
 _RETURN = TypeAdapter(ToolReturn)
 _FULL_RETURN = "postrider/tool_return"

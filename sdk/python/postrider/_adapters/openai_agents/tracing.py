@@ -18,9 +18,9 @@ from agents.tracing.provider import DefaultTraceProvider
 from agents.tracing.scope import Scope
 from agents.tracing.traces import ReattachedTrace
 
-from .._base.json import Object
-from .._workflow.context import Workflow
-from .tracing import FinishedCall, Tracer, content, warn, warn_of_missing_option
+from ..._base.json import Object
+from ..._workflow.context import Workflow
+from ..tracing import FinishedCall, Tracer, content, warn, warn_of_missing_option
 
 _NO_ERRORS: Object = {"record_exception": False, "set_status_on_exception": False}  # their texts may quote the API key
 

@@ -11,14 +11,14 @@ from typing import Any
 from agents import RunContextWrapper
 from mcp.types import CallToolResult, TextContent, Tool
 
-from .._agents.tool import Call
-from .._base.errors import Failure
-from .._base.json import Object
-from . import mcp as _mcp
-from .files import store
-from .openai_history import note_output
-from .openai_run import current_run
-from .tools import Options
+from ..._agents.tool import Call
+from ..._base.errors import Failure
+from ..._base.json import Object
+from .. import mcp as _mcp
+from ..files import store
+from ..tools import Options
+from .history import note_output
+from .run import current_run
 
 _DEFAULT_NAME = re.compile("(stdio|sse|streamable_http): ")  # the rest varies with the machine, and may have a secret
 

@@ -13,7 +13,7 @@ from typing import Any
 from agents import ItemHelpers
 from openai.types.responses import ResponseFunctionToolCall
 
-from .._workflow.context import current
+from ..._workflow.context import current
 
 _NOT_PERFORMED = "error: the run was stopped, and this call was not performed"
 _UNKNOWN = "error: the run was stopped, and the outcome of this call is unknown; do not repeat it"

@@ -13,12 +13,12 @@ from openai._models import construct_type
 from openai.types.responses import Response, ResponseStreamEvent
 from pydantic import TypeAdapter
 
-from .._base.json import Object
-from . import streams as _streams
-from .failures import BrokenStream, check_reason, incomplete_reply
-from .openai_files import with_files
-from .openai_run import Run, current_run
-from .openai_tracing import OpenAITracer
+from ..._base.json import Object
+from .. import streams as _streams
+from ..failures import BrokenStream, check_reason, incomplete_reply
+from .files import with_files
+from .run import Run, current_run
+from .tracing import OpenAITracer
 
 _RESPONSE = TypeAdapter(ModelResponse)
 _PARAMETERS = ("system_instructions", "input", "model_settings", "tools", "output_schema", "handoffs", "tracing")

@@ -4,12 +4,12 @@ from typing import Any, cast
 
 from agents import FunctionTool, RunConfig, RunState
 
-from .._base.json import Object
-from . import framework as _framework
-from .openai_approvals import Approvals
-from .openai_history import History
-from .openai_tracing import find_tracer
-from .tools import Options
+from ..._base.json import Object
+from .. import framework as _framework
+from ..tools import Options
+from .approvals import Approvals
+from .history import History
+from .tracing import find_tracer
 
 
 class Run(_framework.AgentRun):

@@ -8,11 +8,11 @@ from pydantic_ai import Agent, DeferredToolRequests, RunContext, ToolApproved, T
 from pydantic_ai.capabilities import AbstractCapability
 from pydantic_ai.messages import ModelMessage, ModelRequest, ModelResponse
 
-from .._base.errors import Failure
-from .._base.json import Object
-from . import approvals as _approvals
-from .approvals import ApprovalRequest
-from .framework import AgentRun
+from ..._base.errors import Failure
+from ..._base.json import Object
+from .. import approvals as _approvals
+from ..approvals import ApprovalRequest
+from ..framework import AgentRun
 
 
 class UserApprovals(AbstractCapability[Any]):

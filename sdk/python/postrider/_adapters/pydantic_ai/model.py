@@ -22,11 +22,11 @@ from pydantic_ai.models import CompletedStreamedResponse, Model, StreamedRespons
 from pydantic_ai.models.instrumented import InstrumentationSettings, InstrumentedModel
 from pydantic_ai.models.wrapper import WrapperModel
 
-from . import streams as _streams
-from .framework import AgentRun
-from .pydantic_files import LoadingModel
-from .pydantic_replies import checked_reply, complete_reply
-from .tools import refusal
+from .. import streams as _streams
+from ..framework import AgentRun
+from ..tools import refusal
+from .files import LoadingModel
+from .replies import checked_reply, complete_reply
 
 _RESPONSE = TypeAdapter(ModelResponse)
 _MODEL_EVENTS = (PartStartEvent, PartDeltaEvent, PartEndEvent, FinalResultEvent)

@@ -7,8 +7,8 @@ from typing import Any
 
 from agents import ToolOutputFileContent, ToolOutputImage
 
-from .._base.files import Files
-from .files import is_reference, load, store, swapped
+from ..._base.files import Files
+from ..files import is_reference, load, store, swapped
 
 _DATA_URL = re.compile(r"data:([^;,]*)[^,]*;base64,")
 

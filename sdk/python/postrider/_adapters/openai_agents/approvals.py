@@ -11,8 +11,8 @@ from typing import Any
 from agents import FunctionTool, RunState, agent_tool_state
 from agents.util import _approvals
 
-from .approvals import ApprovalRequest, not_open, open_requests, take_decisions, withdraw
-from .framework import AgentRun
+from ..approvals import ApprovalRequest, not_open, open_requests, take_decisions, withdraw
+from ..framework import AgentRun
 
 # This attribute marks a copy whose states can be resumed. It has the execution that has made the copy.
 WORKFLOW = "_postrider_workflow"
