@@ -130,12 +130,15 @@ func (r *Runner) bind(ctx context.Context, s *slot) (agent.Tool, error) {
 func (r *Runner) endWithoutTool(ctx context.Context, row int64) error {
 	return r.change(ctx, row, func(ctx context.Context, tx *sqlite.Tx, c *calls.Call) error {
 		_, assumed := r.assumed.Load(c.Tool)
-		switch {
-		case c.Status != calls.Pending:
+		if c.Status != calls.Pending {
 			return nil
-		case !r.isUnattended(c.Agent) && (!assumed || c.MaybePerformed()):
+		}
+
+		onlyAssumed := assumed && !c.MaybePerformed() // no attempt shows that the tool has ever existed
+		if !r.isUnattended(c.Agent) && !onlyAssumed {
 			return errNotConfigured
-		case c.MaybePerformed():
+		}
+		if c.MaybePerformed() {
 			return c.MarkUncertain(ctx, tx, calls.EarlierAttempt+", and "+errNotConfigured.Error())
 		}
 
@@ -168,8 +171,11 @@ func (r *Runner) awaitFunction(ctx context.Context, row int64, key string, idemp
 	defer r.o.Notify()
 	err = r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		c, err := calls.Load(ctx, tx, row)
-		if err != nil || c.Status != calls.Pending {
+		if err != nil {
 			return err
+		}
+		if c.Status != calls.Pending {
+			return nil
 		}
 		return c.Postpone(ctx, tx, reason, survivorPoll)
 	})

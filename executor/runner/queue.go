@@ -55,7 +55,13 @@ func (q *queue) admitEarly(row int64, limit int, confirm func() bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	if q.backlog || q.outage != "" || q.inFlight[row] || q.refuses(limit) || !confirm() {
+	if q.backlog || q.outage != "" {
+		return false
+	}
+	if q.inFlight[row] || q.refuses(limit) {
+		return false
+	}
+	if !confirm() {
 		return false
 	}
 	q.inFlight[row] = true
@@ -75,7 +81,8 @@ func (q *queue) admit(row int64, limit int) (admitted, full bool) {
 	}
 
 	if q.outage != "" && q.probe == 0 {
-		q.probe, q.retryAt = row, time.Now().Add(probeTimeout)
+		q.probe = row
+		q.retryAt = time.Now().Add(probeTimeout)
 	}
 	q.inFlight[row] = true
 	return true, false
@@ -113,7 +120,9 @@ func (q *queue) reached() (hadOutage bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	hadOutage = q.outage != ""
-	q.outage, q.failures, q.retryAt = "", 0, time.Time{}
+	q.outage = ""
+	q.failures = 0
+	q.retryAt = time.Time{}
 	return hadOutage
 }
 

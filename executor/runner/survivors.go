@@ -57,8 +57,12 @@ func (r *Runner) endSurvivors(ctx context.Context, tool agent.Tool, name string,
 	}
 
 	idempotent := r.wasIdempotent(name, declared)
-	if waits, err := r.awaitFunction(ctx, row, key, idempotent); waits || err != nil {
+	waits, err := r.awaitFunction(ctx, row, key, idempotent)
+	if err != nil {
 		return waits, err
+	}
+	if waits {
+		return true, nil
 	}
 
 	group, err := t.SurvivingGroup(key)
@@ -90,10 +94,14 @@ func (r *Runner) postponeRetry(ctx context.Context, row int64, reason string) er
 
 	err := r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		c, err := calls.Load(ctx, tx, row)
-		switch {
-		case err != nil || c.Status != calls.Pending:
+		if err != nil {
 			return err
-		case r.mayRepeat(tx, c):
+		}
+		if c.Status != calls.Pending {
+			return nil
+		}
+
+		if r.mayRepeat(tx, c) {
 			return c.Postpone(ctx, tx, reason, survivorPoll)
 		}
 		return c.MarkUncertain(ctx, tx, reason+"; end them or wait for them, and then check the call's effect again")

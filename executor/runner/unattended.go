@@ -54,7 +54,8 @@ func (r *Runner) watchUncertain(ctx context.Context, older string) {
 			r.log.Error("cannot end the uncertain calls of unattended agents; will retry", "err", err)
 		}
 
-		if delay = sqlite.Forever; err != nil || len(found) > 0 { // no commit announces the end of a process
+		delay = sqlite.Forever
+		if err != nil || len(found) > 0 { // no commit announces the end of a process
 			delay = r.o.Poll
 		}
 		retry.Sleep(ctx, min(pause, 10*time.Second))
@@ -148,7 +149,8 @@ func (r *Runner) causeOf(c *calls.Call) (cause retry.Cause, failed bool) {
 		return cause, false
 	}
 
-	cause.Subject, cause.Text = "agent "+c.Agent, "a call of "+c.Tool+cause.Text
+	cause.Subject = "agent " + c.Agent
+	cause.Text = "a call of " + c.Tool + cause.Text
 	return cause, r.isUnattended(c.Agent)
 }
 

@@ -70,10 +70,14 @@ func (t *Tail) Append(parallel bool) (first bool) {
 // Promote is Reorder after a call that is neither undone nor parallel has finished. In the usual case it reads only the
 // run's next call, so that finishing many calls takes linear time. It reports whether it may have unblocked a call.
 func Promote(ctx context.Context, tx *sqlite.Tx, run int64) (promoted bool, err error) {
-	switch t, err := ReadTail(ctx, tx, run, true); {
-	case err != nil || t.suspended || !t.hasOrdered:
+	tail, err := ReadTail(ctx, tx, run, true)
+	if err != nil {
 		return false, err
-	case t.hasUndone:
+	}
+	if tail.suspended || !tail.hasOrdered {
+		return false, nil
+	}
+	if tail.hasUndone {
 		return true, Reorder(ctx, tx, run)
 	}
 
@@ -109,7 +113,8 @@ func Reorder(ctx context.Context, tx *sqlite.Tx, run int64) error {
 			var c queued
 			var status string
 			err := rows.Scan(&c.row, &status, &c.parallel, &c.undone, &c.unblocked, &suspended)
-			if c.undone && (status == "started" || status == "uncertain") {
+			mayHaveActed := status == "started" || status == "uncertain"
+			if c.undone && mayHaveActed {
 				lastBlocksAll = c.row
 			}
 			list = append(list, c)

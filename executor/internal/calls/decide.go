@@ -64,7 +64,9 @@ func (c *Call) Resolve(ctx context.Context, tx *sqlite.Tx, outcome agent.CallSta
 		return fmt.Errorf("remove the result of call %s: %w", c.ID, err)
 	}
 
-	c.Outcome, c.Error, c.result = outcome, text, result
+	c.Outcome = outcome
+	c.Error = text
+	c.result = result
 	if err := c.change(ctx, tx, Done); err != nil {
 		return err
 	}

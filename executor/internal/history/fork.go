@@ -96,8 +96,11 @@ func readBranch(ctx context.Context, tx *sqlite.Tx, clause string, args ...any) 
 func eachLiveBranch(ctx context.Context, tx *sqlite.Tx, visit func(live *branchRow) error) error {
 	for run := int64(0); ctx.Err() == nil; {
 		live, err := readBranch(ctx, tx, "JOIN run r ON r.live = b.id WHERE r.id > ? ORDER BY r.id", run)
-		if err != nil || live == nil {
+		if err != nil {
 			return err
+		}
+		if live == nil {
+			return nil
 		}
 
 		run = live.run

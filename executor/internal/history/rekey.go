@@ -97,11 +97,18 @@ func findCut(ctx context.Context, tx *sqlite.Tx, run int64) (b *branchRow, lsn i
 	for ; ; gen = b.gen + 1 {
 		b, err = readBranch(ctx, tx, "WHERE b.run = ? AND b.gen >= ? AND b.exportable > b.shipped ORDER BY b.gen",
 			run, gen)
-		if err != nil || b == nil {
+		if err != nil {
 			return nil, 0, err
 		}
-		if lsn, err = lastSafeLSN(ctx, tx, b); err != nil || lsn < b.exportable {
+		if b == nil {
+			return nil, 0, nil
+		}
+
+		if lsn, err = lastSafeLSN(ctx, tx, b); err != nil {
 			return b, lsn, err
+		}
+		if lsn < b.exportable {
+			return b, lsn, nil
 		}
 	}
 }
@@ -264,7 +271,9 @@ func (c *cut) reopen(ctx context.Context, tx *sqlite.Tx, b *branchRow, at Branch
 // reopenEmpty is reopen for an abandoned branch that retention has emptied. The new branch still shows that the commands
 // and calls of b's steps were undone.
 func (c *cut) reopenEmpty(ctx context.Context, tx *sqlite.Tx, b *branchRow, at BranchStart) error {
-	at.Run, at.Tenant, at.EventLSN = b.run, b.tenant, c.after(b.EventLSN)
+	at.Run = b.run
+	at.Tenant = b.tenant
+	at.EventLSN = c.after(b.EventLSN)
 	head, err := OpenBranch(ctx, tx, at)
 	if err != nil {
 		return err
@@ -279,7 +288,9 @@ func (c *cut) reopenEmpty(ctx context.Context, tx *sqlite.Tx, b *branchRow, at B
 func (c *cut) move(
 	ctx context.Context, tx *sqlite.Tx, b *branchRow, lsn int64, at BranchStart, first []record.Record,
 ) (rest outbox.Head, err error) {
-	at.Run, at.Tenant, at.Checkpoint = b.run, b.tenant, b.headID
+	at.Run = b.run
+	at.Tenant = b.tenant
+	at.Checkpoint = b.headID
 	opened, err := fork(ctx, tx, at, first)
 	if err != nil {
 		return outbox.Head{}, err

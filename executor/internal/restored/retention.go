@@ -22,8 +22,11 @@ const maxKeptSteps = 1000
 // omit an undo. TestPruningDoesNotStopTheUndoOfARestoredWorkflow.
 func PruneLimit(ctx context.Context, store *sqlite.Store, run, branch, limit int64) (int64, error) {
 	restore, err := Last(ctx, store)
-	if err != nil || restore == (Restore{}) {
+	if err != nil {
 		return limit, err
+	}
+	if restore == (Restore{}) {
+		return limit, nil
 	}
 
 	var head, step int64

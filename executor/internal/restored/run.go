@@ -46,8 +46,11 @@ func (r Restore) workflowMark(
 	ctx context.Context, from getter, run, branch int64, start journal.Entry,
 ) (mark int64, f fork, err error) {
 	f, err = readFork(ctx, from, run)
-	if err != nil || start.Step <= f.step || start.Now.UnixMicro() < f.atUS {
+	if err != nil {
 		return f.mark, f, err
+	}
+	if start.Step <= f.step || start.Now.UnixMicro() < f.atUS { // the journal began before the restore
+		return f.mark, f, nil
 	}
 
 	var row, dueUS, stored int64
@@ -93,8 +96,11 @@ func AbortMark(ctx context.Context, tx *sqlite.Tx, run int64) (int64, error) {
 	}
 
 	r, err := Last(ctx, tx)
-	if err != nil || r == (Restore{}) || tx.SteadyUS >= r.steadyUS+redoPeriod.Microseconds() {
+	if err != nil {
 		return 0, err
+	}
+	if r == (Restore{}) || tx.SteadyUS >= r.steadyUS+redoPeriod.Microseconds() {
+		return 0, nil
 	}
 
 	return r.consumedMark(ctx, tx, run)

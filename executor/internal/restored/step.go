@@ -35,9 +35,11 @@ func (r Restore) Affects(mark int64) bool { return r != Restore{} || mark != 0 }
 
 // Decide returns the mark of a step, and the rules for its calls.
 func (r Restore) Decide(ctx context.Context, store *sqlite.Store, s *Step) (mark int64, rules CallRules, err error) {
-	mark, rules.restsDevice = s.Mark, s.RestsDevice
+	mark = s.Mark
+	rules.restsDevice = s.RestsDevice
 	passesMark := len(s.Effects.Calls)+len(s.Effects.Commands) > 0 || s.Effects.Next == agent.Continue
-	if r != (Restore{}) && mark == 0 && !s.Grouped && passesMark {
+	unmarkedAfterRestore := r != (Restore{}) && mark == 0
+	if unmarkedAfterRestore && !s.Grouped && passesMark {
 		if mark, rules.undos, err = r.decideUnmarked(ctx, store, s); err != nil {
 			return 0, CallRules{}, err
 		}
@@ -55,8 +57,12 @@ func (r Restore) Decide(ctx context.Context, store *sqlite.Store, s *Step) (mark
 func (r Restore) decideUnmarked(ctx context.Context, store *sqlite.Store, s *Step) (int64, []string, error) {
 	// A node stays restored for years. The workflows that begin in that time must not pay for parsing their journals.
 	if start, ok := journal.StartOf(s.Effects.State); ok {
-		if mark, _, err := r.workflowMark(ctx, store, s.Run, s.Branch, start); err != nil || mark == 0 {
+		mark, _, err := r.workflowMark(ctx, store, s.Run, s.Branch, start)
+		if err != nil {
 			return 0, nil, err
+		}
+		if mark == 0 {
+			return 0, nil, nil
 		}
 	}
 
@@ -69,8 +75,11 @@ func (r Restore) decideUnmarked(ctx context.Context, store *sqlite.Store, s *Ste
 	}
 
 	mark, f, err := r.workflowMark(ctx, store, s.Run, s.Branch, j.StartEntry())
-	if err != nil || mark == 0 || j.Empty() {
+	if err != nil {
 		return mark, nil, err
+	}
+	if mark == 0 || j.Empty() {
+		return mark, nil, nil
 	}
 
 	if err := s.OpenTx.Settle(); err != nil { // the claim's transaction may have changed the run's calls
@@ -81,8 +90,11 @@ func (r Restore) decideUnmarked(ctx context.Context, store *sqlite.Store, s *Ste
 		WHERE run = ? AND step >= ? AND undone = 0 AND attempts > 0 AND replay_us = 0
 			AND next_us >= (SELECT restored_us FROM meta WHERE id = 1)`,
 		s.Run, j.FirstStep())
-	if err != nil || !r.isNew(s, &j, performed) {
+	if err != nil {
 		return mark, nil, err
+	}
+	if !r.isNew(s, &j, performed) {
+		return mark, nil, nil
 	}
 	return 0, backupUndos(s, &j, f.step), nil
 }

@@ -127,8 +127,11 @@ var stages = []struct {
 func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	p := &c.pass
 	begin := time.Now()
-	if begin.Before(p.next) && (p.stage > 0 || !c.mustStartEarly(ctx)) {
-		return false, nil
+	if begin.Before(p.next) {
+		underWay := p.stage > 0
+		if underWay || !c.mustStartEarly(ctx) {
+			return false, nil
+		}
 	}
 	p.next = begin
 	defer func() { c.diskFull = c.diskFull || errors.Is(err, sqlite.ErrFull) }()
@@ -136,7 +139,8 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	// A full disk cannot wait for the end of a long pass, and has no room for a long queue of pending deletes.
 	done := p.removed + p.prunes
 	if done-p.reclaimed >= reclaimRows {
-		if more, err = c.reclaim(ctx); !more || err != nil {
+		more, err = c.reclaim(ctx)
+		if !more || err != nil {
 			p.reclaimed = p.removed + p.prunes
 		}
 		return err == nil, err
@@ -155,7 +159,10 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 		return true, nil
 	}
 
-	p.stage, p.run, p.otherData, p.pins = p.stage+1, 0, 0, nil
+	p.stage++
+	p.run = 0
+	p.otherData = 0
+	p.pins = nil
 	for p.stage < len(stages) && stages[p.stage].forBudget && !p.overBudget {
 		p.stage++
 	}
@@ -180,7 +187,8 @@ func (c *Cleaner) endPass() (again bool) {
 
 	pause := min(time.Minute, c.shortestWindow()/8)
 	over := p.overBudget && c.space.used > c.space.history.high
-	c.exhaustedAt, c.diskFull = 0, c.diskFull && p.failed
+	c.exhaustedAt = 0
+	c.diskFull = c.diskFull && p.failed
 	switch {
 	case over && !p.exhausted && !p.failed:
 		*p = passState{continues: true}
@@ -258,10 +266,12 @@ func (c *Cleaner) batch() batch {
 
 // take deducts a row of size bytes and reports whether it fit. The first row always fits.
 func (b *batch) take(size int64) bool {
-	if b.rows == 0 || size > b.bytes && b.started {
+	tooLarge := b.started && size > b.bytes
+	if b.rows == 0 || tooLarge {
 		return false
 	}
 	b.rows--
-	b.bytes, b.started = max(0, b.bytes-size), true
+	b.bytes = max(0, b.bytes-size)
+	b.started = true
 	return true
 }

@@ -69,8 +69,12 @@ func (c *Cleaner) thinDeadWork(ctx context.Context) (more bool, err error) {
 	if c.pass.deadInputs.workBytes <= max(c.space.lastResort.limit, minDisk)/smallShare {
 		return false, nil
 	}
-	if needed, err := c.lastResort(ctx, c.space.lastResort.low); err != nil || !needed {
+	needed, err := c.lastResort(ctx, c.space.lastResort.low)
+	if err != nil {
 		return false, err
+	}
+	if !needed {
+		return false, nil
 	}
 	return c.thinDeadLetters(ctx, &c.pass.deadWork, true)
 }
@@ -91,8 +95,11 @@ func (c *Cleaner) thinDeadLetters(ctx context.Context, scan *deadScan, work bool
 			[]any{scan.tenant, scan.id}, &scan.tenant, &scan.id)
 		return true, err
 	}
-	if err != nil || len(letters) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(letters) == 0 {
+		return false, nil
 	}
 
 	var repeats []repeat
@@ -106,12 +113,14 @@ func (c *Cleaner) thinDeadLetters(ctx context.Context, scan *deadScan, work bool
 				repeats = append(repeats, repeat{id: cause.latest, first: cause.first, newer: l.id})
 			}
 			if l.id != cause.first {
-				cause.latest, cause.latestSize = l.id, l.size
+				cause.latest = l.id
+				cause.latestSize = l.size
 			}
 		} else if unattended && l.work {
 			scan.workBytes += l.size
 		}
-		scan.tenant, scan.id = l.tenant, l.id
+		scan.tenant = l.tenant
+		scan.id = l.id
 	}
 
 	if err = c.deleteRepeats(ctx, repeats); sqlite.IsDamage(err) {

@@ -108,7 +108,8 @@ func (c *Cleaner) measure(ctx context.Context) error {
 	wal := c.store.WAL(ctx, unlimited)
 	s := space{at: time.Now(), file: file.Size(), used: file.Size() + wal, free: int64(min(free, unlimited))}
 	limit, room, reserve := float64(unlimited), free+float64(s.file), c.policy.Limits.Reserve(size)
-	s.reserve, s.share = int64(reserve), s.free+s.file+wal
+	s.reserve = int64(reserve)
+	s.share = s.free + s.file + wal
 
 	maxWAL := int64(sqlite.DefaultWALLimit)
 	if c.policy.hasBudget() {
@@ -125,14 +126,16 @@ func (c *Cleaner) measure(ctx context.Context) error {
 	}
 
 	healthyLimit := int64(min(room-2*reserve, unlimited))
-	if s.budget > 0 || c.policy.MakeRoom && s.used > setup.CapacityOf(healthyLimit) {
+	diskIsLow := c.policy.MakeRoom && s.used > setup.CapacityOf(healthyLimit)
+	if s.budget > 0 || diskIsLow {
 		if err := c.store.Get(ctx, usageQuery, nil, &s.used, &s.runs); err != nil {
 			return fmt.Errorf("measure the database: %w", err)
 		}
 	}
 
 	s.headroom = room - reserve - float64(s.used)
-	s.inBudget, s.healthy = marksFor(int64(limit), s.runs), marksFor(healthyLimit, s.runs)
+	s.inBudget = marksFor(int64(limit), s.runs)
+	s.healthy = marksFor(healthyLimit, s.runs)
 	s.intake = intakeMarks(int64(min(room-reserve, unlimited)))
 	s.lastResort = s.inBudget.lower(s.intake)
 	c.pressure.observe(&s)
@@ -152,7 +155,10 @@ func (c *Cleaner) measure(ctx context.Context) error {
 // mustStartEarly reports whether a pass must start early. After one that has left nothing to delete, new data must come
 // first.
 func (c *Cleaner) mustStartEarly(ctx context.Context) bool {
-	if !c.policy.LimitsSize() || time.Since(c.space.at) < measureInterval || c.measure(ctx) != nil {
+	if !c.policy.LimitsSize() || time.Since(c.space.at) < measureInterval {
+		return false
+	}
+	if err := c.measure(ctx); err != nil {
 		return false // the next pass reports the error
 	}
 
@@ -167,7 +173,8 @@ func (c *Cleaner) checkSpace(ctx context.Context) (err error) {
 		return err
 	}
 	if c.stored == nil {
-		if c.budget, err = setup.ReadBudget(ctx, c.store); err != nil && !sqlite.IsDamage(err) {
+		c.budget, err = setup.ReadBudget(ctx, c.store)
+		if err != nil && !sqlite.IsDamage(err) {
 			return err
 		}
 		c.stored = new(c.budget)
@@ -214,7 +221,8 @@ func (c *Cleaner) moveHorizon(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 
-	c.budget.Horizon, c.pass.exhausted = [3]int64{h.checkpoint, h.input, h.ship}, all
+	c.budget.Horizon = [3]int64{h.checkpoint, h.input, h.ship}
+	c.pass.exhausted = all
 
 	// A caller of send --wait has yet to read the outcome of the newest steps. Only a flood leaves no time for that.
 	if all && time.Since(c.movedAt) > 4*readerPause {
@@ -228,8 +236,11 @@ func (c *Cleaner) moveHorizon(ctx context.Context) (more bool, err error) {
 // estimate of their size, so this stops when enough is free, and the next pass continues before it moves the
 // horizon again.
 func (c *Cleaner) removeConfirmed(ctx context.Context) (more bool, err error) {
-	if err := c.measure(ctx); err != nil || c.space.used <= c.space.history.low {
+	if err := c.measure(ctx); err != nil {
 		return false, err
+	}
+	if c.space.used <= c.space.history.low {
+		return false, nil
 	}
 
 	folds, err := readKnownFolds(ctx, c.store)
@@ -261,8 +272,11 @@ func (c *Cleaner) lastResort(ctx context.Context, size int64) (bool, error) {
 	if !c.pass.exhausted || c.pass.failed {
 		return false, nil
 	}
-	if err := c.measure(ctx); err != nil || c.space.used <= size {
+	if err := c.measure(ctx); err != nil {
 		return false, err
+	}
+	if c.space.used <= size {
+		return false, nil
 	}
 
 	_, all, err := advance(ctx, c.store, c.horizon(), c.space.used-size)
@@ -274,13 +288,17 @@ func (c *Cleaner) saveBudget(ctx context.Context) (err error) {
 	if c.pass.overBudget {
 		err = c.measure(ctx)
 	}
-	if err != nil || c.stored == nil {
+	if err != nil {
 		return err
+	}
+	if c.stored == nil {
+		return nil
 	}
 
 	c.reportDeleted()
 	b, s := &c.budget, &c.space
-	b.Bytes, b.Warning = s.budget, c.report(ctx)
+	b.Bytes = s.budget
+	b.Warning = c.report(ctx)
 	if s.used <= s.lastResort.high {
 		b.Grace = 0
 	}

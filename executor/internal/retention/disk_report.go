@@ -63,7 +63,8 @@ func (c *Cleaner) reportDeleted() {
 		return
 	}
 
-	d.Cause, d.LastUS = c.cause(), c.store.NowUS()
+	d.Cause = c.cause()
+	d.LastUS = c.store.NowUS()
 	if d.Cause == setup.LowDisk && c.throttle.Allow("low disk") {
 		c.log.Warn("deleted the oldest history to keep accepting inputs, because the disk is low; "+
 			"--max-disk off keeps everything", "total", d.Counts())
@@ -80,8 +81,9 @@ const ratePeriod = 12 * time.Hour
 func (c *Cleaner) report(ctx context.Context) (warning string) {
 	s := c.space
 	over := s.budget > 0 && s.used+s.walLimit > s.lastResort.limit+s.wal
+	growing := !c.earlier[0].at.IsZero() && s.used >= c.earlier[0].used
 	switch {
-	case !over || c.earlier[0].at.IsZero() || s.used < c.earlier[0].used:
+	case !over || !growing:
 		c.earlier = [2]space{s, s}
 	case s.at.Sub(c.earlier[1].at) > ratePeriod:
 		c.earlier = [2]space{c.earlier[1], s}

@@ -81,8 +81,11 @@ func (c *Cleaner) expireRemoved(ctx context.Context) (more bool, err error) {
 // releaseHeads deletes a batch of the rows that no longer have to stand for an expired run.
 func (c *Cleaner) releaseHeads(ctx context.Context) (more bool, err error) {
 	if len(c.pass.heads) == 0 {
-		if c.pass.heads, err = c.listReleasedHeads(ctx, maxKeptHeads); err != nil || len(c.pass.heads) == 0 {
+		if c.pass.heads, err = c.listReleasedHeads(ctx, maxKeptHeads); err != nil {
 			return false, err
+		}
+		if len(c.pass.heads) == 0 {
+			return false, nil
 		}
 	}
 
@@ -126,7 +129,8 @@ func (c *Cleaner) listReleasedHeads(ctx context.Context, limit int) (list []kept
 			}
 
 			bit := uint16(1) << record.Partition(h.tenant, h.run)
-			if folds.await(h.tenant, h.run, seq) && (limit > 0 || kept[h.tenant]&bit == 0) {
+			mayStay := limit > 0 || kept[h.tenant]&bit == 0 // one row of each partition stays beyond the limit
+			if folds.await(h.tenant, h.run, seq) && mayStay {
 				kept[h.tenant] |= bit
 				limit--
 			} else {

@@ -93,7 +93,8 @@ func sumRows(ctx context.Context, store *sqlite.Store, query string, from, to, l
 		if err := rows.Scan(&last, &size); err != nil {
 			return err
 		}
-		if sum += size; sum >= limit {
+		sum += size
+		if sum >= limit {
 			return sqlite.SkipRest
 		}
 		return nil

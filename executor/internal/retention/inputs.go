@@ -44,8 +44,11 @@ func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) 
 			}
 			return nil
 		})
-	if err != nil || len(rows) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(rows) == 0 {
+		return false, nil
 	}
 
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
@@ -91,8 +94,11 @@ func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 			}
 			return nil
 		})
-	if err != nil || len(ids) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(ids) == 0 {
+		return false, nil
 	}
 
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {

@@ -2,7 +2,6 @@ package retention
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"postrider/executor/internal/history"
@@ -43,20 +42,24 @@ func (c *Cleaner) reduceFinished(ctx context.Context) (more bool, err error) {
 		err = c.store.Get(ctx, "SELECT COALESCE(max(id), 0) > ? FROM run", []any{p.run}, &more)
 		return more, err
 	}
-	if err != nil || len(steps) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(steps) == 0 {
+		return false, nil
 	}
 
 	for i, s := range steps {
 		state, _, err := history.ReadState(ctx, c.store, s.id)
-		if err != nil && !sqlite.IsDamage(err) && !errors.Is(err, history.ErrPruned) {
+		if err != nil && !history.IsUnreadable(err) {
 			return false, fmt.Errorf("read the outcome of run %d: %w", s.run, err)
 		}
 		if !left.take(int64(len(state))) {
 			steps = steps[:i]
 			break
 		}
-		steps[i].outcome, p.run = journal.OutcomeOnly(state), s.run
+		steps[i].outcome = journal.OutcomeOnly(state)
+		p.run = s.run
 	}
 
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
@@ -85,11 +88,17 @@ func (s *lastStep) reduce(ctx context.Context, tx *sqlite.Tx) error {
 	n, _, err := tx.Exec(ctx, `UPDATE checkpoint SET now_delta_us = NULL
 		WHERE id = ? AND id = (SELECT c.id FROM `+reducibleSQL+` AND r.id = ?)`,
 		s.id, s.run)
-	if err != nil || n == 0 {
+	if err != nil {
 		return err
 	}
-	if err := removeStep(ctx, tx, s.id, kindStepInputs); err != nil || s.outcome == nil {
+	if n == 0 { // the run has been reopened
+		return nil
+	}
+	if err := removeStep(ctx, tx, s.id, kindStepInputs); err != nil {
 		return err
+	}
+	if s.outcome == nil {
+		return nil
 	}
 
 	bases, err := stateBases(ctx, tx, s.id)

@@ -17,10 +17,11 @@ func (c *Cleaner) pruneMessages(ctx context.Context) (more bool, err error) {
 
 // trimPayloads deletes the payloads of finished device messages that removeShipped cannot reach while the uplink is behind.
 func (c *Cleaner) trimPayloads(ctx context.Context) (more bool, err error) {
+	prunesSteps := c.policy.KeepSteps != 0 || c.policy.KeepFor != 0
 	untilUS := c.store.NowUS() - c.policy.KeepShipped.Microseconds()
 	if c.pass.overBudget {
 		untilUS = math.MaxInt64
-	} else if c.policy.KeepShipped == 0 || c.policy.KeepSteps == 0 && c.policy.KeepFor == 0 {
+	} else if c.policy.KeepShipped == 0 || !prunesSteps {
 		return false, nil
 	}
 

@@ -98,8 +98,11 @@ func (c *Cleaner) unpin(ctx context.Context, order string, receiptsUS int64, lim
 			WHERE r.what = 4 AND NOT `+stillPinnedSQL("?1")+`
 			ORDER BY `+order+` LIMIT ?2`,
 			[]any{receiptsUS, maxListedPins}, func(d *pendingDelete) []any { return []any{&d.run, &d.row, &d.low} })
-		if err != nil || len(p.pins) == 0 {
+		if err != nil {
 			return false, err
+		}
+		if len(p.pins) == 0 {
+			return false, nil
 		}
 	}
 

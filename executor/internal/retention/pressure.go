@@ -115,7 +115,8 @@ func (c *Cleaner) deletingHelps(ctx context.Context) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if needed -= size; needed <= 0 {
+		needed -= size
+		if needed <= 0 {
 			return true, nil
 		}
 	}

@@ -47,14 +47,21 @@ func (c *Cleaner) removeShipments(
 	ctx context.Context, lastSeq int64, folds knownFolds, receiptsUS int64,
 ) (more bool, err error) {
 	list, err := c.planShipments(ctx, lastSeq, folds, receiptsUS)
-	if err != nil || len(list) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(list) == 0 {
+		return false, nil
 	}
 
 	remove := func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, s := range list {
-			if moved, err := s.remove(ctx, tx); moved || err != nil {
+			moved, err := s.remove(ctx, tx)
+			if err != nil {
 				return err
+			}
+			if moved {
+				return nil
 			}
 		}
 		return nil
@@ -154,12 +161,16 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *batch, r
 		[]any{s.branch, lo, hi},
 		func(rows *sql.Rows) error {
 			var id, lsn, size int64
-			if err := rows.Scan(&id, &lsn, &size); err != nil || full {
+			if err := rows.Scan(&id, &lsn, &size); err != nil {
 				return err
+			}
+			if full {
+				return nil
 			}
 
 			pinned := slices.ContainsFunc(needed, func(n int64) bool { return chain.Ceil(n) == chain.Ceil(lsn) })
-			if pinned && s.to == lsn-1 && s.to != chain.Floor(s.to) && len(s.pinned) > 0 { // extends the last pinned block
+			extendsBlock := len(s.pinned) > 0 && s.to == lsn-1 && s.to != chain.Floor(s.to)
+			if pinned && extendsBlock {
 				s.pinned[len(s.pinned)-1].row = id
 				s.to = lsn
 				return nil

@@ -79,16 +79,23 @@ func (c *Cleaner) removeRecoveryRecords(ctx context.Context) (more bool, err err
 	if more, err := c.sweepAll(ctx); more || err != nil { // the commands of the last batch
 		return more, err
 	}
-	if needed, err := c.lastResort(ctx, c.space.lastResort.high); err != nil || !needed {
+	needed, err := c.lastResort(ctx, c.space.lastResort.high)
+	if err != nil {
 		return false, err
+	}
+	if !needed {
+		return false, nil
 	}
 
 	limit, err := c.recoveryLimit(ctx)
 	if err == nil && c.space.used > limit {
 		more, err = c.removeCommandsOrUnconfirmed(ctx)
 	}
-	if err != nil || more && c.budget.Grace != backlogGrace {
+	if err != nil {
 		return more, err
+	}
+	if more && c.budget.Grace != backlogGrace {
+		return true, nil
 	}
 
 	// The long grace ends once the backlog is shipped, and a record has used it up.
@@ -121,8 +128,11 @@ func (c *Cleaner) removeCommandsOrUnconfirmed(ctx context.Context) (more bool, e
 		return false, err
 	}
 	_, shipped, err := sumRows(ctx, c.store, rowSizeQueries[2], 0, lastSeq, few-commands)
-	if err != nil || commands+shipped < few {
+	if err != nil {
 		return false, err
+	}
+	if commands+shipped < few {
+		return false, nil
 	}
 
 	if more, err = c.unpinOldestCommands(ctx); more || err != nil {
@@ -135,7 +145,8 @@ func (c *Cleaner) removeCommandsOrUnconfirmed(ctx context.Context) (more bool, e
 	before := c.budget.Deleted.Records
 	more, err = c.removeForSpace(ctx, lastSeq, nil)
 	c.budget.Deleted.Unconfirmed += c.budget.Deleted.Records - before
-	if c.pass.unconfirmed = more; more && c.throttle.Allow("unconfirmed") {
+	c.pass.unconfirmed = more
+	if more && c.throttle.Allow("unconfirmed") {
 		c.log.Warn("deleting shipped records that a fold may still need; see postrider outbox folds", "cause", c.cause())
 	}
 	return more, err

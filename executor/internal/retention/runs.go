@@ -118,7 +118,8 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 	if c.pass.expiryRun == 0 {
 		period := c.policy.expiryPeriod()
 		now := c.store.SteadyUS()
-		if !c.pass.overBudget && (period == 0 || now < c.nextExpiryUS) {
+		due := period != 0 && now >= c.nextExpiryUS
+		if !due && !c.pass.overBudget {
 			return false, nil
 		}
 		c.nextExpiryUS = now + min(time.Hour, period/8).Microseconds()
@@ -212,11 +213,16 @@ func (c *Cleaner) runHorizons(ctx context.Context) (finished, empty watermarks, 
 // expire removes those of the runs that are still expirable, in one transaction.
 func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error {
 	folds, err := readKnownFolds(ctx, c.store)
-	if err == nil && len(folds) > 0 {
-		runs, err = c.withoutUnconfirmed(ctx, runs, folds)
-	}
-	if err != nil || len(runs) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(folds) > 0 {
+		if runs, err = c.withoutUnconfirmed(ctx, runs, folds); err != nil {
+			return err
+		}
+	}
+	if len(runs) == 0 {
+		return nil
 	}
 
 	var removed int
@@ -359,8 +365,12 @@ func (c *Cleaner) expireTombstones(ctx context.Context) (more bool, err error) {
 	removed := 0
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for removed = 0; removed < batchRows; removed++ {
-			if found, err := expireTombstone(ctx, tx, keep); err != nil || !found {
+			found, err := expireTombstone(ctx, tx, keep)
+			if err != nil {
 				return err
+			}
+			if !found {
+				return nil
 			}
 		}
 		return nil

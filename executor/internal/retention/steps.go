@@ -38,8 +38,11 @@ func (c *Cleaner) pruneToHorizon(ctx context.Context) (more bool, err error) {
 func (c *Cleaner) prune(ctx context.Context, keep, old int64) (more bool, err error) {
 	rows := c.batch().rows
 	list, err := c.pruneCandidates(ctx, keep, old, rows)
-	if err != nil || len(list) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(list) == 0 {
+		return false, nil
 	}
 
 	next := list[len(list)-1].run
@@ -57,7 +60,8 @@ func (c *Cleaner) prune(ctx context.Context, keep, old int64) (more bool, err er
 		}
 		next = min(next, p.run-1) // this run may have more to prune
 		plans = append(plans, p)
-		if steps += max(1, int(p.to-p.oldest)); len(plans) == rows/2 || steps >= 8*rows {
+		steps += max(1, int(p.to-p.oldest))
+		if len(plans) == rows/2 || steps >= 8*rows {
 			break
 		}
 	}

@@ -56,8 +56,11 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	}
 
 	own, err := ownSteps(ctx, store, branch, p.oldest, min(last, p.limit, chain.Floor(p.oldest+max(p.steps, batchRows))))
-	if err != nil || len(own) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(own) == 0 {
+		return nil
 	}
 
 	if own[0].id <= old {
@@ -77,8 +80,11 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	default: // all steps of this branch are pruned
 		n = len(own)
 		next, err := p.stepAfter(ctx, store, last)
-		if err != nil || len(next) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(next) == 0 {
+			return nil
 		}
 		first = next[0]
 	}
@@ -89,8 +95,11 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	p.truncate, err = sqlite.All(ctx, store, "list abandoned branches", abandonedQuery,
 		[]any{branch, child, p.oldest, first.step, last},
 		func(tr *truncation) []any { return []any{&tr.branch, &tr.keep} })
-	if err != nil || len(p.truncate) > 0 {
+	if err != nil {
 		return err
+	}
+	if len(p.truncate) > 0 { // this round only truncates
+		return nil
 	}
 
 	if err := p.planDeletes(ctx, store, own[:n], first); err != nil {
@@ -153,8 +162,11 @@ func (p *prunePlan) planDeletes(ctx context.Context, store *sqlite.Store, pruned
 func (p *prunePlan) apply(ctx context.Context, tx *sqlite.Tx) error {
 	n, _, err := tx.Exec(ctx, "UPDATE run SET oldest = ? WHERE id = ? AND oldest = ? AND live = ?",
 		p.to, p.run, p.oldest, p.live)
-	if err != nil || n == 0 {
+	if err != nil {
 		return err
+	}
+	if n == 0 { // the run was rewound or removed
+		return nil
 	}
 
 	for _, tr := range p.truncate {
@@ -179,8 +191,11 @@ func queueOldestState(ctx context.Context, tx *sqlite.Tx, run, live, oldest int6
 		return err
 	}
 	own, err := ownSteps(ctx, tx, branch, oldest, oldest)
-	if err != nil || len(own) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(own) == 0 {
+		return nil
 	}
 
 	bases, err := stateBases(ctx, tx, own[0].id)

@@ -122,8 +122,11 @@ func sweep(
 			list = append(list, d)
 			return rows.Scan(&d.run, &d.kind, &d.row, &d.low)
 		})
-	if err != nil || len(list) == 0 {
+	if err != nil {
 		return nil, 0, err
+	}
+	if len(list) == 0 {
+		return nil, 0, nil
 	}
 
 	for i, d := range list {
@@ -252,14 +255,21 @@ func (d *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
 	}
 
 	if d.kind == kindRunInputs && d.next == 0 {
-		if more, err := removeIDsAndCalls(ctx, tx, d.row); err != nil || more {
+		more, err := removeIDsAndCalls(ctx, tx, d.row)
+		if err != nil {
 			return err
+		}
+		if more {
+			return nil
 		}
 	}
 
 	n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = ? AND row = ?", d.run, d.kind, d.row)
-	if err != nil || n == 0 || d.next == 0 { // n == 0: another process ran the same batch
+	if err != nil {
 		return err
+	}
+	if n == 0 || d.next == 0 { // n == 0: another process ran the same batch
+		return nil
 	}
 	return pendingDelete{run: d.run, kind: d.kind, row: d.next, low: d.low}.queue(ctx, tx)
 }

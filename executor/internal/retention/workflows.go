@@ -19,7 +19,10 @@ import (
 type waitingWorkflows struct{ previous, current map[int64]bool }
 
 // startSearch forgets the checkpoints that the last search has not met.
-func (w *waitingWorkflows) startSearch() { w.previous, w.current = w.current, map[int64]bool{} }
+func (w *waitingWorkflows) startSearch() {
+	w.previous = w.current
+	w.current = map[int64]bool{}
+}
 
 // exclude returns the runs that are not unfinished workflows. If one of them takes a step or is rewound afterwards, it is
 // no longer expirable.
@@ -53,11 +56,14 @@ func (w *waitingWorkflows) has(ctx context.Context, store *sqlite.Store, run int
 
 	if !w.previous[head] {
 		state, _, err := history.ReadState(ctx, store, head)
-		if sqlite.IsDamage(err) || errors.Is(err, history.ErrPruned) {
+		if history.IsUnreadable(err) {
 			return cancellable, nil // as every workflow is
 		}
-		if summary, _ := journal.Summarize(state); err != nil || !journal.Is(state) || summary.Ended() {
+		if err != nil {
 			return false, err
+		}
+		if summary, _ := journal.Summarize(state); !journal.Is(state) || summary.Ended() {
+			return false, nil
 		}
 	}
 

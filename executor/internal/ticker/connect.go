@@ -71,8 +71,11 @@ func (c *Connector) StoreBatch(ctx context.Context) (more bool, err error) {
 		return false, nil
 	}
 	if len(c.pending) == 0 {
-		if err := c.startRound(ctx); err != nil || len(c.pending) == 0 {
+		if err := c.startRound(ctx); err != nil {
 			return false, err
+		}
+		if len(c.pending) == 0 {
+			return false, nil
 		}
 	}
 	if refused, err := c.refuses(ctx, ""); refused {
@@ -88,7 +91,8 @@ func (c *Connector) StoreBatch(ctx context.Context) (more bool, err error) {
 		later = batch
 	}
 
-	c.pending, c.deferred = c.pending[len(batch):], append(c.deferred, later...)
+	c.pending = c.pending[len(batch):]
+	c.deferred = append(c.deferred, later...)
 	return len(c.pending) > 0, err
 }
 
@@ -98,7 +102,8 @@ const readGap = 5 * time.Millisecond
 
 // startRound selects all recipients at the start and after a new connection, and otherwise the deferred ones.
 func (c *Connector) startRound(ctx context.Context) error {
-	if c.unread = time.Since(c.readAt) < time.Duration(len(c.connects)/100)*readGap; c.unread {
+	c.unread = time.Since(c.readAt) < time.Duration(len(c.connects)/100)*readGap
+	if c.unread {
 		return nil
 	}
 	c.readAt = time.Now()
@@ -121,10 +126,13 @@ func (c *Connector) startRound(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		c.deferred, c.started, c.subscribedUS = all, true, b.SubscribedUS
+		c.deferred = all
+		c.started = true
+		c.subscribedUS = b.SubscribedUS
 	}
 
-	c.pending, c.deferred = c.deferred, nil
+	c.pending = c.deferred
+	c.deferred = nil
 	return nil
 }
 
@@ -176,16 +184,20 @@ func (c *Connector) classify(ctx context.Context, batch []recipient) (ready, lat
 			LEFT JOIN run r ON r.tenant = ?1 AND r.name = ?2`,
 			[]any{r.tenant, r.run, r.agent, inbox.TypeConnected, inbox.SourceConnect},
 			&agent, &status, &pending, &claimed)
-		switch {
-		case err != nil:
+		if err != nil {
 			return nil, nil, fmt.Errorf("look for the connect input of run %s: %w", r.run, err)
-		case agent != r.agent || status == "done" || status == "failed":
+		}
+
+		ended := status == "done" || status == "failed"
+		inStep := pending == claimed && status == "running"
+		switch {
+		case agent != r.agent || ended:
 			if r.declared != "" && c.throttle.Allow("run "+r.run) {
 				c.log.Warn("a run gets no connect input, because it has ended or belongs to another agent",
 					"run", r.run, "agent", r.agent)
 			}
 		case status == "" && r.declared == "": // removed since it was listed
-		case pending != 0 && (pending != claimed || status != "running"): // its step will follow the connection
+		case pending != 0 && !inStep: // its step will follow the connection
 		case pending != 0 || refused[r.tenant]:
 			later = append(later, r)
 		default:

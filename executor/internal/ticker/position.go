@@ -70,7 +70,8 @@ func (t *Ticker) Register(ctx context.Context, tx *sqlite.Tx) error {
 // locate loads the position of a schedule if necessary. A new schedule starts now, and so does one that is far ahead of
 // the clock. While the node waits for a clock that is evidently wrong, the position stays unloaded.
 func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
-	if p.loaded && p.latest <= now && (p.ahead == 0 || p.ahead-now > maxClockRollback.Microseconds()) {
+	caughtUp := p.ahead != 0 && p.ahead-now <= maxClockRollback.Microseconds()
+	if p.loaded && p.latest <= now && !caughtUp {
 		return nil
 	}
 
@@ -115,7 +116,8 @@ func (p *position) save(ctx context.Context, tx *sqlite.Tx, last, input int64) e
 }
 
 func (p *position) moveTo(us int64) {
-	p.latest, p.next = us, math.MaxInt64
+	p.latest = us
+	p.next = math.MaxInt64
 	if next := p.Spec.Next(time.UnixMicro(us)); !next.IsZero() {
 		p.next = next.UnixMicro()
 	}

@@ -56,8 +56,11 @@ func (t *Ticker) lateStartWaits(ctx context.Context, p *position, now clocks) (w
 			WHERE s.run_name IN (?, ?) AND `+inbox.PendingSQL+` AND i.due_us < ? AND r.status <> 'paused'
 		)`,
 		[]any{ingress.ModeStart, ingress.ModeOverlap, now.steady - lateUS}, &waits)
-	if err != nil || waits {
+	if err != nil {
 		return waits, err
+	}
+	if waits {
+		return true, nil
 	}
 	return inbox.SeriesIsBusy(ctx, t.store, p.Agent, p.Spec.String())
 }

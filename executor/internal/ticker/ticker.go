@@ -130,7 +130,9 @@ func (t *Ticker) Delay(limit time.Duration) time.Duration {
 		if p.loaded {
 			us = min(us, max(0, p.next-now.of(p)))
 		}
-		if left := p.triedUS + maxLateStartWait.Microseconds() - now.steady; p.due > 0 && p.triedUS != 0 && left >= 0 {
+
+		startWaits := p.due > 0 && p.triedUS != 0
+		if left := p.triedUS + maxLateStartWait.Microseconds() - now.steady; startWaits && left >= 0 {
 			us = min(us, left+1)
 		}
 	}
@@ -173,7 +175,8 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 		t.ticks.WithLabelValues("stored").Inc()
 		t.ticks.WithLabelValues("missed").Add(float64(p.due - 1))
 	}
-	p.due, p.triedUS = 0, 0
+	p.due = 0
+	p.triedUS = 0
 	return true, nil
 }
 
