@@ -43,7 +43,9 @@ func (run *stopping) cancel(ctx context.Context, tx *sqlite.Tx, reason string) e
 	if run.stop == inbox.StopForce {
 		reason = withReason("cancelled "+byOperator, reason)
 	}
-	if run.stop != "" || run.isDevice && run.operatorPause != "" {
+
+	pausedDevice := run.isDevice && run.operatorPause != ""
+	if run.stop != "" || pausedDevice {
 		return run.requestRest(ctx, tx, cmp.Or(run.stop, inbox.StopPause), reason)
 	}
 	return inbox.CancelRun(ctx, tx, run.id, inbox.Arrival{Tenant: run.tenant, Run: run.name, Agent: run.agent}, reason)

@@ -82,10 +82,14 @@ func (d *devices) connect(ctx context.Context, tx *sqlite.Tx, tenant, run string
 // ended run has lost its timers, so the holds in its state would never end.
 func (d *devices) afterRestart(ctx context.Context, tx *sqlite.Tx, out *Resumed) error {
 	run, err := readLiveRun(ctx, tx, out.Tenant, out.Run)
-	switch {
-	case err != nil || !d.has(run, run.step):
+	if err != nil {
 		return err
-	case runstate.Ended(out.Was):
+	}
+	if !d.has(run, run.step) {
+		return nil
+	}
+
+	if runstate.Ended(out.Was) {
 		return run.requestRest(ctx, tx, inbox.StopReset, "reopened")
 	}
 	return d.connect(ctx, tx, run.tenant, run.name)
@@ -93,14 +97,18 @@ func (d *devices) afterRestart(ctx context.Context, tx *sqlite.Tx, out *Resumed)
 
 // checkDrop refuses to drop an input without which a device could stay on.
 func (d *devices) checkDrop(stored *storedInput) error {
-	if d.node.DevicesOf(stored.runAgent) == nil || stored.state == query.InputDead || runstate.Ended(stored.runStatus) {
+	if d.node.DevicesOf(stored.runAgent) == nil {
+		return nil
+	}
+	if stored.state == query.InputDead || runstate.Ended(stored.runStatus) {
 		return nil
 	}
 
 	agent, _ := d.find(stored.Tenant, stored.Run)
 	isTimer := stored.Source == "timer" && stored.CreatedBranch != 0
 	isStop := stored.Source == inbox.SourceCancel && inbox.ParseStop(stored.Data).Kind != ""
-	if isTimer || isStop && agent != "" {
+	stopsDevice := isStop && agent != ""
+	if isTimer || stopsDevice {
 		return stored.refuse("", "returns device %s to rest; to end its holds now, use postrider runs cancel %[1]s", stored.Run)
 	}
 	return nil
@@ -155,10 +163,10 @@ func (d *devices) awaitRest(ctx context.Context, store *sqlite.Store, out Stoppe
 	}
 
 	latest, deadline := out, time.Now().Add(stepWait)
-	for settled := false; !settled && time.Now().Before(deadline) && retry.Sleep(ctx, restPoll); {
-		var err error
+	for time.Now().Before(deadline) && retry.Sleep(ctx, restPoll) {
 		now := out
-		if settled, err = now.readRest(ctx, store, kind); err != nil {
+		settled, err := now.readRest(ctx, store, kind)
+		if err != nil {
 			break
 		}
 
@@ -166,6 +174,9 @@ func (d *devices) awaitRest(ctx context.Context, store *sqlite.Store, out Stoppe
 			deadline = time.Now().Add(deliveryWait)
 		}
 		latest = now
+		if settled {
+			break
+		}
 	}
 
 	if idempotency.Revise(ctx, store, latest) != nil {

@@ -68,16 +68,18 @@ func (s Stopped) MarshalJSON() ([]byte, error) {
 // step for up to 12 seconds if the node is running, and sets Stopped.Warning.
 func Pause(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
 	return stopRun(ctx, store, tenant, run, reason, func(ctx context.Context, tx *sqlite.Tx, run *stopping, _ *Stopped) error {
+		pausedOrPausing := run.status == "paused" || run.stop == inbox.StopPause
 		switch {
 		case run.stop == inbox.StopForce:
 			return run.conflict("is being cancelled by force")
-		case run.operatorPause != "" && (run.status == "paused" || run.stop == inbox.StopPause):
+		case run.operatorPause != "" && pausedOrPausing:
 			return run.conflict("is already paused by an operator")
 		}
 
 		pause := runstate.PauseByOperator
 		if run.isDevice {
-			pause, run.awaited = runstate.PauseAfterCancellation, inbox.StopPause
+			pause = runstate.PauseAfterCancellation
+			run.awaited = inbox.StopPause
 			if err := run.requestRest(ctx, tx, inbox.StopPause, reason); err != nil {
 				return err
 			}
@@ -133,8 +135,11 @@ func stopRun(
 		err = out.read(ctx, tx, store, tx.SteadyUS)
 		return out, err
 	})
-	if err != nil || target.awaited == "" {
+	if err != nil {
 		return out, err
+	}
+	if target.awaited == "" {
+		return out, nil
 	}
 	return devices.awaitRest(ctx, store, out, target.awaited), nil
 }

@@ -77,6 +77,7 @@ const (
 )
 
 func (u *inboxRewind) outcome(in *Undone, creator, consumer stepClass) string {
+	requested := u.all || u.requested[in.ID]
 	switch {
 	case creator == byAbandoned && consumer == byLive:
 		return Stands
@@ -84,7 +85,7 @@ func (u *inboxRewind) outcome(in *Undone, creator, consumer stepClass) string {
 		return Removed
 	case creator == byKept:
 		return PendingAgain
-	case creator != byRewound && (u.all || u.requested[in.ID]):
+	case creator != byRewound && requested:
 		return GivenAgain
 	case creator != byRewound && u.replies[in.Row]:
 		return PendingAgain
@@ -189,7 +190,9 @@ func (u *inboxRewind) consumedToRestore(
 			}
 			creator = byRewound
 		}
-		if u.requested[in.ID] && (creator == byAbandoned || creator == byRewound) {
+
+		senderAbandoned := creator == byAbandoned || creator == byRewound
+		if u.requested[in.ID] && senderAbandoned {
 			return nil, fmt.Errorf("%w: input %q cannot be redelivered: the step that sent it is abandoned",
 				validate.ErrConflict, in.ID)
 		}
@@ -336,8 +339,11 @@ func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (
 // remove deletes an input that an abandoned step created, and frees its ID. A consumed input keeps its row for the
 // history of the step that consumed it.
 func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) error {
-	if err := inbox.ForgetID(ctx, tx, in.Row); err != nil || in.consumer.branch != 0 {
+	if err := inbox.ForgetID(ctx, tx, in.Row); err != nil {
 		return err
+	}
+	if in.consumer.branch != 0 {
+		return nil
 	}
 
 	if in.run != u.run { // the rewound run loses its claim anyway

@@ -14,8 +14,12 @@ import (
 type relayState struct{ uplink, device bool }
 
 func readRelayState(ctx context.Context, tx *sqlite.Tx, path string) (r relayState, err error) {
-	if r.uplink, err = outbox.Relaying(ctx, tx, path); err != nil || !sqlite.LockHasHolder(path+".relay") {
+	r.uplink, err = outbox.Relaying(ctx, tx, path)
+	if err != nil {
 		return r, err
+	}
+	if !sqlite.LockHasHolder(path + ".relay") {
+		return r, nil
 	}
 
 	// Without a device broker, the uplink's relay sends what is left in the device queues.

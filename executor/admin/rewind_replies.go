@@ -138,8 +138,11 @@ func (s *replySearch) settleUnfound(ctx context.Context, tx *sqlite.Tx, lineage 
 			earlier = append(earlier, r)
 			return err
 		})
-	if err != nil || len(earlier) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(earlier) == 0 {
+		return nil
 	}
 
 	err = s.eachStep(ctx, tx, earlier, func(step *sendingStep) {
@@ -191,7 +194,8 @@ func (s *replySearch) eachStepOf(ctx context.Context, tx *sqlite.Tx, r abandoned
 				return err
 			}
 
-			step.generated, step.replyTo = ingress.StepIDPrefix(branch, step.step), replyTo(attributes)
+			step.generated = ingress.StepIDPrefix(branch, step.step)
+			step.replyTo = replyTo(attributes)
 			step.ids = strings.FieldsFunc(sent, func(c rune) bool { return c == '\n' })
 			visit(&step)
 			return nil

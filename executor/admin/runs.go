@@ -77,14 +77,19 @@ func resumeAll(
 				AND (?4 = '' OR agent = ?4)
 			ORDER BY id LIMIT ?5`,
 			after, last, tenant, agent, batchSize)
-		if err != nil || len(runs) == 0 && !idempotency.HasKey(ctx) {
+		if err != nil {
 			return all, err
+		}
+		if len(runs) == 0 && !idempotency.HasKey(ctx) {
+			return all, nil
 		}
 
 		dropped := map[int64]int64{}
-		for i := 0; i < len(runs) && dropOld != nil; i++ {
-			if dropped[runs[i]], err = dropOld(ctx, runs[i]); err != nil {
-				return all, err
+		if dropOld != nil {
+			for _, run := range runs {
+				if dropped[run], err = dropOld(ctx, run); err != nil {
+					return all, err
+				}
 			}
 		}
 
@@ -173,7 +178,8 @@ func resume(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 // checkPaused returns ErrConflict unless the run can be resumed by name. A run that an operator has paused has another
 // status while it takes the step for a cancellation.
 func (run *liveRun) checkPaused() error {
-	if run.status != "paused" && (run.operatorPause == "" || run.ended()) {
+	pausedByOperator := run.operatorPause != "" && !run.ended()
+	if run.status != "paused" && !pausedByOperator {
 		return run.conflict("is %s, not paused", run.status)
 	}
 	return nil
@@ -190,7 +196,8 @@ func reopen(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 		if _, err := inbox.AbortRun(ctx, tx, run.id, run.branchID, run.step+1, "cancelled "+byOperator); err != nil {
 			return Resumed{}, err
 		}
-		run.status, run.step = runstate.Failed, run.step+1
+		run.status = runstate.Failed
+		run.step++
 	}
 	if !run.ended() {
 		return Resumed{}, run.conflict("is %s, not done", run.status)

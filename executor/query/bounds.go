@@ -50,7 +50,10 @@ func ReadBounds(ctx context.Context, store *sqlite.Store) (b Bounds, err error) 
 	if err != nil {
 		return Bounds{}, err
 	}
-	b.MaxDisk, b.Capacity, b.OverBudget, b.DeletedDeadLetters = budget.Bytes, budget.Capacity, budget.Warning, budget.DeadLetters
+	b.MaxDisk = budget.Bytes
+	b.Capacity = budget.Capacity
+	b.OverBudget = budget.Warning
+	b.DeletedDeadLetters = budget.DeadLetters
 
 	// The first step's own time is more precise, but its clock may have been wrong. The watermarks before it give a limit.
 	err = store.Get(ctx, `SELECT `+sqlite.UsedBytesSQL+`, 1000 * max(0, min(

@@ -141,10 +141,12 @@ func Calls(ctx context.Context, store *sqlite.Store, f CallFilter) ([]CallInfo, 
 
 	// The subquery narrows the rows through an index, so that neither case reads all calls of the node.
 	var rows string
-	switch ofRun := "SELECT id FROM run WHERE tenant = ?1 AND name = ?2"; {
-	case f.Tenant != "" && f.Run != "" && unfinished:
+	const ofRun = "SELECT id FROM run WHERE tenant = ?1 AND name = ?2"
+	oneRun := f.Tenant != "" && f.Run != ""
+	switch {
+	case oneRun && unfinished:
 		rows = "c.id IN (SELECT id FROM call WHERE finished = 0 AND run = (" + ofRun + ")) AND "
-	case f.Tenant != "" && f.Run != "":
+	case oneRun:
 		rows = "c.id IN (SELECT id FROM call WHERE id > ?5 AND run = (" + ofRun + ")) AND "
 	case unfinished:
 		rows = "c.id IN (SELECT id FROM call WHERE finished = 0) AND "

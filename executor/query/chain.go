@@ -91,7 +91,8 @@ func (l *Link) readEffects(ctx context.Context, store *sqlite.Store, tx *sqlite.
 	if err == nil {
 		err = tx.QueryRowContext(ctx, stepsQuery, l.branch, step, 1).Scan(l.dest()...)
 	}
-	if errors.Is(err, sql.ErrNoRows) || err == nil && l.Step != step {
+	foundOtherStep := err == nil && l.Step != step
+	if errors.Is(err, sql.ErrNoRows) || foundOtherStep {
 		return fmt.Errorf("%w: branch %s has no step %d", validate.ErrNotFound, l.Branch, step)
 	}
 	if err != nil {

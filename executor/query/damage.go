@@ -22,8 +22,11 @@ type DamagedRun struct {
 func DamagedRuns(ctx context.Context, store *sqlite.Store) (list []DamagedRun, err error) {
 	for after := int64(0); ; {
 		page, err := readRunHeads(ctx, store, after)
-		if err != nil || len(page) == 0 {
+		if err != nil {
 			return list, err
+		}
+		if len(page) == 0 {
+			return list, nil
 		}
 
 		for _, p := range page {
@@ -83,8 +86,11 @@ func (p *runHead) check(ctx context.Context, store *sqlite.Store) (damaged bool,
 			WHERE r.id = ? AND b.head_id = ?
 		)`,
 		[]any{p.run, p.head}, &current)
-	if err != nil || !current {
+	if err != nil {
 		return false, err
+	}
+	if !current {
+		return false, nil
 	}
 
 	if p.Readable, err = history.LastReadable(ctx, store, p.live, p.Step, p.oldest); err != nil {

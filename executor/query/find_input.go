@@ -96,7 +96,8 @@ func findInputRow(ctx context.Context, store *sqlite.Store, tenant, run, id stri
 	const seenQuery = "SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?"
 	err = tx.QueryRowContext(ctx, seenQuery, tenant, run, id).Scan(&row)
 	for _, query := range findQueries {
-		if row.Valid || err != nil && !errors.Is(err, sql.ErrNoRows) {
+		failed := err != nil && !errors.Is(err, sql.ErrNoRows)
+		if row.Valid || failed {
 			break
 		}
 		err = tx.QueryRowContext(ctx, query, tenant, run, id).Scan(&row)

@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -85,7 +84,7 @@ func addFailures(ctx context.Context, tx *sqlite.Snapshot, runs []RunInfo) error
 			return fmt.Errorf("read the head of run %s: %w", r.Run, err)
 		}
 		state, _, err := history.ReadState(ctx, tx, head)
-		if err != nil && !sqlite.IsDamage(err) && !errors.Is(err, history.ErrPruned) {
+		if err != nil && !history.IsUnreadable(err) {
 			return fmt.Errorf("read the state of run %s: %w", r.Run, err)
 		}
 
@@ -157,7 +156,9 @@ func (f *RunFilter) readPage(
 	last, err := sqlite.All(ctx, tx, "find the last examined run", f.lastExaminedSQL(), args,
 		func(r *RunInfo) []any { return []any{&r.Tenant, &r.Run} })
 	if len(last) == 2 { // otherwise every run has been examined
-		page.More, page.LastTenant, page.LastRun = true, last[0].Tenant, last[0].Run
+		page.More = true
+		page.LastTenant = last[0].Tenant
+		page.LastRun = last[0].Run
 	}
 	return page, err
 }

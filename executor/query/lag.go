@@ -83,6 +83,7 @@ func (l *Lag) read(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot
 		return fmt.Errorf("find the oldest due input of agent %s: %w", l.Agent, err)
 	}
 
-	l.DueUS, l.Age = store.Wall(dueUS), time.Duration(now-dueUS)*time.Microsecond
+	l.DueUS = store.Wall(dueUS)
+	l.Age = time.Duration(now-dueUS) * time.Microsecond
 	return nil
 }

@@ -111,18 +111,24 @@ func (r *lineageReader) read(ctx context.Context, branch, low, high int64, visit
 	return sqlite.EachRow(ctx, r.tx, "read samples", sampleQueries[r.source], []any{branch, low, high},
 		func(rows *sql.Rows) error {
 			record, err := r.scan(ctx, rows)
-			if err != nil || visit(record) {
+			if err != nil {
 				return err
 			}
-			return sqlite.SkipRest
+			if !visit(record) {
+				return sqlite.SkipRest
+			}
+			return nil
 		})
 }
 
 func (r *lineageReader) scan(ctx context.Context, rows *sql.Rows) (record series.Record, err error) {
 	var checkpoint int64
 	err = rows.Scan(&record.Position, &record.TimeUS, &record.Group, &record.Detail, &record.Data, &checkpoint)
-	if err != nil || checkpoint == 0 {
+	if err != nil {
 		return record, err
+	}
+	if checkpoint == 0 {
+		return record, nil
 	}
 
 	if checkpoint != r.stateID {
@@ -131,7 +137,8 @@ func (r *lineageReader) scan(ctx context.Context, rows *sql.Rows) (record series
 		if err != nil && !errors.Is(err, history.ErrPruned) {
 			return record, err
 		}
-		r.stateID, record.Cost = checkpoint, int(history.ReadCost(bases))
+		r.stateID = checkpoint
+		record.Cost = int(history.ReadCost(bases))
 	}
 	record.Data = r.state
 	return record, nil

@@ -82,7 +82,8 @@ func Tail(
 		return Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
 
-	from.branch, after.branch = t.Branch, t.Branch
+	from.branch = t.Branch
+	after.branch = t.Branch
 	setCursors(t.Events, from)
 	t.RunInfo.toWallClock(store)
 	return t, nil
@@ -103,7 +104,8 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 		}
 
 		if b.gen > at.gen {
-			at.gen, at.step = b.gen, b.forkStep
+			at.gen = b.gen
+			at.step = b.forkStep
 			if b.parent != "" {
 				t.Events = append(t.Events, Event{
 					Kind:   "rewind",
@@ -202,7 +204,8 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 			return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
 		}
 		if len(first.Events) > 0 && first.Events[0].AtUS > at.deadUS {
-			at.deadUS, at.dead = first.Events[0].AtUS, 0
+			at.deadUS = first.Events[0].AtUS
+			at.dead = 0
 		}
 	}
 
@@ -409,9 +412,11 @@ func ParseTailCursor(text string) (TailCursor, error) {
 func setCursors(events []Event, from TailCursor) {
 	for i := range events {
 		if e := &events[i]; e.Kind == "dead" {
-			from.deadUS, from.dead = e.AtUS, e.Cursor.dead
+			from.deadUS = e.AtUS
+			from.dead = e.Cursor.dead
 		} else {
-			from.gen, from.step = e.Gen, e.Step
+			from.gen = e.Gen
+			from.step = e.Step
 		}
 		events[i].Cursor = from
 	}

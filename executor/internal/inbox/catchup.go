@@ -150,8 +150,11 @@ func (c *CatchUp) Run(ctx context.Context, write WriteFunc) error {
 func (c *CatchUp) behind(ctx context.Context, lastQueued *int64) (uint32, error) {
 	report, err := c.relay(ctx)
 	feeds := brokersBehind(report)
-	if err != nil || feeds&c.ruleFeeds != 0 || c.awaited.Load()&feedForwarded == 0 {
+	if err != nil {
 		return feeds | feedForwarded, err
+	}
+	if feeds&c.ruleFeeds != 0 || c.awaited.Load()&feedForwarded == 0 {
+		return feeds | feedForwarded, nil
 	}
 
 	if *lastQueued == 0 {
@@ -214,8 +217,11 @@ func (c *CatchUp) release(ctx context.Context, write WriteFunc, behind uint32) e
 func wakeForFirstInput(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	var dueUS sql.NullInt64
 	err := tx.Get(ctx, "SELECT min(i.due_us) FROM inbox i WHERE i.run = ? AND "+PendingSQL, []any{run}, &dueUS)
-	if err != nil || !dueUS.Valid {
+	if err != nil {
 		return err
+	}
+	if !dueUS.Valid {
+		return nil
 	}
 	return runstate.Wake(ctx, tx, run, dueUS.Int64)
 }
@@ -228,7 +234,11 @@ func (c *CatchUp) Forwards(agent string) bool {
 // AwaitTopics returns when a step may commit a wait for a topic. Earlier, an old message from the broker's queue could
 // satisfy the wait, and a device's answer could precede the subscription.
 func (c *CatchUp) AwaitTopics(ctx context.Context) error {
-	for c != nil && c.awaited.Load()&c.topicFeed != 0 && time.Now().Before(c.deadline) {
+	if c == nil {
+		return nil
+	}
+
+	for c.awaited.Load()&c.topicFeed != 0 && time.Now().Before(c.deadline) {
 		if !retry.Sleep(ctx, catchUpPoll) {
 			return context.Cause(ctx)
 		}
@@ -267,12 +277,19 @@ func (c *CatchUp) feedsOfTimer(ctx context.Context, tx *sqlite.Tx, run, row int6
 		FROM inbox i
 		WHERE i.id = ?`,
 		[]any{row}, &agent, &delayed, &branch, &step, &sentAway)
-	if err != nil || !delayed {
+	if err != nil {
 		return 0, err
 	}
+	if !delayed {
+		return 0, nil
+	}
 
-	if feeds, err = c.feedOfStep(ctx, tx, branch, step); err != nil || c.agentFeeds[agent] != 0 {
+	feeds, err = c.feedOfStep(ctx, tx, branch, step)
+	if err != nil {
 		return feeds | c.agentFeeds[agent], err
+	}
+	if ruleFeeds := c.agentFeeds[agent]; ruleFeeds != 0 {
+		return feeds | ruleFeeds, nil
 	}
 	if sentAway {
 		feeds |= feedUplink

@@ -72,8 +72,11 @@ func resolveOpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (to Destinati
 // It returns ErrNotFound if the agent was never hosted here and has no route.
 func Resolve(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, error) {
 	to, err := resolveRoute(ctx, tx, a)
-	if err != nil || to.Local() || a.Node == to.node {
+	if err != nil {
 		return to, err
+	}
+	if to.Local() || a.Node == to.node {
+		return to, nil
 	}
 
 	var behind bool

@@ -70,7 +70,11 @@ type directTransport struct {
 // Send gives the command its key and LSN, and passes it to the caller's function.
 func (tr directTransport) Send(ctx context.Context, r *record.Record) error {
 	tr.f.lsn++
-	r.Node, r.Epoch, r.Gen, r.LSN, r.Recorded = tr.f.node, tr.f.epoch, 1, tr.f.lsn, r.Occurred
+	r.Node = tr.f.node
+	r.Epoch = tr.f.epoch
+	r.Gen = 1
+	r.LSN = tr.f.lsn
+	r.Recorded = r.Occurred
 	r.Key = record.BranchKey{Tenant: r.Key.Tenant, Run: record.NodeRun, Branch: tr.f.branch}
 	return tr.send(ctx, r)
 }

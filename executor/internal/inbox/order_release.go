@@ -18,9 +18,13 @@ import (
 func (s stream) release(ctx context.Context, tx *sqlite.Tx) error {
 	for released := 0; ; released++ {
 		id, ref, err := s.nextToRelease(ctx, tx)
-		if err != nil || id == 0 {
+		if err != nil {
 			return err
 		}
+		if id == 0 {
+			return nil
+		}
+
 		if released == RouteBatchSize {
 			_, _, err := tx.Exec(ctx, "UPDATE waiting_command SET ready = 1 WHERE id = ?", id)
 			return err
@@ -50,8 +54,12 @@ func (s stream) nextToRelease(ctx context.Context, tx *sqlite.Tx) (id int64, ref
 	}
 
 	if !anyReady {
-		if missing, err := s.missing(ctx, tx, &o); err != nil || missing != "" {
+		missing, err := s.missing(ctx, tx, &o)
+		if err != nil {
 			return 0, "", err
+		}
+		if missing != "" {
+			return 0, "", nil
 		}
 	}
 	return id, ref, nil
@@ -70,7 +78,9 @@ func (s stream) releaseOne(ctx context.Context, tx *sqlite.Tx, id int64, ref str
 	if in == nil {
 		_, err = recordLSN(ctx, tx, s.node, key, lsn)
 	} else {
-		in.FromNode, in.From, in.LSN = s.node, key, lsn
+		in.FromNode = s.node
+		in.From = key
+		in.LSN = lsn
 		outcome, err = receiveOne(ctx, tx, in)
 	}
 	if err != nil {
@@ -122,8 +132,11 @@ func rememberEnded(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound, row 
 	if errors.Is(err, validate.ErrConflict) {
 		return nil
 	}
-	if err != nil || !fresh {
+	if err != nil {
 		return err
+	}
+	if !fresh {
+		return nil
 	}
 	return RememberID(ctx, tx, a, row, "")
 }
@@ -136,8 +149,11 @@ func expireWaiting(ctx context.Context, tx *sqlite.Tx, id int64) error {
 		return err
 	}
 	_, _, err = tx.Exec(ctx, "UPDATE waiting_command SET input = NULL, expires_us = NULL WHERE id = ?", id)
-	if err != nil || in == nil {
+	if err != nil {
 		return err
+	}
+	if in == nil {
+		return nil
 	}
 
 	a := arrivalOf(in)

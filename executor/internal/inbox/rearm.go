@@ -24,7 +24,11 @@ var timerToRearm = inputstate.Select("", `id = (
 // CancelToRearm cancels the pending timer that a replaces, but keeps its ID for a. The step that sends a to its own run
 // must also cancel a's ID, and must then pass a to DeliverLocal. Without such a timer, nothing changes.
 func CancelToRearm(ctx context.Context, tx *sqlite.Tx, run int64, a *Arrival) error {
-	if a.Source != "timer" || a.Routed || a.isAnswer() || a.Type == journal.Start || a.Type == TypeCancelChild {
+	if a.Source != "timer" || a.Routed {
+		return nil
+	}
+	betweenWorkflows := a.isAnswer() || a.Type == journal.Start || a.Type == TypeCancelChild
+	if betweenWorkflows {
 		return nil
 	}
 

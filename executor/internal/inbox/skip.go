@@ -70,7 +70,9 @@ func (r *SkipRules) forTopic(agent, topic string) (maxAge time.Duration, latest 
 			continue
 		}
 		latest = latest || s.Flag == setup.Latest
-		if s.MaxAge != 0 && (maxAge == 0 || s.MaxAge < maxAge) {
+
+		stricter := maxAge == 0 || s.MaxAge < maxAge
+		if s.MaxAge != 0 && stricter {
 			maxAge = s.MaxAge
 		}
 	}

@@ -16,11 +16,15 @@ import (
 // staleReason returns why a message that a broker has queued may be beyond its maximum age, or "". Such a message becomes
 // a dead letter instead of being skipped, because the node did not see it age.
 func (r *SkipRules) staleReason(in *ingress.Inbound, wallUS int64) string {
-	if r.empty() || in.Gap == 0 || in.State || in.Expires != 0 {
+	if r.empty() || in.Gap == 0 {
+		return ""
+	}
+	if in.State || in.Expires != 0 {
 		return ""
 	}
 	maxAge, latest := r.forTopic(in.Agent, in.Topic)
-	if latest || maxAge == 0 || in.Gap <= maxAge {
+	mayBeTooOld := maxAge != 0 && in.Gap > maxAge
+	if latest || !mayBeTooOld {
 		return ""
 	}
 

@@ -75,7 +75,8 @@ func (s *Sweeper) SweepBatch(ctx context.Context) (more bool, err error) {
 	}
 
 	if s.pass.result == (sweepResult{}) {
-		s.last, s.pass.result = sweepResult{}, sweepResult{sqlite.KnownCommit(s.store), math.MaxInt64}
+		s.last = sweepResult{}
+		s.pass.result = sweepResult{sqlite.KnownCommit(s.store), math.MaxInt64}
 	}
 
 	begin := time.Now()
@@ -122,14 +123,19 @@ func (s *Sweeper) findStale(ctx context.Context) (stale []staleInput, more bool,
 			if run != p.run || p.newest == nil {
 				p.newest = map[topicQueue]queued{}
 			}
-			p.run, p.dueUS, p.row = run, in.dueUS, in.row
+			p.run = run
+			p.dueUS = in.dueUS
+			p.row = in.row
 			examined++
 			stale = s.appendStale(stale, in, now)
 			return nil
 		})
 
 	if examined < skipBatchSize && p.run == 0 { // the assigned inputs follow
-		p.run, p.dueUS, p.row, p.newest = 1, 0, 0, nil
+		p.run = 1
+		p.dueUS = 0
+		p.row = 0
+		p.newest = nil
 		return stale, true, err
 	}
 	return stale, examined == skipBatchSize, err

@@ -18,8 +18,11 @@ const CancellingSQL = `EXISTS (SELECT 1 FROM inbox WHERE id = r.cancel_input AND
 // FailedUndo returns journal.Journal.FailedUndo for a run, and whether the run has a pending cancellation.
 func FailedUndo(ctx context.Context, tx *sqlite.Tx, run int64) (op *journal.Operation, cancelling bool, err error) {
 	j, err := readJournal(ctx, tx, run)
-	if err != nil || j == nil {
+	if err != nil {
 		return nil, false, err
+	}
+	if j == nil {
+		return nil, false, nil
 	}
 
 	if err := tx.Get(ctx, "SELECT "+CancellingSQL+" FROM run r WHERE id = ?", []any{run}, &cancelling); err != nil {

@@ -149,8 +149,11 @@ func updateWakeTimes(ctx context.Context, tx *sqlite.Tx, after, last int64) erro
 func WakeAfterRevision(ctx context.Context, store *sqlite.Store) error {
 	return store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		n, _, err := tx.Exec(ctx, "UPDATE revision SET woken = 1 WHERE woken = 0")
-		if err != nil || n == 0 {
+		if err != nil {
 			return err
+		}
+		if n == 0 {
+			return nil
 		}
 		return runstate.RescheduleAll(ctx, tx, math.MaxInt64)
 	})

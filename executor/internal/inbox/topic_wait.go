@@ -37,7 +37,8 @@ func wildcardKeys(agent string) string { return "\n" + agent + "*" }
 
 // AwaitTopic makes a timer, which a run sets for itself, the wait for a topic filter.
 func (a *Arrival) AwaitTopic(filter string) {
-	a.CommandID, a.awaitsTopic = waitKey(a.Agent, filter), true
+	a.CommandID = waitKey(a.Agent, filter)
+	a.awaitsTopic = true
 }
 
 // topicWait is a pending timer with a topic.
@@ -94,9 +95,13 @@ func noneAwaited(ctx context.Context, store *sqlite.Store, in []ingress.Inbound)
 // another before it consumes the input.
 func receiveAwaited(ctx context.Context, tx *sqlite.Tx, a Arrival, in *ingress.Inbound) (record.Outcome, error) {
 	waits, err := findWaits(ctx, tx, in, tx.SteadyUS)
-	if err != nil || len(waits) == 0 {
+	if err != nil {
 		return record.Unawaited, err
 	}
+	if len(waits) == 0 {
+		return record.Unawaited, nil
+	}
+
 	if fault := faultOf(in); fault != "" {
 		_, err := Insert(ctx, tx, 0, a, fault)
 		return record.DeadInput, err
@@ -107,21 +112,25 @@ func receiveAwaited(ctx context.Context, tx *sqlite.Tx, a Arrival, in *ingress.I
 	if fresh, err := isNew(ctx, tx, key); !fresh && !errors.Is(err, validate.ErrConflict) {
 		return record.Duplicate, err
 	}
-	a.ExplicitID, a.Topic = false, "" // the wait has its own timeout, so no rule skips the input
+	a.ExplicitID = false
+	a.Topic = "" // the wait has its own timeout, so no rule skips the input
 
 	var names [][]byte
 	for i, w := range waits {
-		names, a.Queued = append(names, w.data), a.Queued || w.dueUS <= tx.SteadyUS
+		names = append(names, w.data)
+		a.Queued = a.Queued || w.dueUS <= tx.SteadyUS
 		if i+1 < len(waits) && waits[i+1].run == w.run {
 			continue
 		}
 
-		a.Tenant, a.Run = w.tenant, w.name
+		a.Tenant = w.tenant
+		a.Run = w.name
 		a.Data = fmt.Appendf(nil, `%s,"waits":[%s]}`, in.Data[:len(in.Data)-1], bytes.Join(names, []byte(",")))
 		if _, _, err := accept(ctx, tx, a); err != nil {
 			return "", err
 		}
-		names, a.Queued = nil, in.CatchingUp
+		names = nil
+		a.Queued = in.CatchingUp
 	}
 	return record.Stored, RememberID(ctx, tx, key, 0, "")
 }

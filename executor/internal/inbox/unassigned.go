@@ -146,7 +146,8 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 				return sqlite.SkipRest
 			}
 
-			c.id, c.due = id, due
+			c.id = id
+			c.due = due
 			scanned++
 			unblocked[run] = eligible && (head == c.id || unblocked[run])
 			if unblocked[run] {

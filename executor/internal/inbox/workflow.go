@@ -2,7 +2,6 @@ package inbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"postrider/executor/internal/history"
@@ -14,8 +13,11 @@ import (
 // without steps may turn out to be a workflow that waits for its start. Any other run, or a damaged one, has none.
 func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string, started bool, err error) {
 	j, err := readJournal(ctx, tx, run)
-	if err != nil || j == nil {
+	if err != nil {
 		return nil, false, err
+	}
+	if j == nil {
+		return nil, false, nil
 	}
 	return j.AwaitedTypes(), j.Started(), nil
 }
@@ -35,9 +37,13 @@ func WorkflowEnded(ctx context.Context, tx *sqlite.Tx, tenant, name string) (boo
 // its state is damaged.
 func readJournal(ctx context.Context, tx *sqlite.Tx, run int64) (*journal.Journal, error) {
 	state, step, err := readHeadState(ctx, tx, run)
-	j, ok := journal.Parse(state)
-	if err != nil || !ok && step > 0 {
+	if err != nil {
 		return nil, err
+	}
+
+	j, ok := journal.Parse(state)
+	if !ok && step > 0 {
+		return nil, nil
 	}
 	return &j, nil
 }
@@ -51,7 +57,7 @@ func readHeadState(ctx context.Context, tx *sqlite.Tx, run int64) (state []byte,
 		return nil, 0, fmt.Errorf("read the head of run %d: %w", run, err)
 	}
 	state, _, err = history.ReadState(ctx, tx, head)
-	if err != nil && !sqlite.IsDamage(err) && !errors.Is(err, history.ErrPruned) {
+	if err != nil && !history.IsUnreadable(err) {
 		return nil, 0, err
 	}
 	return state, step, nil

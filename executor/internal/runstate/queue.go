@@ -106,7 +106,8 @@ func leaveInput(ctx context.Context, tx *sqlite.Tx, run int64, mayResume bool) e
 		return err
 	}
 
-	if r.status == Paused && (r.operatorPause != "" || !mayResume) {
+	resumes := mayResume && r.operatorPause == ""
+	if r.status == Paused && !resumes {
 		return update(ctx, tx, "withdraw input", "UPDATE run SET "+noClaim+", attempts = 0 WHERE id = ?", run)
 	}
 	return r.makeReady(ctx, tx, "its input was withdrawn")

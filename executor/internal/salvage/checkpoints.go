@@ -118,7 +118,8 @@ func (report *Report) checkStates(ctx context.Context, tx *sqlite.Tx) error {
 			return fmt.Errorf("check states of run %s: %w", r.Run, err)
 		}
 
-		r.What, r.From = "steps", max(readable+1, r.oldest)
+		r.What = "steps"
+		r.From = max(readable+1, r.oldest)
 		isNamed := func(l Loss) bool { return l.What == r.What && l.Tenant == r.Tenant && l.Run == r.Run }
 		if readable < r.To && !slices.ContainsFunc(report.Lost, isNamed) {
 			report.Lost = append(report.Lost, r.Loss)

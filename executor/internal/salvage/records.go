@@ -128,12 +128,17 @@ func replaceRecord(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) er
 	}
 
 	var topic, retain any
+	opensFork := opened.Parent != "" && lsn == opened.ForkLSN+1
 	switch {
-	case event && opened.Parent != "" && lsn == opened.ForkLSN+1:
-		r.Type, r.Data, r.Step, r.Recorded = record.TypeBranchOpened, opened.AppendData(nil), opened.ForkStep, openedUS
+	case event && opensFork:
+		r.Type = record.TypeBranchOpened
+		r.Data = opened.AppendData(nil)
+		r.Step = opened.ForkStep
+		r.Recorded = openedUS
 	case event:
 		dead := record.Dead{Reason: record.Damaged, FirstError: lostCause, LastError: lostCause}
-		r.Type, r.Data = record.TypeRecordDead, dead.AppendData(nil)
+		r.Type = record.TypeRecordDead
+		r.Data = dead.AppendData(nil)
 	default:
 		r.Kind = record.Message
 		r.Data = []byte{}

@@ -202,8 +202,11 @@ func findGaps(ctx context.Context, tx *sqlite.Tx, table, column, wanted string) 
 	gaps, err = sqlite.All(ctx, tx, "find missing rows of table "+table, query, nil, func(g *gap) []any {
 		return []any{&g.branch, &g.Tenant, &g.Run, &g.Branch, &g.From, &g.To, &g.after}
 	})
-	if err != nil || len(gaps) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(gaps) == 0 {
+		return nil, nil
 	}
 
 	if err := assignIDs(ctx, tx, table, gaps); err != nil {
