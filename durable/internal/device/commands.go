@@ -24,7 +24,9 @@ const (
 // update ends a step with at most one command.
 func (s *step) update(wanted Value) {
 	if wanted == nil {
-		s.Wanted, s.ConfirmedAt, s.InFlight = nil, moment{}, []Value{}
+		s.Wanted = nil
+		s.ConfirmedAt = moment{}
+		s.InFlight = []Value{}
 		if s.Travel != nil {
 			s.Travel = nil
 			s.cancelTimer("arrive")
@@ -34,7 +36,9 @@ func (s *step) update(wanted Value) {
 	}
 
 	if !same(wanted, s.Wanted) {
-		s.Wanted, s.ConfirmedAt, s.ReplacedAt = wanted, moment{}, moment{}
+		s.Wanted = wanted
+		s.ConfirmedAt = moment{}
+		s.ReplacedAt = moment{}
 		if s.Awaiting || s.Presumed {
 			s.ReplacedAt = s.SentAt
 		}
@@ -53,7 +57,8 @@ func (s *step) update(wanted Value) {
 		until = last.Until
 	}
 	if s.due || !until.Equal(s.SentUntil.Time) {
-		s.SentAt, s.SentUntil = moment{s.now}, until
+		s.SentAt = moment{s.now}
+		s.SentUntil = until
 		s.send(s.timeLeft(last))
 	}
 
@@ -62,7 +67,11 @@ func (s *step) update(wanted Value) {
 	}
 }
 
-func (s *step) restart() { s.Repeats, s.Corrections, s.due = 0, 0, true }
+func (s *step) restart() {
+	s.Repeats = 0
+	s.Corrections = 0
+	s.due = true
+}
 
 func (s *step) repeat(correction bool) {
 	s.Repeats++
@@ -74,7 +83,8 @@ func (s *step) repeat(correction bool) {
 
 func (s *step) confirm() {
 	if s.Awaiting || s.Presumed {
-		s.ConfirmedAt, s.Repeats = moment{s.now}, 0
+		s.ConfirmedAt = moment{s.now}
+		s.Repeats = 0
 		s.tookEffect(s.Wanted)
 		s.stop(s.Wanted, false)
 	}
@@ -91,10 +101,11 @@ func (s *step) correct(afterTravel bool) {
 	}
 	delay := s.backoff(s.Corrections-1, limit)
 	wait := delay - s.since(s.SentAt)
+	isFirstContradiction := !s.Awaiting && s.Corrections == 0
 
 	switch {
 	case s.Call != nil:
-	case wait <= 0 || !s.Awaiting && s.Corrections == 0:
+	case wait <= 0 || isFirstContradiction:
 		s.repeat(true)
 	case delay < maxCorrectionDelay || !s.justSent():
 		s.await()
@@ -116,8 +127,10 @@ func (s *step) finishCall(id string, ok bool) {
 }
 
 func (s *step) overdue(extended bool) {
-	wasDown, followsARepeat := s.request.Late > s.group.Retry, s.underway() && s.Corrections == 0
-	if !s.Unconfirmed && !extended && (wasDown || followsARepeat) {
+	wasDown := s.request.Late > s.group.Retry
+	followsARepeat := s.underway() && s.Corrections == 0
+	mayExtend := !s.Unconfirmed && !extended
+	if mayExtend && (wasDown || followsARepeat) {
 		s.timer("overdue", s.patience(), true)
 		return
 	}
@@ -134,7 +147,8 @@ func (s *step) overdue(extended bool) {
 // explain names the last report if it contradicts the command, and the option with which it would confirm that.
 func (s *step) explain() string {
 	hasAnswered := s.Corrections > 0 || s.group.ReportOnChange
-	if !hasAnswered || s.Reported == nil || s.agrees(s.Reported, s.Wanted) {
+	contradicts := s.Reported != nil && !s.agrees(s.Reported, s.Wanted)
+	if !hasAnswered || !contradicts {
 		return ""
 	}
 
@@ -162,7 +176,8 @@ func (s *step) presume() {
 	s.stop(s.Wanted, true)
 
 	if s.Repeats > 0 && !s.knowsHistory() { // the commands after a restore changed nothing
-		s.ReportedOn, s.Retained = &s.request.Branch, true
+		s.ReportedOn = &s.request.Branch
+		s.Retained = true
 	}
 }
 
@@ -185,7 +200,8 @@ func (s *step) send(left time.Duration) {
 		topic := TopicOf(s.group.Command, s.device)
 		s.out.Messages = append(s.out.Messages, agent.Message{Topic: topic, Payload: payload, ExpiresIn: milliseconds(life)})
 	default:
-		s.Call, delay = new(fmt.Sprintf("command-%d", s.request.Number)), maxDelay
+		s.Call = new(fmt.Sprintf("command-%d", s.request.Number))
+		delay = maxDelay
 		call := agent.Call{ID: *s.Call, Tool: s.group.Tool, Args: payload, ExpiresIn: milliseconds(min(maxDelay, left))}
 		s.out.Calls = append(s.out.Calls, call)
 	}
@@ -195,7 +211,8 @@ func (s *step) send(left time.Duration) {
 
 func (s *step) await() {
 	if !s.Awaiting {
-		s.Awaiting, s.Presumed = true, false
+		s.Awaiting = true
+		s.Presumed = false
 		s.timer("overdue", s.patience(), nil)
 	}
 }
@@ -219,7 +236,8 @@ func (s *step) stop(value Value, presumed bool) {
 		s.cancelCall()
 	}
 
-	s.Awaiting, s.Presumed = false, presumed
+	s.Awaiting = false
+	s.Presumed = presumed
 	if s.Unconfirmed {
 		s.Unconfirmed = false
 		s.tell(confirmed, value, "", "")
@@ -228,7 +246,8 @@ func (s *step) stop(value Value, presumed bool) {
 
 func (s *step) cancelCall() {
 	if s.Call != nil {
-		s.out.CancelCalls, s.Call = append(s.out.CancelCalls, *s.Call), nil
+		s.out.CancelCalls = append(s.out.CancelCalls, *s.Call)
+		s.Call = nil
 	}
 }
 

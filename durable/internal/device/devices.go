@@ -53,20 +53,22 @@ func (g *Group) has(device string) bool {
 // Check returns the first mistake in the declaration.
 func (g *Group) Check() error {
 	for _, name := range g.Devices {
-		if name == "" || strings.ContainsAny(name, "{}") || record.CheckText(name) != nil ||
-			len(g.RunOf(name)) > record.MaxOriginalName {
+		if !g.isValidName(name) {
 			return fmt.Errorf("the device name %q is empty or too long, or has braces or control characters", name)
 		}
 	}
 
 	err := cmp.Or(g.Driver.check(g.Devices),
 		checkDuration("ByHand", g.ByHand), checkDuration("Retry", g.Retry), checkDuration("Travel", g.Travel))
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+
+	needsReports := g.Rest == nil || g.ByHand > 0 || g.ReportOnChange
+	switch {
 	case !(g.Tolerance >= 0 && g.Tolerance < math.Inf(1)):
 		return fmt.Errorf("the Tolerance must be a number that is not negative, such as 0.5, not %v", g.Tolerance)
-	case g.Report == "" && (g.Rest == nil || g.ByHand > 0 || g.ReportOnChange):
+	case g.Report == "" && needsReports:
 		return errors.New("without Report, a device needs Rest, and cannot have ByHand or ReportOnChange")
 	case g.Rest == nil:
 		return nil
@@ -79,6 +81,13 @@ func (g *Group) Check() error {
 		}
 	}
 	return nil
+}
+
+func (g *Group) isValidName(device string) bool {
+	if device == "" || len(g.RunOf(device)) > record.MaxOriginalName {
+		return false
+	}
+	return !strings.ContainsAny(device, "{}") && record.CheckText(device) == nil
 }
 
 func checkDuration(option string, d time.Duration) error {
@@ -123,7 +132,10 @@ func (g *Group) HoldData(v any, now time.Time, d time.Duration, lock bool) (map[
 
 // checkLock refuses a lock that could keep a pump running.
 func (g *Group) checkLock(value Value, lock bool) error {
-	if lock && g.Rest != nil && !same(value, g.Rest) {
+	if !lock || g.Rest == nil {
+		return nil
+	}
+	if !same(value, g.Rest) {
 		return fmt.Errorf("a lock on %s must be at its rest %s, not at %.80s", g.Name, wordOf(g.Rest), wordOf(value))
 	}
 	return nil

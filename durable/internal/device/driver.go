@@ -125,10 +125,14 @@ func (d *Driver) check(names []string) error {
 }
 
 func checkTopic(option, template, name string, names []string) error {
-	switch topic := TopicOf(template, name); {
-	case template != "" && len(names) > 1 && !strings.Contains(template, "{}"):
+	isFixed := template != "" && !strings.Contains(template, "{}")
+	if isFixed && len(names) > 1 {
 		return fmt.Errorf("the option %s needs {} in place of the device's name, as in valves/{}/state", option)
-	case strings.HasPrefix(topic, "$") || strings.ContainsAny(topic, "+#{}") || record.CheckText(topic) != nil:
+	}
+
+	topic := TopicOf(template, name)
+	hasReservedCharacter := strings.HasPrefix(topic, "$") || strings.ContainsAny(topic, "+#{}")
+	if hasReservedCharacter || record.CheckText(topic) != nil {
 		return fmt.Errorf("the option %s gives the invalid topic %q; write {} for the device's name", option, topic)
 	}
 	return nil

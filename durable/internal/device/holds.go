@@ -13,15 +13,18 @@ const maxHolds = 256
 
 func (s *step) addHold(h *hold) {
 	old, atRest := s.findHold(h.Holder), same(h.Value, s.rest())
-	if s.CutOff && !(h.Lock && atRest) { // a lock must outlast the cut-off
-		if (old == nil || old.Lock) && !atRest {
+	outlastsCutOff := h.Lock && atRest
+	if s.CutOff && !outlastsCutOff {
+		replacesHold := old != nil && !old.Lock
+		if !replacesHold && !atRest {
 			s.miss(h, "cut_off")
 		}
 		return
 	}
 
 	if old != nil && same(old.Value, h.Value) { // a renewal
-		h.Accounted, old.Accounted = old.Accounted, true
+		h.Accounted = old.Accounted
+		old.Accounted = true
 	}
 	s.endHold(h.Holder, "released")
 

@@ -118,7 +118,9 @@ func (s *step) readHold(data json.RawMessage, sender string) (*hold, error) {
 
 	d, durationErr := units.ParseDuration(wordOf(in.Duration))
 	value, valueErr := ValueOf("the value", in.Value)
-	if cmp.Or(err, durationErr, valueErr) != nil || d < 0 || d > longestHold {
+	isMalformed := cmp.Or(err, durationErr, valueErr) != nil
+	isOutOfRange := d < 0 || d > longestHold
+	if isMalformed || isOutOfRange {
 		return nil, refusal("invalid hold", `a hold needs data such as {"value": "ON", "duration": "1h", "lock": false}`)
 	}
 	if err := s.group.Accepts(value); err != nil {

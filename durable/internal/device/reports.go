@@ -12,7 +12,7 @@ const lateTimer = time.Second
 func (s *step) takeReport(value Value) {
 	isKnown, changed := s.knowsHistory(), !same(value, s.Reported)
 	uncommanded := changed && !s.matchCommand(value)
-	s.Reported, s.ReportedOn, s.Retained = value, &s.request.Branch, false
+	s.noteReport(value, false)
 
 	if s.agrees(value, s.Wanted) {
 		s.confirmByReport()
@@ -21,7 +21,8 @@ func (s *step) takeReport(value Value) {
 	if uncommanded && s.endByAutoOff(value) {
 		return
 	}
-	if s.group.ByHand > 0 && (!isKnown || s.justSent()) {
+	mayFollowCommand := !isKnown || s.justSent()
+	if s.group.ByHand > 0 && mayFollowCommand {
 		uncommanded = false
 	}
 
@@ -37,16 +38,24 @@ func (s *step) takeReport(value Value) {
 
 // takeRetained takes a report of any age, which is therefore no change, and stops no repeats.
 func (s *step) takeRetained(value Value) {
+	hasLiveReport := !s.Retained && s.knowsHistory()
 	switch {
 	case !s.group.ReportOnChange && s.Wanted == nil:
 		s.Reported = value
-	case s.group.ReportOnChange && (s.Retained || !s.knowsHistory()):
-		s.Reported, s.ReportedOn, s.Retained = value, &s.request.Branch, true
+	case s.group.ReportOnChange && !hasLiveReport:
+		s.noteReport(value, true)
 	}
 }
 
+func (s *step) noteReport(value Value, retained bool) {
+	s.Reported = value
+	s.ReportedOn = &s.request.Branch
+	s.Retained = retained
+}
+
 func (s *step) endTravel(extended bool) {
-	if s.underway() && !extended && s.request.Late > lateTimer { // its last reports may have been lost
+	mayHaveLostReports := s.underway() && s.request.Late > lateTimer
+	if mayHaveLostReports && !extended {
 		s.timer("arrive", s.group.Travel, true)
 		return
 	}
@@ -60,7 +69,8 @@ func (s *step) endTravel(extended bool) {
 
 // settle stops expecting answers to earlier commands, once a confirmation has stood for a while.
 func (s *step) settle() {
-	if s.Awaiting || s.ConfirmedAt.IsZero() || s.underway() {
+	isConfirmed := !s.Awaiting && !s.ConfirmedAt.IsZero()
+	if !isConfirmed || s.underway() {
 		return
 	}
 	if s.Presumed && slices.ContainsFunc(s.InFlight, func(v Value) bool { return !s.agrees(s.Reported, v) }) {
@@ -68,19 +78,23 @@ func (s *step) settle() {
 	}
 
 	if s.since(s.ConfirmedAt) >= s.group.Retry {
-		s.InFlight, s.Corrections = []Value{}, 0
+		s.InFlight = []Value{}
+		s.Corrections = 0
 	}
-	if len(s.InFlight) == 0 && len(s.Holds) == 0 && s.group.Rest == nil {
-		s.Previous, s.Wanted = nil, nil
+
+	isIdle := len(s.InFlight) == 0 && len(s.Holds) == 0
+	if isIdle && s.group.Rest == nil {
+		s.Previous = nil
+		s.Wanted = nil
 	}
 }
 
 // judge lets a value other than the wanted one stand, or reverses it.
 func (s *step) judge(value Value, uncommanded, afterTravel bool) {
 	switch {
-	case uncommanded && s.group.ByHand > 0 && !slices.ContainsFunc(s.Holds, (*hold).isOperatorLock):
+	case uncommanded && s.yieldsToHand():
 		s.setByHand(value)
-	case uncommanded && s.group.ByHand == 0 && s.isCutOff(value):
+	case uncommanded && s.isCutOff(value):
 		s.cutOff()
 	case s.Wanted != nil:
 		s.correct(afterTravel)
@@ -107,9 +121,16 @@ func (s *step) confirmByReport() {
 	}
 }
 
+// yieldsToHand reports whether a change by hand would stand.
+func (s *step) yieldsToHand() bool {
+	return s.group.ByHand > 0 && !slices.ContainsFunc(s.Holds, (*hold).isOperatorLock)
+}
+
+// isCutOff reports whether an uncommanded value ends the holds. With ByHand, a person may have set it.
 func (s *step) isCutOff(value Value) bool {
+	mayCutOff := s.group.CutOff && s.group.ByHand == 0
 	wasHeld := !s.ConfirmedAt.IsZero() && s.lastOfWanted() != nil
-	return s.group.CutOff && wasHeld && same(value, s.rest())
+	return mayCutOff && wasHeld && same(value, s.rest())
 }
 
 // endByAutoOff ends the holds if the device returns to rest at their deadline. Its own timer may be a little fast.

@@ -51,7 +51,8 @@ func newStep(g *Group, state *State, request agent.Step, out *agent.Effects) *st
 	s.declared = s.declared && g.has(s.device)
 
 	// The SDKs do not take null for a list.
-	s.Holds, s.InFlight = append([]*hold{}, s.Holds...), append([]Value{}, s.InFlight...)
+	s.Holds = append([]*hold{}, s.Holds...)
+	s.InFlight = append([]Value{}, s.InFlight...)
 	return s
 }
 
@@ -69,10 +70,15 @@ func (s *step) knowsHistory() bool { return s.ReportedOn != nil && *s.ReportedOn
 
 // agrees reports whether a report stands for a value. No tolerance applies at rest, or a valve could stay ajar.
 func (s *step) agrees(reported, value Value) bool {
-	if s.group.Tolerance == 0 || same(value, s.rest()) || same(reported, s.group.Rest) {
-		return same(reported, value)
+	if same(reported, value) {
+		return true
 	}
-	return same(reported, value) || distance(reported, value) <= s.group.Tolerance
+	if s.group.Tolerance == 0 {
+		return false
+	}
+
+	atRest := same(value, s.rest()) || same(reported, s.group.Rest)
+	return !atRest && distance(reported, value) <= s.group.Tolerance
 }
 
 // since returns the time since a moment. If the clock has been set back, that counts as long ago.
@@ -98,7 +104,9 @@ func (s *step) tell(typ string, value Value, reason, detail string) {
 		"devices": g.Name, "device": s.device, "value": value, "text": text + detail, "reason": reason,
 	})
 	s.out.Events = append(s.out.Events, agent.Event{Type: typ, Data: notice})
-	if isReminder := typ == unconfirmed && s.Unconfirmed; !isReminder && slices.Contains(g.Notified, typ) {
+
+	isReminder := typ == unconfirmed && s.Unconfirmed
+	if !isReminder && slices.Contains(g.Notified, typ) {
 		s.out.Commands = append(s.out.Commands, agent.Command{Agent: g.Notify, Run: g.Notify, Type: typ, Data: notice})
 	}
 }

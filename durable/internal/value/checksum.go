@@ -29,7 +29,7 @@ func Checksum(v any) string {
 
 func appendCanonical(b []byte, v reflect.Value) []byte {
 	switch kind := v.Kind(); {
-	case !v.IsValid() || HasNil(v.Type()) && v.IsNil():
+	case !v.IsValid() || isNull(v):
 		return append(b, "null"...)
 	case kind == reflect.Interface:
 		return appendCanonical(b, v.Elem())
@@ -50,7 +50,7 @@ func appendCanonical(b []byte, v reflect.Value) []byte {
 func isOpaque(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Slice:
-		return t.Elem().Kind() == reflect.Uint8 || encodesItself(t)
+		return isBytes(t) || encodesItself(t)
 	case reflect.Map:
 		return t.Key().Kind() != reflect.String || encodesItself(t)
 	}
@@ -72,13 +72,20 @@ func membersOf(v reflect.Value) (members []member) {
 	}
 
 	for _, f := range shapeOf(v.Type()).compared {
-		item, err := v.FieldByIndexErr(f.index) // fails within an embedded nil pointer
-		if err != nil || item.IsZero() || (item.Kind() == reflect.Slice || item.Kind() == reflect.Map) && item.Len() == 0 {
+		item, err := v.FieldByIndexErr(f.index)
+		if err != nil { // it is within an embedded nil pointer
 			continue
 		}
-		members = append(members, member{f.name, item})
+		if !item.IsZero() && !hasNoItems(item) {
+			members = append(members, member{f.name, item})
+		}
 	}
 	return members
+}
+
+// hasNoItems reports whether v is an empty slice or map.
+func hasNoItems(v reflect.Value) bool {
+	return (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0
 }
 
 func appendObject(b []byte, members []member) []byte {

@@ -66,7 +66,13 @@ func (r Rules) DecodeIgnoring(data []byte, to any, wereIgnored func(digest uint3
 		return found.problem
 	}
 
-	if found.unread == 0 || wereIgnored != nil && wereIgnored(found.unread) || found.missing == "" {
+	if found.unread == 0 {
+		return nil
+	}
+
+	// wereIgnored is called even if no field is missing, because it also records the members.
+	isKnown := wereIgnored != nil && wereIgnored(found.unread)
+	if isKnown || found.missing == "" {
 		return nil
 	}
 	return fmt.Errorf("%w, and lacks the field %s (if that was renamed, restore its JSON name, and if it is new, "+
@@ -112,7 +118,7 @@ func declaredPath(t reflect.Type, names []string) (path string) {
 
 		switch kind := t.Kind(); {
 		case name == "" && path == "":
-		case kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map:
+		case isCollection(kind):
 			path, t = path+"[]", t.Elem()
 		case kind == reflect.Struct:
 			fields := shapeOf(t).fields
@@ -137,6 +143,14 @@ func HasNil(t reflect.Type) bool {
 	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice}, t.Kind())
 }
 
+func isCollection(kind reflect.Kind) bool {
+	return kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map
+}
+
+func isBytes(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8
+}
+
 func describe(path string) string {
 	if path == "" {
 		return "the value"
@@ -158,7 +172,9 @@ func describeType(t reflect.Type) string {
 // FromForm converts the fields of an HTTP form, which are all strings, to the numbers, booleans and lists of a struct.
 func FromForm(data []byte, t reflect.Type) []byte {
 	members, isObject := parse(data).(map[string]any)
-	if t = indirect(t); !isObject || t.Kind() != reflect.Struct || decodesItself(t) {
+	t = indirect(t)
+	isPlainStruct := t.Kind() == reflect.Struct && !decodesItself(t)
+	if !isObject || !isPlainStruct {
 		return data
 	}
 

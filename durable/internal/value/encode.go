@@ -165,8 +165,13 @@ func EncodeState(state any, stored json.RawMessage) (json.RawMessage, error) {
 
 	t := reflect.TypeOf(state).Elem()
 	b, err := encode(state, t)
-	if err != nil || t.Kind() != reflect.Struct || encodesItself(t) || decodesItself(t) {
+	if err != nil {
 		return b, err
+	}
+
+	hasOwnJSON := encodesItself(t) || decodesItself(t)
+	if t.Kind() != reflect.Struct || hasOwnJSON {
+		return b, nil
 	}
 
 	var unknown map[string]json.RawMessage

@@ -193,7 +193,10 @@ func Check(t reflect.Type) error {
 }
 
 func check(t reflect.Type, seen map[reflect.Type]bool) error {
-	if seen[t] || t.Kind() != reflect.Interface && encodesItself(t) {
+	if seen[t] {
+		return nil
+	}
+	if t.Kind() != reflect.Interface && encodesItself(t) {
 		return nil
 	}
 	seen[t] = true
@@ -237,6 +240,7 @@ func needsAddress(t reflect.Type) bool {
 func checkFields(t reflect.Type, seen map[reflect.Type]bool) error {
 	for f := range t.Fields() {
 		tag := strings.Split(f.Tag.Get("json"), ",")
+		embedsStruct := f.Anonymous && f.Type.Kind() == reflect.Struct // JSON cannot set an unexported embedded pointer
 
 		switch {
 		case isIgnored(f):
@@ -244,7 +248,7 @@ func checkFields(t reflect.Type, seen map[reflect.Type]bool) error {
 			return fmt.Errorf("the field %s of %s cannot have the JSON option embed", f.Name, t)
 		case strings.ContainsAny(tag[0], "\\'\"`"): // JSON would use another name
 			return fmt.Errorf("the JSON name of the field %s of %s cannot have a quote or a backslash", f.Name, t)
-		case !f.IsExported() && !(f.Anonymous && f.Type.Kind() == reflect.Struct): // JSON cannot set such a pointer
+		case !f.IsExported() && !embedsStruct:
 			return fmt.Errorf("the field %s of %s would not be stored; export it, or give it the tag `json:\"-\"`", f.Name, t)
 		default:
 			if err := check(f.Type, seen); err != nil {

@@ -47,10 +47,16 @@ type walk struct {
 	hasOddOffset bool
 }
 
+// readsAsType reports whether a value will be decoded into its own type. inAny says that it is within an interface.
+func (w *walk) readsAsType(inAny bool) bool { return w.readsBack && !inAny }
+
+// readsAsAny reports whether a value will be decoded into an interface, where each number becomes a float64.
+func (w *walk) readsAsAny(inAny bool) bool { return w.readsBack && inAny }
+
 // value also applies Check to the values in interfaces. inAny says that v is within an interface.
 func (w *walk) value(v reflect.Value, inAny bool) error {
 	kind := v.Kind()
-	w.needsTrial = w.needsTrial || w.readsBack && inAny
+	w.needsTrial = w.needsTrial || w.readsAsAny(inAny)
 	switch {
 	case kind == reflect.Interface && !v.IsNil():
 		if err := Check(v.Elem().Type()); err != nil {
@@ -61,7 +67,7 @@ func (w *walk) value(v reflect.Value, inAny bool) error {
 		}
 		return w.value(v.Elem(), true)
 	case kind == reflect.Pointer && !v.IsNil():
-		if w.readsBack && !inAny && isNull(v.Elem()) {
+		if w.readsAsType(inAny) && isNull(v.Elem()) {
 			return &LossError{reason: "points to nil, and would arrive as a nil pointer"}
 		}
 		return w.value(v.Elem(), inAny)
@@ -76,9 +82,9 @@ func (w *walk) value(v reflect.Value, inAny bool) error {
 		return w.selfEncoded(v, s, inAny)
 	case kind == reflect.Struct:
 		return w.fields(v, s, inAny)
-	case kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map:
+	case isCollection(kind):
 		return w.items(v, inAny)
-	case w.readsBack && inAny && isRounded(v):
+	case w.readsAsAny(inAny) && isRounded(v):
 		return &LossError{reason: inexactNumber}
 	}
 	return nil
@@ -135,8 +141,9 @@ func keepsDigits(number []byte) bool {
 
 func (w *walk) items(v reflect.Value, inAny bool) error {
 	item := v.Type().Elem()
-	mayBeRounded := w.readsBack && inAny && item.Size() == 8
-	if isScalar(item.Kind()) && !mayBeRounded && !encodesItself(item) {
+	mayBeRounded := w.readsAsAny(inAny) && item.Size() == 8
+	isPlainScalar := isScalar(item.Kind()) && !encodesItself(item)
+	if isPlainScalar && !mayBeRounded {
 		return nil
 	}
 
@@ -178,14 +185,20 @@ func (w *walk) fields(v reflect.Value, s *shape, inAny bool) error {
 
 // isOmittedInPart reports whether a struct counts as zero because an embedded field does, although it has other values.
 func isOmittedInPart(v reflect.Value) bool {
-	if v = reflect.Indirect(v); v.Kind() != reflect.Struct {
+	v = reflect.Indirect(v)
+	if v.Kind() != reflect.Struct {
 		return false
 	}
 
 	v = exported(v)
 	z, hasMethod := reflect.TypeAssert[zeroer](v.Addr())
+	if !hasMethod {
+		return false
+	}
+
 	for f, embedded := range v.Fields() {
-		if hasMethod && f.Anonymous && implements[zeroer](f.Type) && z.IsZero() {
+		mayLendMethod := f.Anonymous && implements[zeroer](f.Type)
+		if mayLendMethod && z.IsZero() {
 			return otherValue(v, f) != "" || isOmittedInPart(embedded)
 		}
 	}
@@ -195,7 +208,10 @@ func isOmittedInPart(v reflect.Value) bool {
 // otherValue returns the name of a field beside an embedded one that is not empty, or "".
 func otherValue(v reflect.Value, embedded reflect.StructField) string {
 	for f, other := range v.Fields() {
-		if f.Name != embedded.Name && !isIgnored(f) && !isEmpty(other) {
+		if f.Name == embedded.Name || isIgnored(f) {
+			continue
+		}
+		if !isEmpty(other) {
 			return f.Name
 		}
 	}
@@ -218,7 +234,7 @@ func (w *walk) selfEncoded(v reflect.Value, s *shape, inAny bool) error {
 		return nil
 	}
 
-	if w.readsBack && !inAny && !s.decodesItself {
+	if w.readsAsType(inAny) && !s.decodesItself {
 		w.needsTrial = true
 		if !survives(v) {
 			return &LossError{reason: "has a method that encodes it, but none that decodes it; add UnmarshalJSON or UnmarshalText"}

@@ -146,12 +146,16 @@ func itemOf(t reflect.Type) reflect.Type {
 }
 
 func (s *scanner) null(t reflect.Type) {
-	if s.rules&Required == 0 || s.problem != nil || HasNil(t) {
+	isAllowed := s.rules&Required == 0 || HasNil(t)
+	if isAllowed || s.problem != nil {
 		return
 	}
 
-	switch shape, isTop := shapeOf(t), len(s.path) == 0; {
-	case isTop && t.Kind() == reflect.Struct && !shape.decodesItself:
+	shape := shapeOf(t)
+	isTop := len(s.path) == 0
+	isPlainStruct := t.Kind() == reflect.Struct && !shape.decodesItself
+	switch {
+	case isTop && isPlainStruct:
 		s.require(shape, make([]seen, len(shape.fields)))
 	case isTop || !shape.decodesJSON:
 		s.problem = fmt.Errorf("%s must be %s, but is null", describe(s.where()), describeType(t))
@@ -314,8 +318,12 @@ func (s *scanner) inherited(data []byte, t reflect.Type, shape *shape) {
 		}
 
 		for name, member := range members {
+			if reader, _ := shape.find(name); reader != i {
+				continue
+			}
+
 			sent := reflect.New(f.typ)
-			if reader, _ := shape.find(name); reader == i && unmarshal(member, sent.Interface()) == nil && !sent.Elem().IsZero() {
+			if unmarshal(member, sent.Interface()) == nil && !sent.Elem().IsZero() {
 				s.push(".", f.name)
 				s.lose(inheritedMethod)
 				s.pop(2)

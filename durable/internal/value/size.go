@@ -50,7 +50,7 @@ func (m *meter) add(v reflect.Value, depth int) {
 		m.count(v.Len())
 	case kind == reflect.Struct:
 		m.addFields(v, depth+1)
-	case kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map:
+	case isCollection(kind):
 		m.addItems(v, depth+1)
 	}
 }
@@ -74,7 +74,10 @@ func (m *meter) addFields(v reflect.Value, depth int) {
 
 func (m *meter) addItems(v reflect.Value, depth int) {
 	m.count(v.Len())
-	if m.err != nil || v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8 {
+	if m.err != nil {
+		return
+	}
+	if isBytes(v.Type()) { // its length is its size
 		return
 	}
 
