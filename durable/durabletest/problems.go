@@ -72,14 +72,23 @@ func (p *problems) search(ctx context.Context, s *node.Store) error {
 		[]any{journal.TypeAborted}, func(r *row) []any { return []any{&r.dead, &r.run, &r.text} })
 
 	for _, r := range rows {
-		switch known, ok := p.runs[r.run]; {
-		case r.dead == 0 && (!ok || known.expected && known.text != r.text):
-			p.runs[r.run] = runProblem{text: r.text}
-		case r.dead != 0 && !slices.Contains(p.deadRows, r.dead):
-			p.deadRows, p.dead.all = append(p.deadRows, r.dead), append(p.dead.all, r.run+" "+r.text)
+		if r.dead == 0 {
+			p.noteRun(r.run, r.text)
+		} else if !slices.Contains(p.deadRows, r.dead) {
+			p.deadRows = append(p.deadRows, r.dead)
+			p.dead.all = append(p.dead.all, r.run+" "+r.text)
 		}
 	}
 	return err
+}
+
+// noteRun keeps a run's first problem until the test has expected it.
+func (p *problems) noteRun(run, text string) {
+	known, hasProblem := p.runs[run]
+	followsExpected := known.expected && known.text != text
+	if !hasProblem || followsExpected {
+		p.runs[run] = runProblem{text: text}
+	}
 }
 
 // expect accepts the problem that a run has, if any.

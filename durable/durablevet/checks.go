@@ -221,7 +221,11 @@ func (c *check) onlyCollects(statement ast.Stmt, loop *ast.RangeStmt) bool {
 
 func (c *check) usesWorkflow(n ast.Node) bool {
 	for inner := range ast.Preorder(n) {
-		if name, isName := inner.(*ast.Ident); isName && c.info.Uses[name] != nil && isWorkflow(c.info.Uses[name].Type()) {
+		name, isName := inner.(*ast.Ident)
+		if !isName {
+			continue
+		}
+		if used := c.info.Uses[name]; used != nil && isWorkflow(used.Type()) {
 			return true
 		}
 	}
@@ -242,7 +246,8 @@ func (c *check) isSortedAfter(target ast.Expr, n ast.Node) bool {
 		}
 
 		callee := c.calleeOf(use.Parent().Node())
-		if callee != "len" && callee != "append" && use.ParentEdgeKind() != edge.AssignStmt_Lhs {
+		ignoresOrder := callee == "len" || callee == "append" || use.ParentEdgeKind() == edge.AssignStmt_Lhs
+		if !ignoresOrder {
 			return false
 		}
 	}
@@ -295,10 +300,12 @@ func (c *check) variableOf(e ast.Expr) types.Object {
 // receiver that all runs share, outlives the step.
 func (c *check) checkAssignment(at inspector.Cursor, target ast.Expr) {
 	v, isVariable := c.variableOf(target).(*types.Var)
-	if !isVariable || v.Kind() == types.RecvVar && !holdsWorkflow(v.Type()) {
+	if !isVariable {
 		return
 	}
-	if c.scopeOf(at) != inRun {
+
+	isSharedReceiver := v.Kind() == types.RecvVar && !holdsWorkflow(v.Type())
+	if isSharedReceiver || c.scopeOf(at) != inRun {
 		return
 	}
 

@@ -103,7 +103,8 @@ func (c *check) goesToRun(value inspector.Cursor) bool {
 		}
 	case edge.CallExpr_Args:
 		callee := typeutil.StaticCallee(c.info, parent.(*ast.CallExpr))
-		if !hasContext && callee != nil && callee.Pkg() == c.pass.Pkg {
+		isInPackage := callee != nil && callee.Pkg() == c.pass.Pkg
+		if isInPackage && !hasContext {
 			parameters := callee.Origin().Signature().Params()
 			return c.isOnlyForRun(parameters.At(min(index, parameters.Len()-1)))
 		}
