@@ -92,5 +92,4 @@
 //	dryrun.go       takes a step without committing it
 //	replay.go       sends recorded steps to new code
 //	metrics.go      the Prometheus metrics
-//	compat.go       the names that version 0.1.0 exported from this package
 package executor

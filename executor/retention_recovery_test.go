@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -17,6 +18,8 @@ import (
 const (
 	cardSize    = 64 * mib
 	cardReserve = 4 * mib
+
+	receiverDB = "0123456789ab"
 
 	commandsDeleted    = "commands that a restored receiver may still need"
 	unconfirmedDeleted = "records that a fold may still need"
@@ -76,7 +79,7 @@ func (n *onCard) command(run, data, more string) {
 	for _, it := range n.AckPending(1000, nil) {
 		if it.Kind == record.Command {
 			n.Exec("INSERT INTO unreceipted VALUES (?, ?, 'n2', 0, 1, 0)", it.Branch, it.LSN)
-			n.Must(n.newOutbox().Receipted(n.t.Context(), &record.Receipt{From: "n2", Epoch: 1, Items: []record.ReceiptItem{
+			n.Must(n.newOutbox().Receipted(n.t.Context(), &record.Receipt{From: "n2", DB: receiverDB, Epoch: 1, Items: []record.ReceiptItem{
 				{Tenant: "d", Run: run, Branch: it.Key.Branch, Ranges: [][2]int64{{it.LSN, it.LSN}}, Outcome: "stored"},
 			}}))
 		}
@@ -86,7 +89,10 @@ func (n *onCard) command(run, data, more string) {
 // wantResent restores the receiver, and counts the commands that it would get again.
 func (n *onCard) wantResent(want int) {
 	n.t.Helper()
-	n.Must(n.newOutbox().Reborn(n.t.Context(), "n2", 2))
+	restored := &control.Birth{Node: "n2", DB: receiverDB, Epoch: 2, BackupEpoch: 1, Online: true}
+	if _, _, err := n.newOutbox().ReceiverAnnounced(n.t.Context(), restored); err != nil {
+		n.t.Fatal(err)
+	}
 	due, err := n.newOutbox().Unreceipted(n.t.Context(), 1000)
 	got := 0
 	for _, u := range due {

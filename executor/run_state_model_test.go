@@ -104,7 +104,9 @@ func runEvents(ctx context.Context, n *node, random *rand.Rand) []func() error {
 		},
 		func() error { return n.recoverClaims(ctx) },
 		func() error {
-			return n.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return Renew(ctx, tx, 1, 1) })
+			return n.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+				return RenewRestored(ctx, tx, &sqlite.Restored{Epoch: 1, BackupEpoch: 1})
+			})
 		},
 	}
 }

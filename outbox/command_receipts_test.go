@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // shipAll acknowledges all pending records as a relay does, so that their commands await receipts.
@@ -96,8 +97,10 @@ func TestUnreceiptedCommands(t *testing.T) {
 	if err := b.store.Get(t.Context(), "SELECT ulid FROM branch", nil, &key.Branch); err != nil {
 		t.Fatal(err)
 	}
+	const db = "0123456789ab"
 	for from, want := range map[string]int{"n3": 0, "n2": 2} {
-		if n, err := b.Receipted(t.Context(), &record.Receipt{From: from, Epoch: 7, Items: []record.ReceiptItem{key}}); n != want || err != nil {
+		receipt := &record.Receipt{From: from, DB: db, Epoch: 7, Items: []record.ReceiptItem{key}}
+		if n, err := b.Receipted(t.Context(), receipt); n != want || err != nil {
 			t.Errorf("applied %d receipts from %s, error %v", n, from, err)
 		}
 	}
@@ -124,7 +127,8 @@ func TestUnreceiptedCommands(t *testing.T) {
 		if epoch < 7 {
 			continue
 		}
-		if n, err := b.Reborn(t.Context(), "n2", int64(epoch)); n != want || err != nil {
+		state := &control.Birth{Node: "n2", DB: db, Epoch: int64(epoch), Online: true}
+		if n, _, err := b.ReceiverAnnounced(t.Context(), state); n != want || err != nil {
 			t.Errorf("epoch %d: %d commands scheduled for resend, error %v", epoch, n, err)
 		}
 	}

@@ -284,7 +284,7 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		defer after.afterTurn(c)
 	}
 
-	if from.lsn >= c.exportable || c.onProbation || after.pausedBranches[c.id] { // the relay pauses no branch
+	if from.lsn >= c.exportable || c.onProbation {
 		return nil, nil
 	}
 	if c.parent.Valid && max(c.parentShipped.Int64, after.branches[c.parent.Int64].lsn) < c.parentExportable.Int64 {

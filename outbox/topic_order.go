@@ -109,10 +109,6 @@ func (c *Cursor) lastInOrder(branch candidate, from int64, limit int) int64 {
 		if s.firstLSN > branch.exportable {
 			break
 		}
-		if c.pausedTopics[s.topic] {
-			t.stop = nil
-			return s.firstLSN - 1
-		}
 		if c.ahead(s) != nil {
 			t.stop = s
 			return s.firstLSN - 1

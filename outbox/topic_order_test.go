@@ -432,20 +432,3 @@ func TestRetriesOfAnEarlierBootWaitForTheClock(t *testing.T) {
 		}
 	})
 }
-
-func TestPauseLeavesOutBranchesAndTopics(t *testing.T) {
-	t.Parallel()
-	b := newFixture(t)
-	first, second, third := b.root("t"), b.root("t"), b.root("t")
-	s := &sender{t: t, box: b.Outbox}
-	b.add(first, order("valve", "1"))
-	waiting := slices.Values([]*Item{&s.read(Window)[0]})
-
-	b.add(first, order("lamp", "2"))
-	b.add(second, order("valve", "3"))
-	b.add(third, order("fan", "4"))
-	s.cursor.Pause(waiting, true)
-	s.expect("with topics", "4")
-	s.cursor.Pause(waiting, false)
-	s.expect("without topics", "3")
-}

@@ -34,7 +34,7 @@ func (i storeNode) Submit(ctx context.Context, in executor.Input) (executor.Subm
 }
 
 func (i storeNode) SubmitBatch(ctx context.Context, batch []executor.Input) ([]executor.Submitted, error) {
-	return executor.SubmitBatch(ctx, i.Store, batch)
+	return executor.New(i.Store, "n1", nil, executor.Options{}).SubmitBatch(ctx, batch)
 }
 
 func (i storeNode) FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error) {

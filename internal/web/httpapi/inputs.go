@@ -17,7 +17,7 @@ import (
 type Node interface {
 	// Submit stores an input and returns once it is durable. The step runs asynchronously. Errors are as for executor.Submit.
 	Submit(ctx context.Context, in executor.Input) (executor.Submitted, error)
-	// SubmitBatch stores all of the inputs or none. Errors are as for executor.SubmitBatch.
+	// SubmitBatch stores all of the inputs or none. Errors are as for executor.Executor.SubmitBatch.
 	SubmitBatch(ctx context.Context, batch []executor.Input) ([]executor.Submitted, error)
 	// FindInput looks up an input by its ID. Errors are as for query.FindInput.
 	FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error)
