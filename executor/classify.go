@@ -58,6 +58,8 @@ func classify(f failedAttempt, o *Options) decision {
 	unattended := f.neverPauses()
 	retryable := f.code != agent.Terminal && f.code != agent.Pause && f.code != agent.Broken
 	attemptsLeft := f.number < int64(o.MaxAttempts)
+	mayRetry := retryable && attemptsLeft
+	needsRepair := f.code == agent.Broken || (f.code == agent.Pause && f.workflow)
 
 	switch {
 	case f.code == agent.Busy:
@@ -70,7 +72,7 @@ func classify(f failedAttempt, o *Options) decision {
 	case f.code == agent.Terminal && f.mayDropInput():
 		return decision{status: thenGiveUp, report: unattended}
 
-	case unattended && (f.code == agent.Broken || f.code == agent.Pause && f.workflow):
+	case unattended && needsRepair:
 		// No attempt counts, so the delay grows with the time that the input has waited.
 		delay := maxBrokenDelay
 		if f.hasInput {
@@ -84,7 +86,7 @@ func classify(f failedAttempt, o *Options) decision {
 		// perform the undo list.
 		return decision{status: thenRetry, delay: min(f.backoff, maxBrokenDelay), report: !attemptsLeft}
 
-	case retryable && attemptsLeft && (!unattended || f.retryMayHelp()):
+	case mayRetry && (!unattended || f.retryMayHelp()):
 		return decision{status: thenRetry, delay: f.backoff}
 
 	case unattended, retryable && o.DeadLetter && f.mayDropInput():

@@ -89,7 +89,10 @@ func (e *Executor) watchDowntime(ctx context.Context) error {
 		}
 		e.clock.revisions = d.Revisions()
 	}
-	if !waiting && (e.clock.waiting || !e.clock.known) && e.store.SteadyUS() < d.WaitEndUS() {
+
+	mayHaveWaited := e.clock.waiting || !e.clock.known
+	waitEndedEarly := !waiting && mayHaveWaited && e.store.SteadyUS() < d.WaitEndUS()
+	if waitEndedEarly {
 		if err := inbox.WakeAfterClockWait(ctx, e.store); err != nil {
 			return err
 		}

@@ -51,7 +51,8 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	hasRoute := routed && route.Node != pl.node
 	otherNode := node != "" && node != pl.node
 	isAnswer := cmd.ReplyTo != "" && node != "" // it waits for its asker, whose workflow may have been renamed
-	if !otherNode && !pl.hosted(name) && !hasRoute && !isAnswer && !inbox.NodeAnswers(cmd.ID, cmd.Type) {
+	deliverable := otherNode || pl.hosted(name) || hasRoute || isAnswer || inbox.NodeAnswers(cmd.ID, cmd.Type)
+	if !deliverable {
 		return fmt.Errorf("agent: %s is not hosted here and has no route or @node", name)
 	}
 
@@ -88,7 +89,8 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		if err := record.CheckFilter(cmd.Topic); err != nil {
 			return fmt.Errorf("topic: %w", err)
 		}
-		if !timer || cmd.ID == "" || otherNode || name != c.agent || run != c.name {
+		toOwnRun := !otherNode && name == c.agent && run == c.name
+		if !timer || cmd.ID == "" || !toOwnRun {
 			return errors.New("topic: requires a timer with an id, which the run sets for itself")
 		}
 		a.AwaitTopic(cmd.Topic)
@@ -100,8 +102,11 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	}
 	from := ingress.Sender{Node: pl.node, Agent: c.agent, Run: c.name, ID: cmp.Or(cmd.ID, id)}
 	a.Attributes = ingress.CommandAttributes(from, cmd.ReplyTo, restoreMark)
-	if ingress.IsQuestion(cmd.ID) && (pl.strict || pl.unattended(c.agent) || !a.Routed && pl.unattended(name)) {
-		a.Attributes = ingress.WithUnattended(a.Attributes)
+	if ingress.IsQuestion(cmd.ID) {
+		askerUnattended := pl.strict || pl.unattended(c.agent)
+		if askerUnattended || (!a.Routed && pl.unattended(name)) {
+			a.Attributes = ingress.WithUnattended(a.Attributes)
+		}
 	}
 	if a.Routed && run == c.name {
 		a.OriginalName = cmp.Or(a.OriginalName, c.originalName)
@@ -110,11 +115,13 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		return fmt.Errorf("types: %w", err)
 	}
 
-	if cmd.ID != "" && (a.Routed || run != c.name) {
+	toOtherRun := a.Routed || run != c.name
+	if cmd.ID != "" && toOtherRun {
 		p.sent = append(p.sent, cmd.ID)
 	}
 
-	if otherNode && !timer && cmd.Type != inbox.TypeCancelChild {
+	leavesAtOnce := otherNode && !timer && cmd.Type != inbox.TypeCancelChild
+	if leavesAtOnce {
 		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred, pl.maxRecord))
 	} else {
 		p.local = append(p.local, a)
@@ -139,7 +146,7 @@ func (pl planner) addTypes(p *stepPlan, a *inbox.Arrival, types []byte) error {
 	if fits {
 		a.Attributes = typed
 	}
-	if !fits || a.Routed && a.LosesTypes(pl.maxRecord) {
+	if !fits || (a.Routed && a.LosesTypes(pl.maxRecord)) {
 		p.untyped = a.Type
 	}
 	return nil
@@ -162,11 +169,11 @@ func (pl planner) commandTarget(c *claim, cmd *agent.Command) (name, node, run s
 
 	isLocal := !remote || node == pl.node
 	run = record.ResolveRun(cmd.Run)
-	switch {
-	case run == "" && name == c.agent && isLocal:
+	if run == "" {
+		if name != c.agent || !isLocal {
+			return "", "", "", fmt.Errorf("run: is required unless the command is for the same agent on this node")
+		}
 		run = c.name
-	case run == "":
-		return "", "", "", fmt.Errorf("run: is required unless the command is for the same agent on this node")
 	}
 
 	if err := record.CheckRunText(run); err != nil {

@@ -20,7 +20,8 @@ func (c *claim) stop() inbox.Stop {
 // withoutExpiry makes the command of a device's last step outlast an outage. The SDK lets each command expire, because it
 // expects to repeat it.
 func withoutExpiry(e agent.Effects) agent.Effects {
-	e.Messages, e.Calls = slices.Clone(e.Messages), slices.Clone(e.Calls)
+	e.Messages = slices.Clone(e.Messages)
+	e.Calls = slices.Clone(e.Calls)
 	for i := range e.Messages {
 		e.Messages[i].ExpiresIn = 0
 	}

@@ -118,14 +118,16 @@ func (e *Executor) commitGroup(
 		}
 
 		a = g.next.adopt(a)
-		yield := cancelled || a.next == nil && e.mustYield(l.w, a.claim)
+		yield := cancelled || (a.next == nil && e.mustYield(l.w, a.claim))
 		if g.next, g.err = e.commitStep(ctx, tx, a, yield); g.err != nil {
 			break
 		}
-		g.steps, g.asAssumed = append(g.steps, a), sameStep(g.next, a.next)
+		g.steps = append(g.steps, a)
+		g.asAssumed = sameStep(g.next, a.next)
 
 		size += len(a.plan.encoded.Bytes) + a.plan.dataSize()
-		if len(g.steps) >= maxGroupSteps/shares || size*shares >= maxGroupBytes || e.store.SteadyUS() >= deadlineUS {
+		full := len(g.steps) >= maxGroupSteps/shares || size*shares >= maxGroupBytes
+		if full || e.store.SteadyUS() >= deadlineUS {
 			break
 		}
 	}

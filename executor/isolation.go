@@ -67,8 +67,11 @@ func (e *Executor) barredAgents(ctx context.Context, tx *sqlite.Tx) (map[string]
 	steps, err := sqlite.All(ctx, tx, "find the steps that the crash has interrupted", interruptedQuery,
 		[]any{tx.SteadyUS, e.boot},
 		func(s *interruptedStep) []any { return []any{&s.agent, &s.inFlight, &s.isolated, &s.timer} })
-	if err != nil || !slices.ContainsFunc(steps, func(s interruptedStep) bool { return s.inFlight && s.isolated }) {
+	if err != nil {
 		return nil, err
+	}
+	if !slices.ContainsFunc(steps, func(s interruptedStep) bool { return s.inFlight && s.isolated }) {
+		return nil, nil
 	}
 
 	// The runs that an earlier crash has barred have taken no step since their own retries.
@@ -85,7 +88,7 @@ func (e *Executor) barredAgents(ctx context.Context, tx *sqlite.Tx) (map[string]
 		barred[name] = true
 	}
 	for _, s := range steps {
-		if s.timer || !s.isolated && !e.isDevice(s.agent) { // devices are busy after every start, but not with timers
+		if s.timer || (!s.isolated && !e.isDevice(s.agent)) { // devices are busy after every start, but not with timers
 			barred[s.agent] = true
 		}
 	}
@@ -123,7 +126,8 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 	switch {
 	case busy && now.Before(i.deadline):
 	case !busy && len(awaited) > 0 && now.Sub(i.started) < e.o.Alone:
-		i.retry, i.deadline = &worker{run: awaited[0].run, pool: e.poolOf(awaited[0].agent)}, now.Add(e.o.Alone)
+		i.retry = &worker{run: awaited[0].run, pool: e.poolOf(awaited[0].agent)}
+		i.deadline = now.Add(e.o.Alone)
 		e.start(steps, i.retry, wg)
 	default:
 		return e.endIsolation(ctx)
@@ -178,10 +182,15 @@ func (e *Executor) isUrgent(ctx context.Context, run int64, agentName string, aw
 	}
 
 	w, err := e.readDueWork(ctx, run)
-	switch {
-	case err != nil, barred != nil && awaitsRetry:
+	if err != nil {
 		return false
-	case !w.hasInput && !w.continues && !w.cancels: // the claim only marks the run as idle or waiting
+	}
+
+	hasWork := w.hasInput || w.continues || w.cancels
+	switch {
+	case barred != nil && awaitsRetry:
+		return false
+	case !hasWork: // the claim only marks the run as idle or waiting
 		return true
 	case barred[agentName]:
 		return false

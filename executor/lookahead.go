@@ -49,14 +49,17 @@ type lookahead struct {
 // is in the queue, and the caller must call stop.
 func (e *Executor) startLookahead(ctx context.Context, first *attempt, w *worker) *lookahead {
 	l := &lookahead{e: e, w: w, begin: first.begin, firstStep: first.claim.step, inputs: inputsAfter(first.claim)}
-	if first.next = l.assumeNext(ctx, first); first.next == nil {
+	first.next = l.assumeNext(ctx, first)
+	if first.next == nil {
 		return nil
 	}
 	if w.early.Settle() != nil { // the inputs may be those of another run that has got its ID
 		return nil
 	}
 
-	l.added, l.removed, l.done = retry.NewWake(), retry.NewWake(), make(chan struct{})
+	l.added = retry.NewWake()
+	l.removed = retry.NewWake()
+	l.done = make(chan struct{})
 	ctx, l.cancel = context.WithCancelCause(ctx)
 	e.lookaheads.Add(1)
 	l.add(first)
@@ -88,21 +91,28 @@ func (l *lookahead) run(ctx context.Context, c *claim) {
 
 // assumeNext returns the claim that the commit of a is expected to make, or nil if the lookahead ends with a.
 func (l *lookahead) assumeNext(ctx context.Context, a *attempt) *claim {
-	if a.plan == nil || l.e.blocksSteps(l.w.pool) || l.e.reserve.low() || l.turnIsOver(a) {
+	if a.plan == nil {
+		return nil
+	}
+	blocked := l.e.blocksSteps(l.w.pool) || l.e.reserve.low()
+	if blocked || l.turnIsOver(a) {
 		return nil
 	}
 
 	c := a.claim
 	after := c.successor(a.plan, c.head, history.Uncommitted, 0, 0)
 	after.grouped = true
-	if a.plan.endsRun() || c.pauseReason(after, a.plan, l.e.o.MaxContinue) != "" ||
-		history.NeedsUncommitted(after.step, after.bases) {
+	runStops := a.plan.endsRun() || c.pauseReason(after, a.plan, l.e.o.MaxContinue) != ""
+	if runStops || history.NeedsUncommitted(after.step, after.bases) {
 		return nil
 	}
 
 	if a.plan.next != agent.Continue {
 		in, err := l.inputs.next(ctx, l.e)
-		if in == nil || err != nil { // a commit reads the same rows, and reports the error
+		if err != nil {
+			return nil // a commit reads the same rows, and reports the error
+		}
+		if in == nil {
 			return nil
 		}
 		l.e.setInput(after, in)
@@ -231,7 +241,8 @@ type queuedInputs struct {
 func inputsAfter(c *claim) queuedInputs {
 	q := queuedInputs{run: c.run, dueUS: math.MinInt64}
 	if c.input != nil {
-		q.dueUS, q.row = c.input.dueUS, c.input.row
+		q.dueUS = c.input.dueUS
+		q.row = c.input.row
 	}
 	return q
 }
@@ -250,13 +261,17 @@ const queuedInputsQuery = `SELECT ` + inputColumns + `
 // next returns the next due input, or nil if there is none.
 func (q *queuedInputs) next(ctx context.Context, e *Executor) (*claimedInput, error) {
 	if len(q.page) == 0 {
-		if err := q.readPage(ctx, e); err != nil || len(q.page) == 0 {
+		if err := q.readPage(ctx, e); err != nil {
 			return nil, err
+		}
+		if len(q.page) == 0 {
+			return nil, nil
 		}
 	}
 
 	in := q.page[0]
-	q.page[0], q.page = nil, q.page[1:]
+	q.page[0] = nil
+	q.page = q.page[1:]
 	return in, nil
 }
 
@@ -272,12 +287,14 @@ func (q *queuedInputs) readPage(ctx context.Context, e *Executor) error {
 				return err
 			}
 
-			q.dueUS, q.row = in.dueUS, in.row
+			q.dueUS = in.dueUS
+			q.row = in.row
 			size += len(in.Data)
 			if !in.expired(now) {
 				q.page = append(q.page, in)
 			}
-			if n++; n*shares >= maxGroupSteps || size*shares >= maxGroupBytes {
+			n++
+			if n*shares >= maxGroupSteps || size*shares >= maxGroupBytes {
 				return sqlite.SkipRest
 			}
 			return nil

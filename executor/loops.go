@@ -65,7 +65,9 @@ func (e *Executor) warnOfLoop(c *claim, plan *stepPlan) {
 
 	s := loopStep{hasInput: c.input != nil, continues: plan.next == agent.Continue, endsRun: plan.endsRun()}
 	for i := range plan.local {
-		if a := &plan.local[i]; a.Run == c.name && a.Agent == c.agent && !a.Routed && a.Source != "timer" {
+		a := &plan.local[i]
+		toOwnRun := a.Run == c.name && a.Agent == c.agent && !a.Routed
+		if toOwnRun && a.Source != "timer" {
 			s.sent++
 		}
 	}
@@ -86,11 +88,20 @@ func (e *Executor) warnOfTimerLoop(c *claim, plan *stepPlan) {
 	var due []string
 	for i := range plan.local {
 		a := &plan.local[i]
-		if a.Source == "timer" && a.In <= time.Millisecond && a.AtUS <= plan.occurred && a.Run == c.name && !a.Routed {
+		if a.Source != "timer" {
+			continue
+		}
+
+		alreadyDue := a.In <= time.Millisecond && a.AtUS <= plan.occurred
+		toOwnRun := a.Run == c.name && !a.Routed
+		if alreadyDue && toOwnRun {
 			due = append(due, a.ID)
 		}
 	}
-	if c.input == nil || len(due) == 0 && e.loops.size.Load() == 0 {
+	if c.input == nil {
+		return
+	}
+	if len(due) == 0 && e.loops.size.Load() == 0 {
 		return
 	}
 
@@ -107,12 +118,15 @@ func (w *loopWatch) observe(run int64, s loopStep, limit int64) (steps int64, lo
 
 	r, known := w.runs[run]
 	r.count(s)
-	if r.steps/max(r.chains, 1) >= limit && !r.warned && !s.endsRun {
-		r.warned, looping = true, true
+	atLimit := r.steps/max(r.chains, 1) >= limit
+	if atLimit && !r.warned && !s.endsRun {
+		r.warned = true
+		looping = true
 	}
 
+	chainGoesOn := r.pending != 0 || (r.inChain && s.continues)
 	switch {
-	case s.endsRun, r.pending == 0 && !(r.inChain && s.continues):
+	case s.endsRun || !chainGoesOn:
 		delete(w.runs, run)
 	case known:
 		w.runs[run] = r
@@ -183,7 +197,8 @@ func withRoom[K comparable, V any](m map[K]V, steps func(V) int64) map[K]V {
 		if sampled == 0 || steps(v) < steps(m[victim]) {
 			victim = key
 		}
-		if sampled++; sampled == evictionSample {
+		sampled++
+		if sampled == evictionSample {
 			break
 		}
 	}

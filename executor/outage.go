@@ -59,7 +59,8 @@ func (o *outage) expire() {
 	probeSurvived := o.probe != nil && time.Since(o.probeAt) > probeTimeout
 	unprobed := o.probe == nil && time.Since(o.retryAt) > outageExpiry
 	if probeSurvived || unprobed {
-		o.reason, o.probe = "", nil
+		o.reason = ""
+		o.probe = nil
 	}
 }
 
@@ -76,7 +77,8 @@ func (o *outage) admit(w *worker) bool {
 		return false
 	}
 
-	o.probe, o.probeAt = w, time.Now()
+	o.probe = w
+	o.probeAt = time.Now()
 	return true
 }
 
@@ -101,7 +103,8 @@ func (o *outage) fail(w *worker, err *agent.OutageError, mayLog bool) time.Durat
 	delay := min(err.RetryAfter, maxOutageDelay)
 	switch {
 	case o.reason == "":
-		o.since, o.failures = now, 0
+		o.since = now
+		o.failures = 0
 		delay = max(delay, outageBackoff.Limit(0))
 	case o.probe == w:
 		o.probe = nil
@@ -123,7 +126,8 @@ func (o *outage) pass(w *worker) (log bool, took time.Duration) {
 	defer o.mu.Unlock()
 
 	if o.probe == w {
-		o.reason, o.probe = "", nil
+		o.reason = ""
+		o.probe = nil
 	}
 
 	if o.reason != "" || !o.logged {

@@ -72,7 +72,8 @@ func (replayRules) Resolve(node string, s agent.Step, e agent.Effects) (agent.Ef
 		return e, err
 	}
 
-	e.Next, e.Calls = plan.next, nil
+	e.Next = plan.next
+	e.Calls = nil
 	for _, call := range plan.calls {
 		e.Calls = append(e.Calls, call.Call)
 	}

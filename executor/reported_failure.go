@@ -30,9 +30,13 @@ func reportedFailureOf(a *attempt, r *record.Record) reportedFailure {
 
 // deviceFailure reads the notices of app.devices. They name their agent, unlike an app's own events of these types.
 func deviceFailure(c *claim, r *record.Record) reportedFailure {
-	var data struct{ Devices, Reason string }
 	notice, ok := strings.CutPrefix(r.Type, "device.")
-	if !ok || r.Kind != record.Event || json.Unmarshal(r.Data, &data) != nil || data.Devices != c.agent {
+	if !ok || r.Kind != record.Event {
+		return reportedFailure{}
+	}
+
+	var data struct{ Devices, Reason string }
+	if json.Unmarshal(r.Data, &data) != nil || data.Devices != c.agent {
 		return reportedFailure{}
 	}
 
@@ -81,11 +85,13 @@ func (e *Executor) planReportedFailures(a *attempt, plan *stepPlan) {
 			continue
 		}
 
-		if plan.reported = append(plan.reported, f); f.resolved {
+		plan.reported = append(plan.reported, f)
+		if f.resolved {
 			continue
 		}
 		if count, report := e.failures.Peek(f.cause, fmt.Sprint(a.claim.fence())); report {
-			r.Type, r.Subject = record.TypeAgentFailure, ""
+			r.Type = record.TypeAgentFailure
+			r.Subject = ""
 			r.Data, _ = json.Marshal(map[string]any{"cause": f.cause.Text, "count": count}) // both always marshal
 			reports = append(reports, r)
 		}

@@ -108,7 +108,9 @@ func (e *Executor) checkDisk(ctx context.Context) inbox.DiskLevel {
 	r.disk.Store(&disk)
 
 	var used int64
-	if p := e.retentionPolicy(); r.low() && (p.LimitsSize() || p.KeepSteps > 0 || p.KeepFor > 0) {
+	p := e.retentionPolicy()
+	deletesHistory := p.LimitsSize() || p.KeepSteps > 0 || p.KeepFor > 0
+	if r.low() && deletesHistory {
 		_ = e.store.Get(ctx, "SELECT "+sqlite.UsedBytesSQL, nil, &used) // outside inputs wait if this fails
 	}
 
@@ -140,7 +142,8 @@ func (e *Executor) chargeDisk(ctx context.Context, c *claim, plan *stepPlan) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	u := r.use(account{run: c.run})
-	if u.expires = time.Now().Add(restTime); u.isAhead(c) {
+	u.expires = time.Now().Add(restTime)
+	if u.isAhead(c) {
 		return
 	}
 
@@ -227,7 +230,8 @@ func (r *diskReserve) admit(run int64, agent string, w dueWork) bool {
 	case w.cancels:
 		*u = reserveUse{extraSteps: stepsPerTimer}
 	case w.timerDueUS != 0 && !w.continues:
-		u.ownDueUS, u.extraSteps = w.timerDueUS, stepsPerTimer
+		u.ownDueUS = w.timerDueUS
+		u.extraSteps = stepsPerTimer
 	case hasOwnWork && hasShare:
 		u.ownDueUS = w.ownDueUS
 	case !hasOwnWork && r.drains:
@@ -236,7 +240,8 @@ func (r *diskReserve) admit(run int64, agent string, w dueWork) bool {
 		u.waitsUntil = now.Add(restTime)
 		u.expires = u.waitsUntil
 		if hasOwnWork { // waiting for a share is no rest
-			u.expires, charged.expires = now.Add(time.Minute), now.Add(time.Minute)
+			u.expires = now.Add(time.Minute)
+			charged.expires = now.Add(time.Minute)
 		}
 		return false
 	}

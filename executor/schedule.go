@@ -39,9 +39,13 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	}
 	if e.isolation.active {
 		next, err := e.scheduleIsolated(ctx, steps, wg)
-		if err != nil || e.isolation.blocksAll() {
+		if err != nil {
 			return next, err
 		}
+		if e.isolation.blocksAll() {
+			return next, nil
+		}
+
 		delay = next
 	}
 	if !e.isolation.active {
@@ -105,7 +109,10 @@ func (e *Executor) scheduleAgent(
 		if err != nil && e.throttle.Allow("assess") { // the run's worker deals with damage
 			e.log.Error("cannot check the queue of a run whose steps time out", "run_id", r.id, "err", err)
 		}
-		if next == undecided || e.reserve.low() && !e.mayUseReserve(ctx, r.id, name) {
+		if next == undecided {
+			continue
+		}
+		if e.reserve.low() && !e.mayUseReserve(ctx, r.id, name) {
 			continue
 		}
 		if next == mayTimeOut {

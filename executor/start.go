@@ -24,7 +24,9 @@ func (e *Executor) start(steps context.Context, w *worker, wg *sync.WaitGroup) b
 
 	p := w.pool
 	w.isolated = e.isolation.active
-	if !e.hasCapacity(p) || !e.admitsInStall(w) || !p.outage.admit(w) && w != e.isolation.retry {
+	hasRoom := e.hasCapacity(p) && e.admitsInStall(w)
+	admitted := hasRoom && (p.outage.admit(w) || w == e.isolation.retry)
+	if !admitted {
 		e.refused = true
 		return false
 	}

@@ -67,7 +67,8 @@ func (s timeoutSeries) with(c *claim, nowUS int64) timeoutSeries {
 		s = timeoutSeries{inputs: s.inputs + 1, lastInput: c.inputRow()}
 	}
 
-	s.attempts, s.endUS = s.attempts+1, nowUS
+	s.attempts++
+	s.endUS = nowUS
 	return s
 }
 
@@ -105,7 +106,8 @@ func (l *timeoutLog) note(c *claim, timedOut bool, nowUS int64) {
 
 	r := &runTimeouts{inARow: map[stepKind]timeoutSeries{}, lastStep: timedOut, timerFromUS: math.MinInt64}
 	if old != nil {
-		r.inARow, r.at = maps.Clone(old.inARow), old.at
+		r.inARow = maps.Clone(old.inARow)
+		r.at = old.at
 	}
 	if timedOut {
 		r.inARow[kind] = r.inARow[kind].with(c, nowUS)
@@ -224,16 +226,24 @@ func (e *Executor) refuseStalled(ctx context.Context, agentName string, stalled 
 
 	var refused int
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		if refused, err = inbox.RefuseAhead(ctx, tx, stalled, reason); err != nil || refused == 0 {
+		refused, err = inbox.RefuseAhead(ctx, tx, stalled, reason)
+		if err != nil {
 			return err
 		}
+		if refused == 0 {
+			return nil
+		}
+
 		if count, report := e.failures.Peek(cause, id); report {
 			return runstate.ReportFailure(ctx, tx, run, cause.Text, count, runstate.Cause{})
 		}
 		return nil
 	})
-	if err != nil || refused == 0 {
+	if err != nil {
 		return mayTimeOut, err
+	}
+	if refused == 0 {
+		return mayTimeOut, nil
 	}
 
 	if _, report := e.failures.Add(cause, id); report {

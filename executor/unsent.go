@@ -71,7 +71,8 @@ func (r *unsentReporter) runBatch(ctx context.Context) (more bool, err error) {
 	}
 
 	if r.idleUS != 0 { // a pass starts
-		r.idleUS, r.scannedCommit = 0, sqlite.KnownCommit(r.store)
+		r.idleUS = 0
+		r.scannedCommit = sqlite.KnownCommit(r.store)
 	}
 	list, more, err := r.watch.Next(ctx)
 	for _, u := range list {
@@ -81,7 +82,8 @@ func (r *unsentReporter) runBatch(ctx context.Context) (more bool, err error) {
 		return more, err
 	}
 
-	r.scanUS, r.idleUS = r.store.SteadyUS()+retry.UntilTick(unsentScanInterval).Microseconds(), r.watch.NextUS()
+	r.scanUS = r.store.SteadyUS() + retry.UntilTick(unsentScanInterval).Microseconds()
+	r.idleUS = r.watch.NextUS()
 	return false, r.report(ctx)
 }
 
@@ -102,7 +104,8 @@ func (r *unsentReporter) count(u outbox.Unsent) {
 	u.Destination = record.Truncate(u.Destination, 256) // a runtime event must be deliverable
 	same := func(c unsentCount) bool { return c.Unsent == u }
 	if len(r.counts) >= maxUnsentNames && !slices.ContainsFunc(r.counts, same) {
-		u.Run, u.Destination = "", ""
+		u.Run = ""
+		u.Destination = ""
 	}
 
 	if i := slices.IndexFunc(r.counts, same); i >= 0 {
@@ -138,7 +141,8 @@ func (r *unsentReporter) report(ctx context.Context) error {
 		}
 	}
 
-	r.counts, r.reportUS = nil, r.store.SteadyUS()+unsentReportInterval.Microseconds()
+	r.counts = nil
+	r.reportUS = r.store.SteadyUS() + unsentReportInterval.Microseconds()
 	r.notify()
 	return nil
 }
@@ -147,9 +151,11 @@ func (c unsentCount) emit(ctx context.Context, tx *sqlite.Tx) (err error) {
 	event := record.Record{Kind: record.Event, Subject: c.Run, Occurred: tx.NowUS}
 	data := record.Expired{Run: c.Run, Count: c.n}
 	if c.Kind == "message" {
-		event.Type, data.Topic = record.TypeMessageExpired, c.Destination
+		event.Type = record.TypeMessageExpired
+		data.Topic = c.Destination
 	} else {
-		event.Type, data.To = record.TypeCommandExpired, c.Destination
+		event.Type = record.TypeCommandExpired
+		data.To = c.Destination
 	}
 	if event.Data, err = json.Marshal(data); err != nil {
 		return err
