@@ -114,7 +114,9 @@ func (b *batch) applyEvent(ctx context.Context, tx *sqlite.Tx, a *Arrived, opene
 	}
 
 	// Only a restored node may supersede events. A branch.opened event confirms the end of its parent, which is older.
-	if r.Confirmed > r.Epoch || r.Confirmed > 0 && opened.Parent != "" {
+	restored := r.Confirmed > r.Epoch
+	confirmsParent := r.Confirmed > 0 && opened.Parent != ""
+	if restored || confirmsParent {
 		if err := b.confirm(ctx, tx, branch, r, opened); err != nil {
 			return err
 		}
@@ -174,7 +176,8 @@ func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *bra
 		}
 	}
 
-	a.afterGap, a.outOfOrder = !stored, r.LSN < branch.last
+	a.afterGap = !stored
+	a.outOfOrder = r.LSN < branch.last
 	branch.last = r.LSN
 	if stored {
 		return nil
@@ -248,7 +251,8 @@ func (f *Fold) reportBatch(ctx context.Context, b *batch) {
 	}
 
 	for node, name := range b.regrouped {
-		if err := f.reportRegrouped(ctx, node, name); err != nil && ctx.Err() == nil && f.throttle.Allow("databases") {
+		err := f.reportRegrouped(ctx, node, name)
+		if err != nil && ctx.Err() == nil && f.throttle.Allow("databases") {
 			f.log.Warn("cannot count the databases of each node", "err", err)
 		}
 	}

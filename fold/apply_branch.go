@@ -58,7 +58,8 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, exp
 		}
 	}
 
-	if row.id == 0 || r.DB > row.db || r.Epoch > row.epoch || r.Gen > row.gen {
+	outdated := r.DB > row.db || r.Epoch > row.epoch || r.Gen > row.gen
+	if row.id == 0 || outdated {
 		var err error
 		if row.node, err = b.upsertNode(ctx, tx, r.Node, r.Epoch); err != nil {
 			return nil, err

@@ -49,8 +49,11 @@ func (b *batch) confirm(
 
 	if opened.Parent != "" {
 		parent, err := upsertParent(ctx, tx, row.run, opened.Parent)
-		if err != nil || r.PrevLSN == opened.ForkLSN {
+		if err != nil {
 			return err
+		}
+		if r.PrevLSN == opened.ForkLSN {
+			return nil
 		}
 		branch = parent
 		c = confirmation{lo: r.PrevLSN, hi: opened.ForkLSN, epoch: r.Confirmed}

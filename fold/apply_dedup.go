@@ -23,9 +23,13 @@ func (b *batch) insertOnce(
 	}
 
 	if r.LSN <= s.pruned { // retention deletes the key with its event, so the index would not notice a duplicate
-		if pruned, err := isPruned(ctx, tx, branch.id, r.LSN); pruned || err != nil {
-			b.result.Duplicates++
+		pruned, err := isPruned(ctx, tx, branch.id, r.LSN)
+		if err != nil {
 			return false, err
+		}
+		if pruned {
+			b.result.Duplicates++
+			return false, nil
 		}
 	}
 

@@ -55,8 +55,11 @@ func (a *Arrived) parse(topics record.Topics) error {
 
 	if where.Kind != record.EventsTopic {
 		a.control, err = parseControl(where, a.Payload)
-		if err != nil || a.control != nil {
+		if err != nil {
 			return err
+		}
+		if a.control != nil {
+			return nil
 		}
 	}
 

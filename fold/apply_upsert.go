@@ -60,7 +60,9 @@ func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow,
 		return err
 	}
 
-	row.db, row.epoch, row.gen = max(row.db, stored.db), max(row.epoch, stored.epoch), max(row.gen, stored.gen)
+	row.db = max(row.db, stored.db)
+	row.epoch = max(row.epoch, stored.epoch)
+	row.gen = max(row.gen, stored.gen)
 	switch {
 	case row.id == 0:
 		_, row.id, err = tx.Exec(ctx, "INSERT INTO branch (run, ulid, db, epoch, gen) VALUES (?, ?, ?, ?, ?)",
@@ -69,8 +71,11 @@ func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow,
 		_, _, err = tx.Exec(ctx, "UPDATE branch SET db = ?, epoch = ?, gen = ? WHERE id = ?",
 			row.db, row.epoch, row.gen, row.id)
 	}
-	if err != nil || !related {
+	if err != nil {
 		return err
+	}
+	if !related {
+		return nil
 	}
 
 	b.feed.touch(row.run)
@@ -118,8 +123,11 @@ func (b *batch) linkBranchFromHead(
 			AND opened_lsn IS NULL
 			AND (known = 0 OR ?4 > 0 AND (parent IS NULL AND ?1 IS NOT NULL OR fork_lsn <> ?2))`,
 		parent, h.ForkLSN, row.id, h.Epoch)
-	if err != nil || n == 0 {
+	if err != nil {
 		return row.id, err
+	}
+	if n == 0 {
+		return row.id, nil
 	}
 
 	return row.id, b.placed(ctx, tx, &row)
@@ -148,8 +156,11 @@ func (b *batch) linkBranchFromEvent(
 		SET known = 1, parent = ?, fork_step = ?, fork_lsn = ?, opened_lsn = ?, opened_hash = ?
 		WHERE id = ? AND (opened_lsn IS NULL OR (opened_lsn, opened_hash) > (?, ?))`,
 		parent, o.ForkStep, o.ForkLSN, r.LSN, hash[:], row.id, r.LSN, hash[:])
-	if err != nil || listed {
+	if err != nil {
 		return err
+	}
+	if listed {
+		return nil
 	}
 
 	b.feed.touch(row.run)
@@ -166,8 +177,11 @@ func (b *batch) placed(ctx context.Context, tx *sqlite.Tx, row *branchRow) error
 	var related bool // on a node that expires runs, a run's only branch has a higher generation too
 	err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM branch WHERE run = ? AND id <> ?)",
 		[]any{row.run, row.id}, &related)
-	if err != nil || !related {
+	if err != nil {
 		return err
+	}
+	if !related {
+		return nil
 	}
 
 	b.feed.touch(row.run)

@@ -209,13 +209,20 @@ func eachEntry(ctx context.Context, tx *sqlite.Snapshot, seq int64, visit func(*
 				branches[branch] = b
 			}
 
-			e.branch, e.Op, e.Time = b, Retract, time.Time{}
-			e.Tenant, e.Node, e.Database = b.names.Tenant, b.names.Node, b.names.Database
-			e.Run, e.Branch = b.names.Run, b.names.Branch
+			e.branch = b
+			e.Op = Retract
+			e.Time = time.Time{}
+			e.Tenant = b.names.Tenant
+			e.Node = b.names.Node
+			e.Database = b.names.Database
+			e.Run = b.names.Run
+			e.Branch = b.names.Branch
 			if e.kind == appendKind {
-				e.Op, e.Time = Append, time.UnixMicro(occurred).UTC()
+				e.Op = Append
+				e.Time = time.UnixMicro(occurred).UTC()
 			}
-			if e.Traceparent = record.Traceparent(e.Traceparent); e.Traceparent == "" {
+			e.Traceparent = record.Traceparent(e.Traceparent)
+			if e.Traceparent == "" {
 				e.Causation = ""
 			}
 			if !visit(&e) {
@@ -251,8 +258,11 @@ func (f *Fold) CatchUp(ctx context.Context, after Cursor, handle func([]Change) 
 
 	for reached := (position{seq: -1}); reached.seq < end.seq; {
 		list, err := f.Changes(ctx, after, followPage)
-		if err != nil || len(list) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(list) == 0 {
+			return nil
 		}
 
 		after = list[len(list)-1].Cursor

@@ -118,9 +118,14 @@ func (s *feedState) resolve(ctx context.Context, tx sqlite.Querier, c Cursor) (i
 		return 0, fmt.Errorf("%w: it names database %.20q, and this is %q", ErrForeignCursor, p.feed, s.name)
 	}
 
-	switch own, err := s.lookUp(ctx, tx, p.seq); {
-	case err != nil || own == p:
+	own, err := s.lookUp(ctx, tx, p.seq)
+	if err != nil {
 		return p.seq, err
+	}
+
+	switch {
+	case own == p:
+		return p.seq, nil
 	case p.seq < s.startSeq:
 		return 0, fmt.Errorf("%w: retention has deleted events that follow it", ErrCursorExpired)
 	}

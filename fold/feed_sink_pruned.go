@@ -72,8 +72,11 @@ func (f *Fold) EachDatedRange(ctx context.Context, visit func([]DatedRange) erro
 				AND u.node = (SELECT id FROM node WHERE name = l.node)
 		)
 		ORDER BY part`, nil)
-	if err != nil || len(page) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(page) == 0 {
+		return nil
 	}
 	return visit(page)
 }
@@ -84,8 +87,11 @@ func (f *Fold) eachRememberedRange(ctx context.Context, visit func([]DatedRange)
 		page, err := f.listRanges(ctx,
 			"SELECT p.branch, p.hi,"+visiblePruned+" AND (p.branch, p.hi) > (?, ?) ORDER BY p.branch, p.hi LIMIT ?",
 			[]any{branch, hi, pageSize}, &branch, &hi)
-		if err != nil || len(page) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(page) == 0 {
+			return nil
 		}
 
 		if err := visit(page); err != nil {
@@ -104,7 +110,8 @@ func (f *Fold) listRanges(ctx context.Context, query string, args []any, key ...
 
 	err = sqlite.EachRow(ctx, f.store, "list pruned events", query, args, func(rows *sql.Rows) error {
 		err := rows.Scan(columns...)
-		r.EarliestUS, r.LastUS = timeOrUnknown(earliest), timeOrUnknown(last)
+		r.EarliestUS = timeOrUnknown(earliest)
+		r.LastUS = timeOrUnknown(last)
 		list = append(list, r)
 		return err
 	})

@@ -88,8 +88,11 @@ func (w *feedWriter) touchDecidable(ctx context.Context, tx *sqlite.Tx) error {
 		return nil
 	}
 	var exist bool
-	if err := tx.Get(ctx, "SELECT min(node) IS NOT NULL FROM undecided", nil, &exist); err != nil || !exist {
+	if err := tx.Get(ctx, "SELECT min(node) IS NOT NULL FROM undecided", nil, &exist); err != nil {
 		return err
+	}
+	if !exist {
+		return nil
 	}
 
 	for p := range w.decide {

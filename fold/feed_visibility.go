@@ -171,7 +171,9 @@ func (r *runVisibility) limits(
 			b, limit := r.byID[p.branch], p.hi
 			// Heads that list an old branch may be followed by heads that list its child, so they do not reverse a
 			// rewind yet.
-			if head.epoch < head.latest && listing.owner != l.owner && limit > b.stored.undone {
+			headIsOld := head.epoch < head.latest
+			reversesRewind := limit > b.stored.undone
+			if headIsOld && reversesRewind && listing.owner != l.owner {
 				limit = b.stored.undone
 				undecided = true
 			}
@@ -184,7 +186,10 @@ func (r *runVisibility) limits(
 
 	kept := map[*branchVisibility]bool{}
 	for _, b := range r.branches {
-		for p := b; b.surviving && p != nil && !kept[p]; p = r.parent(p) {
+		if !b.surviving {
+			continue
+		}
+		for p := b; p != nil && !kept[p]; p = r.parent(p) {
 			kept[p] = true
 		}
 	}
@@ -201,7 +206,8 @@ func (r *runVisibility) limits(
 
 		mayBeDiscarded := b.epoch < b.latest && !kept[b]
 		undoneByFork := ancestor != nil && b.compare(heads[ancestor]) < 0
-		if undoneByFork || mayBeDiscarded && listing.owner == b.owner {
+		discarded := mayBeDiscarded && listing.owner == b.owner
+		if undoneByFork || discarded {
 			limits[b] = 0
 		} else if mayBeDiscarded {
 			undecided = true
@@ -214,7 +220,8 @@ func (r *runVisibility) limits(
 // applyLimit makes limit the LSN after which a branch is undone.
 func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b *branchVisibility, limit int64) error {
 	v := &b.visible
-	if v.hi == unbounded && (limit < v.undone || v.lo != b.lo) {
+	boundsMove := limit < v.undone || v.lo != b.lo
+	if v.hi == unbounded && boundsMove {
 		s, err := w.span(ctx, tx, b.branch)
 		if err != nil {
 			return err

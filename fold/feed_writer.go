@@ -59,7 +59,9 @@ func (c *spanCache) update(w *feedWriter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if c.spans == nil || c.version != w.version || len(c.spans)+len(w.spans) > maxCached {
+	stale := c.spans == nil || c.version != w.version
+	full := len(c.spans)+len(w.spans) > maxCached
+	if stale || full {
 		c.spans = map[int64]span{}
 	}
 
@@ -129,8 +131,11 @@ func (w *feedWriter) finish(ctx context.Context, tx *sqlite.Tx) error {
 		}
 	}
 
-	if err := w.flush(ctx, tx); err != nil || !w.changed {
+	if err := w.flush(ctx, tx); err != nil {
 		return err
+	}
+	if !w.changed {
+		return nil
 	}
 	if err := updateWaits(ctx, tx); err != nil {
 		return err
@@ -260,12 +265,16 @@ func (w *feedWriter) reselected(
 		return cmp.Or(cmp.Compare(a.lsn, b.lsn), cmp.Compare(bit(b.shown), bit(a.shown)))
 	})
 	for _, v := range versions {
+		inSpan := s.lo < v.lsn && v.lsn <= s.hi
+		show := shown[v.lsn] == v.id
+		if !inSpan || show == v.shown {
+			continue
+		}
+
 		var err error
-		switch now := shown[v.lsn] == v.id; {
-		case v.lsn <= s.lo || v.lsn > s.hi || now == v.shown:
-		case now:
+		if show {
 			err = w.append(ctx, tx, v.id)
-		default:
+		} else {
 			err = w.retract(ctx, tx, replaceKind, branch, v.lsn, v.lsn)
 		}
 		if err != nil {

@@ -170,8 +170,12 @@ func (l *lineage) findMissing(
 		from = end
 	}
 
-	if waived, err := isWaived(ctx, tx, l.segments, end); err != nil || waived {
+	waived, err := isWaived(ctx, tx, l.segments, end)
+	if err != nil {
 		return skipped, err
+	}
+	if waived {
+		return skipped, nil
 	}
 	addTail(live, from, end)
 	return skipped, nil

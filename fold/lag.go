@@ -116,7 +116,9 @@ func (l *lagMeter) connected() {
 	defer l.mu.Unlock()
 
 	clear(l.nodes)
-	l.origin, l.storing, l.fullSince = l.now(), time.Time{}, time.Time{}
+	l.origin = l.now()
+	l.storing = time.Time{}
+	l.fullSince = time.Time{}
 	l.period = lagTotals{start: l.origin}
 }
 
@@ -192,11 +194,15 @@ func (l *lagMeter) observeEvent(a *Arrived, now time.Time) {
 	delay := now.Sub(l.origin) - time.Duration(r.Recorded-l.origin.UnixMicro())*time.Microsecond
 	proven := delay - n.maxBatchDelay(a)
 	if n.events == 0 {
-		n.shortest, n.longest, n.waited = delay, proven, 0
+		n.shortest = delay
+		n.longest = proven
+		n.waited = 0
 		p.nodes = append(p.nodes, n)
 	}
 	n.events++
-	n.shortest, n.longest, n.lastAt = min(n.shortest, delay), max(n.longest, proven), now
+	n.shortest = min(n.shortest, delay)
+	n.longest = max(n.longest, proven)
+	n.lastAt = now
 
 	p.eventMessages += int(bit(a.startsMessage()))
 	p.afterGap += int(bit(a.afterGap))
@@ -286,10 +292,15 @@ func (p *lagTotals) summarize() (s lagSummary) {
 			growing += vote(float64(n.longest-n.previous)/elapsed >= growthRate, 1)
 			gaining += vote(float64(n.previous-max(n.shortest, n.longest))/elapsed >= gainRate, n.events)
 		}
-		n.previous, n.previousAt, n.events = n.longest, n.lastAt, 0
+		n.previous = n.longest
+		n.previousAt = n.lastAt
+		n.events = 0
 	}
 
-	s.delay, s.waited, s.growing, s.gaining = medianOf(delays), medianOf(waits), growing > 0, gaining > 0
+	s.delay = medianOf(delays)
+	s.waited = medianOf(waits)
+	s.growing = growing > 0
+	s.gaining = gaining > 0
 	return s
 }
 
@@ -330,12 +341,14 @@ func (l *lagMeter) endPeriod(now time.Time) {
 	saturated := loaded && p.fullBatches == p.batches
 	l.late = loaded && s.delay >= lateDelay
 
+	behind := l.late || dropping || saturated
+	worsening := dropping || saturated || s.growing
 	switch {
-	case !l.late && !dropping && !saturated:
+	case !behind:
 		l.score = 0
 	case s.gaining:
 		l.score = max(l.score-1, 0)
-	case dropping || saturated || s.growing || s.waited >= lateDelay:
+	case worsening || s.waited >= lateDelay:
 		l.score = min(l.score+1, lagPeriods)
 	case l.trouble == "": // a constant delay may be a step of the node's clock
 		l.score = max(l.score-1, 0)

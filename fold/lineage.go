@@ -155,8 +155,11 @@ func isWaived(ctx context.Context, tx sqlite.Querier, segments []segment, lsn in
 	for _, p := range overlapping(segments, lsn-1, lsn) {
 		err = sqlite.GetRow(ctx, tx, "SELECT EXISTS (SELECT 1 FROM waived WHERE branch = ?1 AND lo <= ?2 AND hi >= ?2)",
 			[]any{p.branch, lsn}, &in)
-		if err != nil || in {
-			return in, err
+		if err != nil {
+			return false, err
+		}
+		if in {
+			return true, nil
 		}
 	}
 	return false, nil

@@ -71,8 +71,11 @@ func (b *batch) updateLosses(ctx context.Context, tx *sqlite.Tx) error {
 // that event's predecessor is still missing, it becomes a loss of its own.
 func (b *batch) withdrawLosses(ctx context.Context, tx *sqlite.Tx) error {
 	var exist bool
-	if err := tx.Get(ctx, "SELECT min(branch) IS NOT NULL FROM loss", nil, &exist); err != nil || !exist {
+	if err := tx.Get(ctx, "SELECT min(branch) IS NOT NULL FROM loss", nil, &exist); err != nil {
 		return err
+	}
+	if !exist {
+		return nil
 	}
 
 	for _, branch := range b.branches {
@@ -153,8 +156,11 @@ func (b *batch) storeLoss(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int
 			AND NOT EXISTS (SELECT 1 FROM pruned WHERE branch = ?1 AND ?3 BETWEEN lo AND hi)
 		ON CONFLICT DO NOTHING`,
 		branch, lo, hi)
-	if err != nil || n == 0 {
+	if err != nil {
 		return err
+	}
+	if n == 0 {
+		return nil
 	}
 
 	_, _, err = tx.Exec(ctx, "DELETE FROM loss WHERE branch = ? AND lo >= ? AND hi < ?", branch, lo, hi)

@@ -35,8 +35,11 @@ func joinAtBirth(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
 		WHERE name = ?1
 		ON CONFLICT DO NOTHING`,
 		m.Node, bit(listsAll || m.ShipSeq == 0), fullScope.parts)
-	if err != nil || n == 0 || m.ShipSeq == 0 {
+	if err != nil {
 		return err
+	}
+	if n == 0 || m.ShipSeq == 0 {
+		return nil
 	}
 
 	for _, tenant := range m.Tenants {

@@ -131,7 +131,8 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 			// A run has no lineage while the events of a restore are still arriving, so the retry stays open.
 			all = slices.DeleteFunc(all, func(l lineage) bool { return !l.known || l.owner != owner })
 			inLineage := slices.ContainsFunc(all, func(l lineage) bool { return l.contains(m.branch, m.To) })
-			if wanted && (len(all) == 0 || inLineage) {
+			mayBeInLineage := len(all) == 0 || inLineage
+			if wanted && mayBeInLineage {
 				open = append(open, m)
 			} else {
 				finished = append(finished, m)
@@ -148,8 +149,11 @@ func (f *Fold) markRetries(ctx context.Context) (list []missingRange, err error)
 		list, finished, err = listMarkRetries(ctx, tx)
 		return err
 	})
-	if err != nil || len(finished) == 0 {
+	if err != nil {
 		return list, err
+	}
+	if len(finished) == 0 {
+		return list, nil
 	}
 
 	return list, f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {

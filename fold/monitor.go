@@ -95,7 +95,8 @@ func (m *monitor) connected(ctx context.Context) error {
 
 	m.mu.Lock()
 	m.poller.connected(stored)
-	m.seen, m.before = newActivity(), newActivity()
+	m.seen = newActivity()
+	m.before = newActivity()
 	m.quiet = 0
 	m.mu.Unlock()
 
@@ -122,7 +123,8 @@ func (m *monitor) observe(arrived []Arrived, result Result) {
 			src := nodeTenant{a.Record.Node, a.Record.Key.Tenant}
 			m.seen.events[src] = true
 			m.poller.heard(src, a.Record.DB, a.Record.Epoch)
-			if result.Stored > 0 && !m.seen.catchingUp && a.Record.Recorded < old {
+			storedOld := result.Stored > 0 && a.Record.Recorded < old
+			if storedOld && !m.seen.catchingUp {
 				state, _ := m.s.presence.get(src.node)
 				m.seen.catchingUp = a.Record.Recorded < old-state.Hold().Microseconds()
 			}
@@ -195,7 +197,8 @@ func (m *monitor) idleTicks() int {
 	defer m.mu.Unlock()
 
 	// Two checks empty seen and before.
-	if m.quiet < 2*checkInterval || len(m.open.runs) > 0 || m.health() != "" {
+	settled := m.quiet >= 2*checkInterval && len(m.open.runs) == 0
+	if !settled || m.health() != "" {
 		return 0
 	}
 	return m.poller.idleTicks(m.checkedAt + maxSleep - m.ticks - 1)
@@ -239,7 +242,8 @@ func (m *monitor) advance(checking bool) *activity {
 	}
 
 	if checking {
-		m.before, m.seen = m.seen, newActivity()
+		m.before = m.seen
+		m.seen = newActivity()
 	}
 
 	m.open.tick(recent, m.failed)
@@ -380,10 +384,12 @@ func (m *monitor) report(alarms alarmTable) {
 	metrics.undelivered.Set(float64(m.open.undelivered.total()))
 
 	trouble := strings.Join(problems, "; ")
-	switch previous := m.trouble.Swap(&trouble); {
+	previous := m.trouble.Swap(&trouble)
+	hadTrouble := previous != nil && *previous != ""
+	switch {
 	case trouble != "" && m.throttle.Allow("trouble"):
 		m.s.log.Warn("the fold may lack events; postrider fold verify lists the details", "err", trouble)
-	case trouble == "" && previous != nil && *previous != "":
+	case trouble == "" && hadTrouble:
 		m.s.log.Info("the fold no longer lacks events")
 	}
 }

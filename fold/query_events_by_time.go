@@ -54,8 +54,11 @@ func (q *EventFilter) timeRangeQuery(ctx context.Context, tx *sql.Tx) (string, e
 
 	var count int
 	err := tx.QueryRowContext(ctx, countEventsSQL(runsSQL), fewEvents, nil, q.Tenant, q.Node).Scan(&count)
-	if err != nil || count == fewEvents {
+	if err != nil {
 		return eventsByTimeSQL, err
+	}
+	if count == fewEvents {
+		return eventsByTimeSQL, nil
 	}
 	return eventsOfRunsSQL(runsSQL), nil
 }

@@ -78,7 +78,8 @@ func correctGapStarts(ctx context.Context, tx *sql.Tx, gaps []Finding) error {
 			return fmt.Errorf("find the start of a gap in run %s of tenant %s: %w", g.Run, g.Tenant, err)
 		}
 
-		if g.After = max(g.After, pruned); g.LSN == 0 {
+		g.After = max(g.After, pruned)
+		if g.LSN == 0 {
 			g.After = max(g.After, fork)
 		}
 	}
@@ -87,8 +88,12 @@ func correctGapStarts(ctx context.Context, tx *sql.Tx, gaps []Finding) error {
 
 // findings returns the run's rows of the view gap, if the run lacks events.
 func (d *gapCheck) findings(ctx context.Context, tx *sql.Tx) (list []Finding, err error) {
-	if missing, err := d.lacksEvents(ctx, tx); err != nil || !missing {
+	missing, err := d.lacksEvents(ctx, tx)
+	if err != nil {
 		return nil, err
+	}
+	if !missing {
+		return nil, nil
 	}
 
 	all, err := lineages(ctx, tx, d.run)
@@ -124,8 +129,11 @@ func (d *gapCheck) findings(ctx context.Context, tx *sql.Tx) (list []Finding, er
 func (l *lineage) eachGap(ctx context.Context, tx *sql.Tx, add func(branch string, g gap)) (err error) {
 	addUnlessWaived := func(branch string, g gap) error {
 		waived, err := isWaived(ctx, tx, l.segments, g.missing)
-		if err != nil || waived {
+		if err != nil {
 			return err
+		}
+		if waived {
+			return nil
 		}
 
 		g.after = max(g.after, 0)

@@ -114,8 +114,11 @@ func (l *lineage) newest(ctx context.Context, tx *sql.Tx) (time.Time, error) {
 				LIMIT 1
 			)`,
 			p.branch, p.lo, p.hi).Scan(&us)
-		if err != nil || us.Valid {
-			return time.UnixMicro(us.Int64).UTC(), err
+		if err != nil {
+			return time.Time{}, err
+		}
+		if us.Valid {
+			return time.UnixMicro(us.Int64).UTC(), nil
 		}
 	}
 	return time.Time{}, nil

@@ -77,8 +77,11 @@ func (f *Fold) FindNodes(
 		}
 
 		list, err = readNodes(ctx, tx, subscribed, filter, after, max(limit, 1))
-		if err != nil || len(list) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(list) == 0 {
+			return nil
 		}
 		if err := nameFailures(ctx, tx, list); err != nil {
 			return err
@@ -97,8 +100,11 @@ func (f *Fold) FindNodes(
 // isSubscribed reports whether a process is running the fold, and is connected to its broker.
 func (f *Fold) isSubscribed(ctx context.Context, tx sqlite.ReadTx) (subscribed bool, err error) {
 	err = tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM subscribed)").Scan(&subscribed)
-	if err != nil || !subscribed {
+	if err != nil {
 		return false, err
+	}
+	if !subscribed {
+		return false, nil
 	}
 
 	_, subscribed, err = sqlite.LockHolder(f.store.Path(), ".fold")
@@ -256,10 +262,14 @@ func countMissing(ctx context.Context, tx sqlite.ReadTx, page []NodeInfo, maxChe
 		}
 
 		missing, parked := true, d.hidden
-		if checks++; maxChecks > 0 && checks > maxChecks {
+		checks++
+		if maxChecks > 0 && checks > maxChecks {
 			n.Unchecked++
-		} else if missing, parked, err = examineRun(ctx, tx, d.run); err != nil {
-			return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
+		} else {
+			missing, parked, err = examineRun(ctx, tx, d.run)
+			if err != nil {
+				return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
+			}
 		}
 		n.IncompleteRuns += bit(missing)
 		n.Parked += parked

@@ -183,8 +183,12 @@ func (r *RunInfo) add(b *runBranch) {
 
 // examineRun reports whether a run lacks events, and counts the stored events that are hidden until those arrive.
 func examineRun(ctx context.Context, tx sqlite.ReadTx, run int64) (missing bool, parked int64, err error) {
-	if missing, err = (&gapCheck{run: run}).lacksEvents(ctx, tx); err != nil || !missing {
+	missing, err = (&gapCheck{run: run}).lacksEvents(ctx, tx)
+	if err != nil {
 		return false, 0, err
+	}
+	if !missing {
+		return false, 0, nil
 	}
 
 	all, err := lineages(ctx, tx, run)

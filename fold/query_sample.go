@@ -64,15 +64,20 @@ func (s *eventSampler) sample(ctx context.Context, listed []Event) error {
 	}
 
 	if s.filter.Run == "" {
-		if complete, err := s.readRecent(ctx); complete || err != nil {
+		complete, err := s.readRecent(ctx)
+		if err != nil {
 			return err
+		}
+		if complete {
+			return nil
 		}
 	}
 
 	var known []series.Record
 	for i := range listed {
 		e := &listed[i]
-		if (s.filter.Type != "" || !strings.HasPrefix(e.Type, record.ReservedPrefix)) && s.into.Has(e.Data) {
+		wanted := s.filter.Type != "" || !strings.HasPrefix(e.Type, record.ReservedPrefix)
+		if wanted && s.into.Has(e.Data) {
 			group := e.Run + "/" + e.Tenant + "/" + e.Node
 			s.runs[group] = true
 			known = append(known,
@@ -139,20 +144,25 @@ func (s *eventSampler) readRecent(ctx context.Context) (complete bool, err error
 	}
 
 	budget := s.budget
-	if complete = count <= budget.Records; !complete {
+	complete = count <= budget.Records
+	if !complete {
 		budget = budget.Share(recentShare)
 	}
 	var found []series.Record
 	args := []any{since, until, budget.Records, s.filter.Type, s.filter.Tenant, s.filter.Node}
 	err = s.each(ctx, recentSQL, args, func(r series.Record) bool {
 		if s.into.Has(r.Data) {
-			s.runs[r.Group], found = true, append(found, r)
+			s.runs[r.Group] = true
+			found = append(found, r)
 		}
 		budget.Bytes -= len(r.Data)
 		return budget.Bytes > 0
 	})
-	if err != nil || !complete || budget.Bytes <= 0 {
+	if err != nil {
 		return false, err
+	}
+	if !complete || budget.Bytes <= 0 {
+		return false, nil
 	}
 
 	for _, r := range found {
@@ -174,8 +184,11 @@ func (s *eventSampler) readRecent(ctx context.Context) (complete bool, err error
 func (s *eventSampler) each(ctx context.Context, query string, args []any, visit func(series.Record) bool) error {
 	return sqlite.EachRow(ctx, s.tx, "read events", query, args, func(rows *sql.Rows) error {
 		var r series.Record
-		if err := rows.Scan(&r.Position, &r.TimeUS, &r.Group, &r.Detail, &r.Data); err != nil || visit(r) {
+		if err := rows.Scan(&r.Position, &r.TimeUS, &r.Group, &r.Detail, &r.Data); err != nil {
 			return err
+		}
+		if visit(r) {
+			return nil
 		}
 		return sqlite.SkipRest
 	})
@@ -235,7 +248,8 @@ func (s *eventSampler) listRuns(ctx context.Context) error {
 			var group string
 			var selected bool
 			err := rows.Scan(&group, &selected)
-			if count++; count > examinedRuns {
+			count++
+			if count > examinedRuns {
 				s.coverage.MoreRuns = true
 			} else if selected && !s.runs[group] {
 				s.runs[group] = false
@@ -254,7 +268,8 @@ func (s *eventSampler) examine(ctx context.Context, group string) (recent bool, 
 	left := series.Budget{Records: examinedEvents, Bytes: s.budget.Bytes / recentShare / examinedRuns}
 	for i := len(segments) - 1; i >= 0 && err == nil && left.Records > 0; i-- {
 		err = segments[i].Read(segments[i].First, segments[i].Last, func(r series.Record) bool {
-			left.Records, left.Bytes = left.Records-1, left.Bytes-len(r.Data)
+			left.Records--
+			left.Bytes -= len(r.Data)
 			recent = r.TimeUS >= s.period.Since && s.into.Has(r.Data)
 			s.runs[group] = recent && r.TimeUS <= s.period.Until
 			if recent || left.Bytes <= 0 {
@@ -315,7 +330,10 @@ func (s *eventSampler) checkGaps(ctx context.Context, group string) error {
 		CROSS JOIN doubt d ON d.run = u.id
 		WHERE n.name = ?3`,
 		names[0], names[1], names[2]).Scan(&run)
-	if err == nil && run != 0 && !s.coverage.Missing {
+	if err != nil {
+		return err
+	}
+	if run != 0 && !s.coverage.Missing {
 		s.coverage.Missing, err = (&gapCheck{run: run}).lacksEvents(ctx, s.tx)
 	}
 	return err
@@ -358,7 +376,8 @@ func (s *eventSampler) segments(ctx context.Context, group string) (list []serie
 			}
 
 			s.coverage.Lost = s.coverage.Lost || lost
-			if count++; count > sampledBranches {
+			count++
+			if count > sampledBranches {
 				s.coverage.Unread += max(last.Int64, 1)
 			} else if first.Valid {
 				list = append(list, series.Segment{First: first.Int64, Last: last.Int64,

@@ -70,15 +70,25 @@ func (s *RunSearch) examine(
 			var r RunInfo
 			var id int64
 			var matches bool
-			if err := rows.Scan(&id, &r.Tenant, &r.Node, &r.Run, &r.OriginalName, &matches); err != nil || next != nil {
+			if err := rows.Scan(&id, &r.Tenant, &r.Node, &r.Run, &r.OriginalName, &matches); err != nil {
 				return err
 			}
+			if next != nil {
+				return nil
+			}
 
-			if examined++; examined > candidates || matches && len(list) == limit {
+			examined++
+			overflowsPage := matches && len(list) == limit
+			if examined > candidates || overflowsPage {
 				next = &RunInfo{Tenant: last.Tenant, Node: last.Node, Run: last.Run}
-			} else if last = r; matches {
+				return nil
+			}
+
+			last = r
+			if matches {
 				r.OriginalName = record.OriginalName(r.Run, r.OriginalName)
-				list, ids = append(list, r), append(ids, id)
+				list = append(list, r)
+				ids = append(ids, id)
 			}
 			return nil
 		})

@@ -1,7 +1,6 @@
 package fold
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -144,8 +143,12 @@ func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, segments []segment)
 		if p := segments[i]; p.pruned > p.lo && p.hi > p.lo {
 			s.PrunedLSN = min(p.pruned, p.hi)
 		}
-		if more, err := s.readSegment(ctx, tx, segments, i); err != nil || !more {
+		more, err := s.readSegment(ctx, tx, segments, i)
+		if err != nil {
 			return err
+		}
+		if !more {
+			return nil
 		}
 	}
 	return nil
@@ -168,8 +171,12 @@ func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment,
 			}
 
 			if prev != s.LSN {
-				if more, err = isWaived(ctx, tx, segments, prev); err != nil || !more {
-					return cmp.Or(err, sqlite.SkipRest)
+				more, err = isWaived(ctx, tx, segments, prev)
+				if err != nil {
+					return err
+				}
+				if !more {
+					return sqlite.SkipRest
 				}
 			}
 

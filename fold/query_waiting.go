@@ -125,7 +125,8 @@ func (f *Fold) Waiting(ctx context.Context, q WaitFilter, after *Wait, limit int
 				queued[run] = append(queued[run], len(list))
 			}
 			if w.Call != "" {
-				w.Tool, w.Reason = w.Reason, ""
+				w.Tool = w.Reason
+				w.Reason = ""
 			}
 
 			list = append(list, w)

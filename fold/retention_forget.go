@@ -35,8 +35,11 @@ func (f *Fold) forget(ctx context.Context, steadyUS int64) error {
 				runs = append(runs, 0)
 				return rows.Scan(&runs[len(runs)-1], &afterUS, &afterID)
 			})
-		if err != nil || len(runs) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(runs) == 0 {
+			return nil
 		}
 
 		more = len(runs) == forgetBatch
@@ -51,14 +54,21 @@ func (f *Fold) forgetRuns(ctx context.Context, runs []int64, steadyUS int64) err
 	// Skip the runs that must stay, so that they alone cause no write.
 	err := f.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
 		for ; len(runs) > 0; runs = runs[1:] {
-			if branches, err := forgettable(ctx, tx, runs[0], steadyUS); err != nil || len(branches) > 0 {
+			branches, err := forgettable(ctx, tx, runs[0], steadyUS)
+			if err != nil {
 				return err
+			}
+			if len(branches) > 0 {
+				return nil
 			}
 		}
 		return nil
 	})
-	if err != nil || len(runs) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(runs) == 0 {
+		return nil
 	}
 
 	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {

@@ -176,7 +176,8 @@ func (p *pruner) run(ctx context.Context, steadyUS int64) (err error) {
 
 	for _, c := range next {
 		afterSink := p.feed.sinkSeq.Valid && c.seq > p.feed.sinkSeq.Int64
-		if p.work >= pruneBatch || c.steadyUS > steadyUS || afterSink {
+		tooRecent := c.steadyUS > steadyUS
+		if p.work >= pruneBatch || tooRecent || afterSink {
 			break
 		}
 
@@ -319,7 +320,9 @@ func (p *pruner) delete(ctx context.Context, e prunable) error {
 	p.events++
 
 	if r := p.ranges[e.branch]; r != nil && r.hi == e.prevLSN {
-		r.hi, r.earliestUS, r.lastUS = e.lsn, min(r.earliestUS, e.occurredUS), e.occurredUS
+		r.hi = e.lsn
+		r.earliestUS = min(r.earliestUS, e.occurredUS)
+		r.lastUS = e.occurredUS
 		r.events++
 		return nil
 	}
@@ -344,8 +347,11 @@ func (p *pruner) storeRange(ctx context.Context, branch int64) error {
 		SET hi = ?, events = events + ?, earliest_us = min(earliest_us, ?), last_us = ?
 		WHERE branch = ? AND hi = ?`,
 		r.hi, r.events, r.earliestUS, r.lastUS, branch, r.lo-1)
-	if err != nil || n > 0 {
+	if err != nil {
 		return err
+	}
+	if n > 0 {
+		return nil
 	}
 
 	_, _, err = p.tx.Exec(ctx, `

@@ -1,7 +1,6 @@
 package fold
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -111,8 +110,11 @@ func readNode(ctx context.Context, tx sqlite.Querier, subscribed bool, node stri
 	err := sqlite.EachRow(ctx, tx, "look for a similar name",
 		"SELECT name FROM node WHERE replace(replace(lower(name), '-', ''), '_', '') = ? ORDER BY name LIMIT 1",
 		[]any{bare}, func(rows *sql.Rows) error { return rows.Scan(&similar) })
-	if err != nil || similar == "" {
-		return NodeInfo{}, cmp.Or(err, ErrUnknownNode)
+	if err != nil {
+		return NodeInfo{}, err
+	}
+	if similar == "" {
+		return NodeInfo{}, ErrUnknownNode
 	}
 	return NodeInfo{}, fmt.Errorf("%w; did you mean %s?", ErrUnknownNode, similar)
 }
@@ -177,11 +179,12 @@ func listMissing(ctx context.Context, tx *sql.Tx, node string) ([]Finding, error
 // offline, it has no state and sends nothing, or it is silent in all tenants that are still polled.
 func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool) error {
 	age := max(time.UnixMicro(tx.NowUS).Sub(n.LastSeen), 0)
-	if subscribed && n.Status == "unknown" && n.Announced != "offline" && age < recentlyPolled {
+	stateless := subscribed && n.Status == "unknown"
+	if stateless && n.Announced != "offline" && age < recentlyPolled {
 		return fmt.Errorf("%w: it has no state at the broker, but sent a message %s ago; retry after %s without one",
 			ErrNodeOnline, age.Round(time.Second), recentlyPolled)
 	}
-	if n.Announced != "online" || subscribed && n.Status == "unknown" {
+	if n.Announced != "online" || stateless {
 		return nil
 	}
 
@@ -199,6 +202,7 @@ func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool)
 			), '')`,
 		[]any{n.Node}, &silent, &answering)
 
+	stillPolled := !subscribed || age < recentlyProbed
 	switch {
 	case err != nil:
 		return err
@@ -207,7 +211,7 @@ func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool)
 			"because the fold is not running or not connected to its broker", ErrNodeOnline)
 	case !silent:
 		return fmt.Errorf("%w: it is announced as online, and has not failed to answer the fold's probes", ErrNodeOnline)
-	case answering != "" && (!subscribed || age < recentlyProbed):
+	case answering != "" && stillPolled:
 		return fmt.Errorf("%w: it is announced as online, and has not failed to answer the probes in tenant %s",
 			ErrNodeOnline, answering)
 	case age < recentlySeen:

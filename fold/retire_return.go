@@ -50,8 +50,11 @@ func (b *batch) noteSignOfLife(ctx context.Context, tx *sqlite.Tx, a *Arrived) e
 // endRetirement resumes the monitoring and the repair of a node, if it is retired.
 func (b *batch) endRetirement(ctx context.Context, tx *sqlite.Tx, node string) error {
 	var retired bool
-	if err := tx.Get(ctx, isRetiredSQL, []any{node}, &retired); err != nil || !retired {
+	if err := tx.Get(ctx, isRetiredSQL, []any{node}, &retired); err != nil {
 		return err
+	}
+	if !retired {
+		return nil
 	}
 
 	_, _, err := tx.Exec(ctx, "DELETE FROM retired WHERE node = (SELECT id FROM node WHERE name = ?)", node)

@@ -73,8 +73,11 @@ func (f *Fold) storeScope(ctx context.Context, s scope) error {
 
 func (f *Fold) replaceScope(ctx context.Context, s scope) error {
 	stored, err := f.storedScope(ctx)
-	if err != nil || stored == s {
+	if err != nil {
 		return err
+	}
+	if stored == s {
+		return nil
 	}
 
 	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {

@@ -152,8 +152,11 @@ const newFeedSQL = `
 // queueAllOnce queues a gap check for every run after an upgrade. 0.1.0 did not check the runs that it hid.
 func queueAllOnce(ctx context.Context, tx *sqlite.Tx) error {
 	n, _, err := tx.Exec(ctx, "UPDATE meta SET doubted = 1 WHERE id = 1 AND doubted = 0")
-	if err != nil || n == 0 {
+	if err != nil {
 		return err
+	}
+	if n == 0 {
+		return nil
 	}
 
 	_, _, err = tx.Exec(ctx, "INSERT INTO doubt (run, times) SELECT id, 1 FROM run WHERE true ON CONFLICT DO NOTHING")

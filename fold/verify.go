@@ -150,7 +150,8 @@ func (v *Verification) unconfirmed(ctx context.Context, tx *sql.Tx, own scope) e
 		nil, func(rows *sql.Rows) error {
 			var name string
 			err := rows.Scan(&name)
-			if v.UnconfirmedNodes++; v.UnconfirmedNodes <= maxFindings {
+			v.UnconfirmedNodes++
+			if v.UnconfirmedNodes <= maxFindings {
 				v.Unconfirmed = append(v.Unconfirmed, name)
 			}
 			return err
@@ -318,8 +319,11 @@ func (v *Verification) read(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 
-	if err := v.missing(ctx, tx); err != nil || v.Conflicts == 0 {
+	if err := v.missing(ctx, tx); err != nil {
 		return err
+	}
+	if v.Conflicts == 0 {
+		return nil
 	}
 	return v.conflicts(ctx, tx)
 }

@@ -124,7 +124,8 @@ type storedBranch struct {
 
 // Identify implements outbox.Identifier.
 func (c *Comparer) Identify(db string, firstEpoch, backupEpoch int64) {
-	c.db, c.epochs = db, [2]int64{firstEpoch, backupEpoch}
+	c.db = db
+	c.epochs = [2]int64{firstEpoch, backupEpoch}
 }
 
 // Expired implements outbox.ExpiryWitness.
@@ -318,7 +319,8 @@ func (c *Comparer) Branch(b *record.Branch) error {
 		}
 
 		folded = h.record
-		if h.known && (folded.Parent != b.Parent || folded.ForkLSN != b.ForkLSN) {
+		forkDiffers := folded.Parent != b.Parent || folded.ForkLSN != b.ForkLSN
+		if h.known && forkDiffers {
 			c.addDifference("lineage", b.Key, 0, "fork")
 		}
 		if folded.Gen != b.Gen || folded.Epoch != b.Epoch {
@@ -329,7 +331,8 @@ func (c *Comparer) Branch(b *record.Branch) error {
 	// The first record of a branch is an event that makes the branch live, so once it is shipped the fold must agree.
 	// Only the first branch of NodeRun starts with a command, so the fold may not know that branch yet.
 	unknownNodeRun := b.Key.Run == record.NodeRun && b.Parent == "" && folded.Key != b.Key
-	if b.Live && b.Shipped > b.ForkLSN && !folded.Live && !unknownNodeRun {
+	shippedAsLive := b.Live && b.Shipped > b.ForkLSN
+	if shippedAsLive && !folded.Live && !unknownNodeRun {
 		detail := "another branch is live"
 		if folded.Key.Branch == "" {
 			detail = "the fold does not have this branch"

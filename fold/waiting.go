@@ -210,8 +210,11 @@ func pruneWaits(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error {
 			WHERE b.id = ?1
 		)`,
 		[]any{branch, lsn}, &ended)
-	if err != nil || !ended {
+	if err != nil {
 		return err
+	}
+	if !ended {
+		return nil
 	}
 
 	_, _, err = tx.Exec(ctx, pruneWaitsSQL, branch, lsn, maxEndedWaits)
