@@ -24,7 +24,7 @@ func variableFor(f *pflag.Flag) string {
 }
 
 // environmentValue reads the variable of a flag.
-func environmentValue(f *pflag.Flag) variable {
+func environmentValue(f *pflag.Flag) ([]string, error) {
 	_, repeatable := f.Value.(pflag.SliceValue)
 	return readVariable(f.Name, os.Getenv(variableFor(f)), repeatable)
 }
@@ -77,22 +77,39 @@ func ApplyEnvironment(c *cobra.Command) (err error) {
 			return
 		}
 
-		for _, v := range environmentValue(f).values {
-			if invalid := c.Flags().Set(f.Name, v); invalid != nil {
-				err = cmdkit.Usagef("environment variable %s: %w", variableFor(f), ValueError(invalid))
-				return
-			}
-			annotate(f, fromVariable, "yes")
+		if invalid := applyVariable(c.Flags(), f); invalid != nil {
+			err = cmdkit.Usagef("environment variable %s: %w", variableFor(f), invalid)
 		}
 	})
 	return err
+}
+
+func applyVariable(flags *pflag.FlagSet, f *pflag.Flag) error {
+	values, err := environmentValue(f)
+	if err != nil {
+		return err
+	}
+
+	// The node would start on an empty database, beside the one that it created before it trimmed this variable.
+	if text := os.Getenv(variableFor(f)); f.Name == "db" && !slices.Contains(values, text) && cmdkit.Exists(text) {
+		return fmt.Errorf("the database %q has quotes or white space in its name, which a variable loses; "+
+			"rename it and the files beside it, or give it with --db", text)
+	}
+
+	for _, value := range values {
+		if err := flags.Set(f.Name, value); err != nil {
+			return ValueError(err)
+		}
+		annotate(f, fromVariable, "yes")
+	}
+	return nil
 }
 
 // checkEnvironment warns about a service's variables that are probably mistakes. A misspelled POSTRIDER_APPROVE is an error,
 // because it would turn approvals off. Under systemd, so is any name that resembles one of c's variables.
 func checkEnvironment(c *cobra.Command, log *slog.Logger) error {
 	for _, name := range WithoutVariable(c) {
-		if f := c.Flag(name); len(environmentValue(f).values) > 0 {
+		if f := c.Flag(name); os.Getenv(variableFor(f)) != "" {
 			log.Warn("an environment variable is ignored, because its flag discards inputs", "variable", variableFor(f),
 				"hint", "give --"+name+" on the command line")
 		}
@@ -143,12 +160,18 @@ func warnOfDoubtfulValues(flags *pflag.FlagSet, log *slog.Logger) {
 			return
 		}
 
-		v := environmentValue(f)
-		for _, doubt := range v.doubts {
-			log.Warn("a variable can be read in several ways", "variable", variableFor(f), "reason", doubt)
-		}
-		if slices.ContainsFunc(v.values, func(value string) bool { return strings.Contains(value, "# ") }) {
+		values, _ := environmentValue(f) // ApplyEnvironment has reported any error
+		text := strings.Join(values, "\n")
+		if strings.Contains(text, "# ") {
 			log.Warn("a variable seems to include a comment; put comments on lines of their own", "variable", variableFor(f))
+		}
+		if takesSpecs(f.Name) && foldedSpec.MatchString(text) {
+			log.Warn("a line seems to have several values, but is read as one; in YAML, write | instead of >",
+				"variable", variableFor(f))
+		}
+		if identifiesPeers(f.Name) && trim(text) != text {
+			log.Warn("a variable keeps its quotes or white space, because peers may know it in that form",
+				"variable", variableFor(f))
 		}
 	})
 

@@ -2,173 +2,113 @@ package config
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
-	"postrider/internal/cli/cmdkit"
-	"postrider/internal/record/ingress"
 	"postrider/internal/secret"
 )
-
-// variable is the value of a flag's environment variable, read as its author meant it. Programs differ in what they
-// remove from an environment file: docker --env-file keeps quotes, and Compose and systemd keep indentation.
-type variable struct {
-	flag   string
-	values []string
-	doubts []string // how the value was read where it could also be meant literally; they never quote it
-}
 
 // verbatimFlags take a user's own data.
 var verbatimFlags = []string{"data", "id", "inject", "reason", "type"}
 
-// readVariable returns the values that text gives a flag. Only a repeatable flag can get several.
-func readVariable(flag, text string, repeatable bool) variable {
-	v := variable{flag: flag}
-	if text == "" {
-		return v
-	}
-
-	plain := strings.TrimRight(strings.ReplaceAll(text, "\r\n", "\n"), "\r") // from a file saved on Windows
-	clean := v.unquote(strings.TrimSpace(plain))
-	switch {
-	case slices.Contains(verbatimFlags, flag) && repeatable:
-		v.values = strings.Split(plain, "\n")
-	case slices.Contains(verbatimFlags, flag):
-		v.values = []string{plain}
-	case clean != text && cmdkit.Exists(text): // earlier versions created databases with such names
-		v.values = []string{text}
-		v.doubt("its quotes or white space are kept, because a file has that name")
-	case clean != plain && identifiesPeers(flag):
-		v.values = []string{plain}
-		v.doubt("its quotes or white space are kept, because peers may know it in that form")
-	case repeatable:
-		v.readList(clean)
-	default:
-		v.values = []string{clean}
-	}
-	v.values = slices.DeleteFunc(v.values, func(value string) bool { return value == "" })
-
-	if takesAnyText(flag) && len(v.doubts) == 0 {
-		v.noteRemovedText(plain)
-	}
-	return v
-}
-
-// noteRemovedText names the first kind of text that the values have lost.
-func (v *variable) noteRemovedText(original string) {
-	kept := strings.Join(v.values, "\n")
-	lost := func(text string) bool { return strings.Count(original, text) > strings.Count(kept, text) }
-
-	switch {
-	case slices.ContainsFunc([]string{`"`, "'", "“"}, lost):
-		v.doubt("its quotes were removed; docker --env-file and lists in Compose files keep them")
-	case len(v.values) > 1+strings.Count(strings.TrimSpace(original), "\n")+strings.Count(original, `\n`):
-		v.doubt("a line was split into several values")
-	case lost(" ") || lost("\t"):
-		v.doubt("its indentation, comments or trailing spaces were removed")
-	}
-}
-
-// identifiesPeers reports whether a flag has always worked with quotes, as long as all peers had the same ones.
+// identifiesPeers reports whether a flag works with quotes, as long as all peers have the same ones.
 func identifiesPeers(flag string) bool {
 	return flag == "topic-root" || strings.HasSuffix(flag, "client-id")
 }
 
-// takesAnyText reports whether a flag would also accept its value with quotes and white space.
-func takesAnyText(flag string) bool {
-	return flag == "subscribe" || flag == "db" || strings.HasSuffix(flag, "-user")
+// takesSpecs reports whether a flag's values are NAME=KIND:SPEC.
+func takesSpecs(flag string) bool { return flag == "agent" || flag == "tool" }
+
+// readVariable returns the values that the text of its environment variable gives a flag. Only a repeatable flag can get
+// several. An error never quotes the text, which may contain a secret.
+func readVariable(flag, text string, repeatable bool) (values []string, err error) {
+	text = strings.TrimRight(strings.ReplaceAll(text, "\r\n", "\n"), "\r") // from a file saved on Windows
+	verbatim := slices.Contains(verbatimFlags, flag) || identifiesPeers(flag)
+
+	switch {
+	case verbatim && repeatable:
+		values = strings.Split(text, "\n")
+	case verbatim:
+		values = []string{text}
+	case strayQuotes.MatchString(strings.TrimSpace(text)):
+		err = errors.New("the value " + hasStrayQuotes)
+	case repeatable:
+		values, err = readList(flag, trim(text))
+	default:
+		values = []string{trim(text)}
+	}
+	return slices.DeleteFunc(values, func(value string) bool { return value == "" }), err
 }
 
-func (v *variable) doubt(text string) {
-	if !slices.Contains(v.doubts, text) {
-		v.doubts = append(v.doubts, text)
-	}
-}
-
-// quotedWithComment matches a quoted value that a comment follows.
-var quotedWithComment = regexp.MustCompile(`(?s)^("[^"]*"|'[^']*')[ \t]+#[^\n]*$`)
-
-// curlyQuotes matches a value that was copied from a document.
-var curlyQuotes = regexp.MustCompile(`^“([^“”"]*)”$`)
-
-// unquote removes the quotes around a whole value, unless they are those of a program's path in a command.
-func (v *variable) unquote(s string) string {
-	inner, quoted := secret.Unquote(quotedWithComment.ReplaceAllString(curlyQuotes.ReplaceAllString(s, `"$1"`), "$1"))
-	if !quoted || v.flag == "app" && cmdkit.Exists(inner) {
-		return s
-	}
+// trim removes white space and one pair of quotes. Programs differ in what they remove from an environment file:
+// docker --env-file keeps quotes, and Compose and systemd keep indentation.
+func trim(s string) string {
+	inner, _ := secret.Unquote(strings.TrimSpace(s))
 	return strings.TrimSpace(inner)
 }
 
-var (
-	// These match the start of another value of --agent or --tool.
-	escapedSpec = regexp.MustCompile(`\\n\s*([-\w]+=(exec|https?|llm|go):)`)
-	foldedSpec  = regexp.MustCompile(`[ ,;]\w[-\w]*=(exec|https?|llm|go):`)
-
-	commentLine   = regexp.MustCompile(`^#($|[^=/])`) // the others are topic filters, valid or not
-	ruleSeparator = regexp.MustCompile(`[ \t,;]+`)
-)
-
-// readList reads the values of a repeatable flag, which are on separate lines.
-func (v *variable) readList(text string) {
-	if strings.HasPrefix(text, "[") && json.Unmarshal([]byte(text), &v.values) == nil {
-		return
-	}
-	v.values = nil
-	if v.flag == "subscribe" && strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") { // a list in YAML
-		text = strings.TrimSpace(text[1 : len(text)-1])
+// readList reads the values of a repeatable flag, which are a JSON array or on separate lines.
+func readList(flag, text string) ([]string, error) {
+	var array []string
+	if strings.HasPrefix(text, "[") && json.Unmarshal([]byte(text), &array) == nil {
+		return array, nil
 	}
 
-	// docker --env-file ends a value at the end of its line, and takes the following lines for other variables.
-	if quote := text[:min(len(text), 1)]; (quote == `"` || quote == "'") && strings.Count(text, quote) == 1 {
-		text = text[1:]
-		v.doubt(`it has no closing quote, so further lines may be missing; for docker --env-file, separate them with \n`)
+	lines := strings.Split(breakLines(flag, text), "\n")
+	for i, line := range lines {
+		if problem := lineProblem(flag, strings.TrimSpace(line), len(lines) > 1); problem != "" {
+			return nil, fmt.Errorf("line %d %s", i+1, problem)
+		}
+		lines[i] = trim(line)
 	}
-
-	text = v.breakLines(text)
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(line), ` \`))
-		if commentLine.MatchString(line) && strings.Contains(text, "\n") {
-			continue
-		}
-
-		for _, prefix := range []string{"- ", "--" + v.flag + " ", "--" + v.flag + "="} {
-			line = strings.TrimPrefix(line, prefix)
-		}
-		line = v.unquote(line)
-		if v.flag == "subscribe" {
-			v.values = append(v.values, splitRules(line)...)
-			continue
-		}
-
-		if (v.flag == "agent" || v.flag == "tool") && foldedSpec.MatchString(line) {
-			v.doubt("a line seems to have several values, but is read as one; in YAML, write | instead of >")
-		}
-		v.values = append(v.values, line)
-	}
+	return lines, nil
 }
 
+// These match the start of another value of --agent or --tool.
+var (
+	escapedSpec = regexp.MustCompile(`\\n\s*([-\w]+=(exec|https?|llm|go):)`)
+	foldedSpec  = regexp.MustCompile(`[ ,;]\w[-\w]*=(exec|https?|llm|go):`)
+)
+
 // breakLines replaces the escape \n by a line break, except inside a command, where it may be an argument.
-func (v *variable) breakLines(text string) string {
-	switch v.flag {
-	case "app":
+func breakLines(flag, text string) string {
+	switch {
+	case flag == "app":
 		return text
-	case "agent", "tool":
+	case takesSpecs(flag):
 		return escapedSpec.ReplaceAllString(text, "\n$1")
 	}
 	return strings.ReplaceAll(text, `\n`, "\n")
 }
 
-// splitRules splits subscriptions that are on one line, as after YAML's > has folded them. A topic may contain spaces and
-// commas, so it splits only if every part is a rule.
-func splitRules(line string) []string {
-	parts := ruleSeparator.Split(strings.TrimRight(line, ",;"), -1)
-	for i := range parts {
-		parts[i], _ = secret.Unquote(parts[i])
-		if _, err := ingress.ParseRule(parts[i]); err != nil {
-			return []string{line}
-		}
+const hasStrayQuotes = "has curly quotes, or a comment after its quotes; remove them"
+
+var (
+	strayQuotes  = regexp.MustCompile(`^“[^“”"]*”$|^("[^"]*"|'[^']*')[ \t]+#[^\n]*$`)
+	openQuote    = regexp.MustCompile(`^("[^"]*|'[^']*)$`)
+	commentLine  = regexp.MustCompile(`^#($|[^=/])`) // the others are topic filters, valid or not
+	severalRules = regexp.MustCompile(`=.*[ \t,;].*=|[,;]["']?$|^\[.*\]$`)
+)
+
+// lineProblem describes any syntax of YAML or a shell in a line of a list. Paths, patterns and topic filters may contain
+// any text, so their flags would accept such a line, and then match nothing.
+func lineProblem(flag, line string, amongOthers bool) string {
+	switch {
+	case strayQuotes.MatchString(line):
+		return hasStrayQuotes
+	case openQuote.MatchString(line):
+		return `has no closing quote; docker --env-file ends a value with its line, so separate values with \n there`
+	case amongOthers && commentLine.MatchString(line):
+		return "is a comment; move it out of the value"
+	case strings.HasPrefix(line, "- "), strings.HasPrefix(line, "--"+flag):
+		return "starts with a list marker or the flag's name; remove that"
+	case strings.HasSuffix(line, ` \`):
+		return "ends with a backslash; remove it"
+	case flag == "subscribe" && severalRules.MatchString(line):
+		return "is a list of rules; put each on a line of its own, with | instead of > in YAML, or write a JSON array"
 	}
-	return parts
+	return ""
 }
