@@ -11,7 +11,6 @@ import (
 
 	"postrider/agent"
 	"postrider/durable"
-	"postrider/internal/builtin"
 )
 
 func TestAbortedRunIsNeverReportedAsDone(t *testing.T) {
@@ -49,7 +48,7 @@ func TestAbortDuringAnUndoIgnoresTheJournalsLimit(t *testing.T) {
 		`{"kind":"abort","tag":"b","cause":"bug","error":"x","singly":true,"undo":[` + item + `,` + item + `],` +
 		`"open":[{"id":"a.0","kind":"call","name":"refund","compensation":true}]}]}`
 
-	app, err := builtin.Of(t.Context(), appOf(order), nil)
+	app, err := appOf(order).Build(nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 	"postrider/agent"
 	"postrider/durable/internal/value"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/record/journal"
 	"postrider/internal/setup"
-	"postrider/internal/wiring"
 	"postrider/node"
 )
 
@@ -71,7 +71,7 @@ func (a Agent[S]) declareHandler(p *program, h Handler[S]) error {
 		_, err := h.bind(&agent.Input{}, sampleTick)
 		return p.schedule(node.Schedule{Spec: h.key, Agent: a.name, Run: h.topic.Run}, err)
 	case byConnect:
-		p.hosted.Connects = append(p.hosted.Connects, wiring.Connect{Agent: a.name, Run: h.topic.Run})
+		p.hosted.Connects = append(p.hosted.Connects, ingress.Connect{Agent: a.name, Run: h.topic.Run})
 	}
 	return nil
 }

@@ -13,7 +13,6 @@ import (
 
 	"postrider/durable"
 	"postrider/durable/durabletest"
-	"postrider/internal/builtin"
 	"postrider/internal/test/testkit"
 	"postrider/node"
 )
@@ -93,7 +92,7 @@ func TestLimitsOfAToolMustBePositive(t *testing.T) {
 func TestHealthNamesTheWorkflowWhoseFunctionsTakeAllSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var finished, interrupted atomic.Int32
-		declared, err := builtin.Of(t.Context(), appOf(func(w *W, _ none) (string, error) {
+		declared, err := appOf(func(w *W, _ none) (string, error) {
 			for range 511 {
 				model(w, 10*time.Minute, &finished, &interrupted)
 			}
@@ -101,10 +100,12 @@ func TestHealthNamesTheWorkflowWhoseFunctionsTakeAllSlots(t *testing.T) {
 				return "", err
 			}
 			return durable.Receive[string](w, "more", durable.Forever)
-		}), nil)
+		}).Build(nil)
 		testkit.Must(t, err)
 
-		n, err := declared.Open(t.Context(), embeddedPath(t), node.Options{Name: "edge", Logger: slog.New(slog.DiscardHandler)})
+		o, err := declared.AddTo(node.Options{Name: "edge", Logger: slog.New(slog.DiscardHandler)})
+		testkit.Must(t, err)
+		n, err := node.Open(t.Context(), embeddedPath(t), o)
 		testkit.Must(t, err)
 		var running sync.WaitGroup
 		defer running.Wait()

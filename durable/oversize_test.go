@@ -12,13 +12,12 @@ import (
 	"postrider/agent"
 	"postrider/durable"
 	"postrider/durable/internal/value"
-	"postrider/internal/builtin"
 	"postrider/internal/test/testkit"
 )
 
 // firstStep starts the agent w without a node.
 func firstStep(t *testing.T, app durable.App) (agent.Effects, error) {
-	declared, err := builtin.Of(t.Context(), app, nil)
+	declared, err := app.Build(nil)
 	testkit.Must(t, err)
 	return declared.Agents["w"].Step(t.Context(), agent.Step{Agent: "w", Input: &agent.Input{Type: "start"}})
 }
@@ -115,7 +114,7 @@ func TestEndlessLoopOfAHandlerIsStopped(t *testing.T) {
 
 // A cancellation names all of them in one step.
 func TestOpenTimersAreLimitedAcrossSteps(t *testing.T) {
-	declared, err := builtin.Of(t.Context(), appOf(func(w *W, _ none) (string, error) {
+	declared, err := appOf(func(w *W, _ none) (string, error) {
 		for {
 			for range 5001 {
 				durable.Go(w, func() (none, error) { return none{}, w.Sleep(time.Hour) })
@@ -124,7 +123,7 @@ func TestOpenTimersAreLimitedAcrossSteps(t *testing.T) {
 				return "", err
 			}
 		}
-	}), nil)
+	}).Build(nil)
 	testkit.Must(t, err)
 
 	w := declared.Agents["w"]
@@ -282,7 +281,7 @@ func TestHugeValueIsRefusedBeforeItIsCopied(t *testing.T) {
 
 // stepAfter takes a step of a run whose journal has a start with these operations, and then the other entries.
 func stepAfter(t *testing.T, f func(*W, none) (string, error), ops, entries string, in agent.Input) (agent.Effects, error) {
-	declared, err := builtin.Of(t.Context(), appOf(f), nil)
+	declared, err := appOf(f).Build(nil)
 	testkit.Must(t, err)
 
 	state := `{"postrider_journal":4,"journal":[{"kind":"start","tag":"a","ops":[` + ops + `]}` + entries + `]}`

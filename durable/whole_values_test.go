@@ -13,7 +13,6 @@ import (
 	"postrider/agent"
 	"postrider/durable"
 	"postrider/durable/durabletest"
-	"postrider/internal/builtin"
 	"postrider/node"
 )
 
@@ -214,7 +213,7 @@ func TestStoredRunKeepsTheValuesThatItHasSeen(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	hosted, err := builtin.Of(t.Context(), durable.App{durable.NewWorkflow("w", lenientWorkflow)}, nil)
+	hosted, err := durable.App{durable.NewWorkflow("w", lenientWorkflow)}.Build(nil)
 	if err != nil {
 		t.Fatal(err)
 	}

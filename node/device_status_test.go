@@ -6,9 +6,10 @@ import (
 	"testing"
 
 	"postrider/agent"
+	"postrider/internal/host"
 	"postrider/internal/mqtt"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/testkit"
-	"postrider/internal/wiring"
 )
 
 // awaitStatus waits until the topic "status" has a payload.
@@ -26,13 +27,13 @@ func (s *site) awaitStatus(want string) {
 }
 
 // eachLayout runs a test with each way to reach the devices' broker. run starts a node, and stop ends its relay.
-func eachLayout(t *testing.T, test func(t *testing.T, local *site, run func(Options, wiring.Apps) (stop func()))) {
+func eachLayout(t *testing.T, test func(t *testing.T, local *site, run func(Options, host.Apps) (stop func()))) {
 	t.Parallel()
 	for _, layout := range []string{"one broker", "dead uplink", "separate relay"} {
 		t.Run(layout, func(t *testing.T) {
 			t.Parallel()
 			local, path := newSite(t), newPath(t)
-			test(t, local, func(o Options, apps wiring.Apps) func() {
+			test(t, local, func(o Options, apps host.Apps) func() {
 				r := RelayOptions{Broker: local.broker(), Messaging: o.Messaging}
 				switch layout {
 				case "one broker":
@@ -45,7 +46,7 @@ func eachLayout(t *testing.T, test func(t *testing.T, local *site, run func(Opti
 					o.Messaging = Messaging{}
 				}
 
-				n, err := Open(wiring.WithApps(t.Context(), apps), path, o)
+				n, err := Open(t.Context(), path, o.WithApps(apps))
 				must(t, err)
 				t.Cleanup(func() { must(t, n.Close()) })
 				if stop := start(t, n.Run); n.relay != nil {
@@ -58,10 +59,10 @@ func eachLayout(t *testing.T, test func(t *testing.T, local *site, run func(Opti
 }
 
 func TestDeviceStatusFollowsTheNode(t *testing.T) {
-	eachLayout(t, func(t *testing.T, local *site, run func(Options, wiring.Apps) func()) {
+	eachLayout(t, func(t *testing.T, local *site, run func(Options, host.Apps) func()) {
 		o := lampOptions(Broker{}, Broker{})
 		o.Messaging.DeviceStatus = "status"
-		stop := run(o, wiring.Apps{})
+		stop := run(o, host.Apps{})
 		local.awaitStatus("online")
 
 		local.down()
@@ -96,7 +97,7 @@ func TestDatabaseThatLosesItsNameGoesOffline(t *testing.T) {
 }
 
 func TestConnectInputFollowsEachConnection(t *testing.T) {
-	eachLayout(t, func(t *testing.T, local *site, run func(Options, wiring.Apps) func()) {
+	eachLayout(t, func(t *testing.T, local *site, run func(Options, host.Apps) func()) {
 		inputs := make(chan string, 16)
 		expect := func(want string) {
 			t.Helper()
@@ -111,7 +112,7 @@ func TestConnectInputFollowsEachConnection(t *testing.T) {
 			return agent.Effects{}, nil
 		})
 		local.down()
-		run(o, wiring.Apps{Connects: []wiring.Connect{{Agent: "a", Run: "r"}}})
+		run(o, host.Apps{Connects: []ingress.Connect{{Agent: "a", Run: "r"}}})
 		expect("mqtt.connected")
 
 		local.Refuse(false)

@@ -11,11 +11,11 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/fold"
+	"postrider/internal/host"
 	"postrider/internal/record/control"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
-	"postrider/internal/wiring"
 )
 
 func TestInventoryReachesTheFold(t *testing.T) {
@@ -46,7 +46,7 @@ func TestInventoryReachesTheFold(t *testing.T) {
 			if !separate {
 				o.Broker = broker
 			}
-			n, err := Open(wiring.WithApps(t.Context(), wiring.Apps{Version: "1.4.0"}), path, o)
+			n, err := Open(t.Context(), path, o.WithApps(host.Apps{Version: "1.4.0"}))
 			must(t, err)
 			t.Cleanup(func() { must(t, n.Close()) })
 			start(t, n.Run)

@@ -79,3 +79,17 @@ func TestBadOptionIsNamedAndCreatesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestValidateWorksBesideAnOpenNode(t *testing.T) {
+	t.Parallel()
+	o := echoOptions(t)
+	o.Listen = "127.0.0.1:0"
+	o.Listen = open(t, newPath(t), o).HTTPAddr()
+	must(t, o.Validate())
+
+	o.Steps.Workers = -1
+	err := o.Validate()
+	if bad, ok := errors.AsType[*OptionError](err); !ok || bad.Option != "Steps.Workers" {
+		t.Errorf("got %v, want an error about Steps.Workers", err)
+	}
+}

@@ -10,8 +10,10 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/setup"
-	"postrider/internal/wiring"
 )
+
+// warnFunc reports a mistake in the options, like slog.Logger.Warn.
+type warnFunc func(message string, args ...any)
 
 // warnOfRuleMistakes logs the subscriptions and schedules that are valid, but will not work as they were meant to.
 func (o *Options) warnOfRuleMistakes() {
@@ -25,7 +27,7 @@ func (o *Options) warnOfRuleMistakes() {
 }
 
 // warnOfIdleFilters reports the subscriptions, and the filters of --ignore and --retained, that can have no effect.
-func (o *Options) warnOfIdleFilters(warn wiring.Warn) {
+func (o *Options) warnOfIdleFilters(warn warnFunc) {
 	in := o.ingress("node")
 	for _, filter := range in.UnusedIgnores() {
 		warn("an ignored filter matches no topic of any subscription, so it has no effect", "filter", filter)
@@ -50,7 +52,7 @@ func (o *Options) warnOfIdleFilters(warn wiring.Warn) {
 }
 
 // warnOfIdleCode reports the routes and the result handlers that no input can reach.
-func (o *Options) warnOfIdleCode(warn wiring.Warn, tools []string) {
+func (o *Options) warnOfIdleCode(warn warnFunc, tools []string) {
 	for _, name := range slices.Sorted(maps.Keys(o.Agents)) {
 		if _, routed := o.Routes[name]; routed {
 			warn("an agent is hosted here, so its route has no effect", "agent", name)

@@ -12,7 +12,6 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/setup"
-	"postrider/internal/wiring"
 )
 
 // Skip says which inputs from Messaging.Subscriptions are deleted instead of consumed, by MQTT topic filter. It applies
@@ -76,7 +75,7 @@ func (o *Options) appSkips() (list []setup.Skip) {
 }
 
 // warnOfIneffectiveSkips reports the filters of Skip that will not do what their user expects.
-func (o *Options) warnOfIneffectiveSkips(warn wiring.Warn) {
+func (o *Options) warnOfIneffectiveSkips(warn warnFunc) {
 	if o.Broker.URL == "" {
 		return // a separate relay has the subscriptions
 	}
@@ -88,7 +87,7 @@ func (o *Options) warnOfIneffectiveSkips(warn wiring.Warn) {
 	}
 }
 
-func (o *Options) warnOfIneffectiveSkip(skip setup.Skip, warn wiring.Warn) {
+func (o *Options) warnOfIneffectiveSkip(skip setup.Skip, warn warnFunc) {
 	stronger := slices.Concat(skip.Except, o.Messaging.Ignore)
 	for filter, age := range o.Skip.MaxAge {
 		if age < skip.MaxAge {

@@ -8,9 +8,9 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/query"
+	"postrider/internal/host"
 	"postrider/internal/record/ingress"
 	"postrider/internal/test/testkit"
-	"postrider/internal/wiring"
 )
 
 func TestLatestAppliesAtEitherBroker(t *testing.T) {
@@ -73,10 +73,10 @@ func TestInvalidSkip(t *testing.T) {
 func TestOnlyTheOptionsOfTheFirstMatchingHandlerApply(t *testing.T) {
 	t.Parallel()
 	bell, rest := ingress.Rule{Filter: "home/bell", Agent: "a", Run: "r"}, ingress.Rule{Filter: "home/#", Agent: "a", Run: "r"}
-	o := Options{apps: wiring.Apps{
+	o := Options{apps: host.Apps{
 		Rules:    []ingress.Rule{bell, rest},
 		Retained: map[ingress.Rule]ingress.Retained{bell: ingress.RetainedIf(false), rest: ingress.RetainedIf(true)},
-		Skips:    []wiring.Skip{{Filter: "home/#", Agent: "a", Latest: true}},
+		Skips:    []ingress.Skip{{Filter: "home/#", Agent: "a", Latest: true}},
 	}}.withDefaults()
 	o.Messaging.Subscriptions = []Subscription{Subscription(bell), Subscription(rest)}
 

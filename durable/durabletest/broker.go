@@ -13,7 +13,7 @@ import (
 	"postrider/internal/record/ingress"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
-	"postrider/internal/wiring"
+	"postrider/node"
 )
 
 // Publish publishes an MQTT message, as a device would.
@@ -52,7 +52,7 @@ type message struct {
 
 // broker takes the place of the relay and the broker, whose sockets cannot be used in a bubble.
 type broker struct {
-	node       *wiring.Virtual // the node that has connected last
+	node       *node.VirtualNode // the node that has connected last
 	disconnect func()
 	stopped    time.Time // zero while the node is connected
 	queue      []message
@@ -64,13 +64,13 @@ type broker struct {
 }
 
 // connect precedes the node's Run. catchesUp reports whether the broker had messages after downtime.
-func (b *broker) connect(t *testing.T, node *wiring.Virtual, store *sqlite.Store) (catchesUp bool, err error) {
+func (b *broker) connect(t *testing.T, n *node.VirtualNode) (catchesUp bool, err error) {
 	gap := time.Since(cmp.Or(b.stopped, time.Now()))
 	ctx, cancel := context.WithCancel(t.Context())
-	stopMonitor := node.Monitor.Start(ctx)
+	stopMonitor := n.Monitor.Start(ctx)
 
 	var forwarding sync.WaitGroup
-	b.node, b.stopped, b.disconnect = node, time.Time{}, func() {
+	b.node, b.stopped, b.disconnect = n, time.Time{}, func() {
 		cancel()
 		forwarding.Wait()
 		stopMonitor()
@@ -79,22 +79,22 @@ func (b *broker) connect(t *testing.T, node *wiring.Virtual, store *sqlite.Store
 
 	var queued []ingress.Inbound
 	for _, m := range b.queue {
-		queued = append(queued, node.Ingress.Decode(m.topic, m.payload, false)...)
+		queued = append(queued, n.Ingress.Decode(m.topic, m.payload, false)...)
 	}
 	for i := range queued {
 		queued[i].CatchingUp, queued[i].Gap = true, gap
 	}
 	b.queue = nil
-	if _, err := node.Receive(ctx, queued); err != nil {
+	if _, err := n.Receive(ctx, queued); err != nil {
 		return false, err
 	}
 
 	retained, err := b.subscribe(ctx)
-	node.Monitor.CaughtUp(setup.Uplink)
+	n.Monitor.CaughtUp(setup.Uplink)
 	synctest.Wait() // for the monitor's commit
 
 	forwarding.Go(func() {
-		if err := b.forward(ctx, store); ctx.Err() == nil {
+		if err := b.forward(ctx, n.Store()); ctx.Err() == nil {
 			t.Error(err)
 		}
 	})

@@ -126,7 +126,7 @@ func (a *app) decision(c *cobra.Command, reasonUsage string, decision ops.Decisi
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r := ops.DecideCall{Decision: decision, ID: given[0], Reason: *reason}
 		var program config.Settings
-		if err := cmp.Or(a.parseDecision(c, &r), a.loadBuiltin(c.Context(), &program)); err != nil {
+		if err := cmp.Or(a.parseDecision(c, &r), a.loadBuiltin(&program)); err != nil {
 			return err
 		}
 		r.Tools = program.Builtin.Tools

@@ -70,14 +70,10 @@ func newPlayer(t *testing.T) *player {
 	return &player{t: t, disk: disk{runs: map[string]run{}}, now: epoch, stopped: true, retained: map[string]string{}}
 }
 
-func build(t *testing.T, app durable.App) (builtin.App, error) {
-	return builtin.Of(t.Context(), app, nil)
-}
-
 func (p *player) install(app durable.App) {
 	p.t.Helper()
 	var err error
-	if p.app, err = build(p.t, app); err != nil {
+	if p.app, err = app.Build(nil); err != nil {
 		p.t.Fatal(err)
 	}
 

@@ -151,7 +151,7 @@ func (s *scenario) refused(pattern string) {
 	if errors.Is(err, errUntyped) && slices.Contains(untyped, pattern) {
 		return
 	}
-	if _, err = build(s.t, app); err == nil || !regexp.MustCompile("(?i)"+pattern).MatchString(err.Error()) {
+	if _, err = app.Build(nil); err == nil || !regexp.MustCompile("(?i)"+pattern).MatchString(err.Error()) {
 		s.t.Fatalf("got the error %v, want %s", err, pattern)
 	}
 }

@@ -137,7 +137,7 @@ func TestMisusePausesTheRunAndNamesTheLine(t *testing.T) {
 		`the value must be a number below 2\^5`: func(h durable.Holder) { d.Hold(h, "2", 1<<53+1, time.Hour) },
 		`devices belong to the tenant default`:  func(h durable.Holder) { d.Hold(h, "2", 1, time.Hour) },
 	} {
-		app, err := build(t, durable.App{
+		app, err := durable.App{
 			d,
 			durable.NewAgent("handler", durable.On("start", func(_ *struct{}, s *durable.Step, _ struct{}) error {
 				misuse(s)
@@ -147,7 +147,7 @@ func TestMisusePausesTheRunAndNamesTheLine(t *testing.T) {
 				misuse(w)
 				return 0, nil
 			}),
-		})
+		}.Build(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -194,7 +194,7 @@ func TestDeclarationErrorsNameTheCause(t *testing.T) {
 		{opts{Tool: tool.Idempotent(), Rest: zero}, nil, "the App must list it as idempotent"},
 		{opts{Tool: tool, Rest: zero}, durable.App{tool.Idempotent().Approve()}, "without approval"},
 	} {
-		_, err := build(t, append(c.listed, durable.NewDevices("d", []string{"2"}, c.options)))
+		_, err := append(c.listed, durable.NewDevices("d", []string{"2"}, c.options)).Build(nil)
 		if err == nil || !regexp.MustCompile("^the devices d.*"+c.want).MatchString(err.Error()) {
 			t.Errorf("got %v, want %s", err, c.want)
 		}

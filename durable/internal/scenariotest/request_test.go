@@ -19,23 +19,29 @@ import (
 	"postrider/internal/builtin"
 	"postrider/internal/record/ingress"
 	"postrider/internal/replay"
-	"postrider/internal/wiring"
 	"postrider/node"
 )
 
 var silent = slog.New(slog.DiscardHandler)
 
 func declared(app durable.App) builtin.App {
-	d, err := builtin.Of(context.Background(), app, silent)
+	d, err := app.Build(silent)
 	must(err)
 	return d
 }
 
 // validate returns the error with which a node would refuse an app.
 func validate(app durable.App) error {
-	ctx := wiring.WithApps(wiring.WithDryRun(context.Background(), &wiring.DryRun{}), wiring.Apps{Virtual: &wiring.Virtual{}})
-	_, err := app.Open(ctx, "", node.Options{Name: "test", Logger: silent})
-	return err
+	d, err := app.Build(silent)
+	if err != nil {
+		return err
+	}
+
+	o, err := d.AddTo(node.Options{Name: "test", Broker: node.Broker{URL: "tcp://broker.invalid"}, Logger: silent})
+	if err != nil {
+		return err
+	}
+	return o.Validate()
 }
 
 // stranded describes the runs that an app could continue with its present code, but not with other code.

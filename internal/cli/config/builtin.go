@@ -11,7 +11,10 @@ import (
 func (s *Settings) BuiltinApp() app.Builtin {
 	b := s.Builtin
 	d := app.Builtin{Target: b.Target}
-	d.Subscriptions, d.Retained = b.Rules, b.Retained
+	d.Subscriptions = b.Rules
+	d.Retained = b.Retained
+	d.Skips = b.Skips
+	d.Connects = b.Connects
 
 	for _, name := range slices.Sorted(maps.Keys(b.Agents)) {
 		d.Agents = append(d.Agents, s.builtinAgent(name))
@@ -22,14 +25,8 @@ func (s *Settings) BuiltinApp() app.Builtin {
 		d.Tools = append(d.Tools, t)
 	}
 
-	for _, skip := range b.Skips {
-		d.Skips = append(d.Skips, app.Skip(skip))
-	}
 	for _, schedule := range b.Schedules {
 		d.Schedules = append(d.Schedules, app.Schedule(schedule))
-	}
-	for _, c := range b.Connects {
-		d.Connects = append(d.Connects, app.Connect(c))
 	}
 	return d
 }

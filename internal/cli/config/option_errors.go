@@ -8,9 +8,9 @@ import (
 	"syscall"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/web/httpapi"
-	"postrider/internal/wiring"
 	"postrider/node"
 )
 
@@ -27,7 +27,7 @@ func InFlagTerms(err error) error {
 		err = fmt.Errorf("--device-broker: %w", err)
 	}
 
-	switch unhosted, _ := errors.AsType[*wiring.UnhostedError](err); {
+	switch unhosted, _ := errors.AsType[*ingress.UnhostedError](err); {
 	case unhosted != nil:
 		return cmdkit.WithHint(cmdkit.Usagef("%s: %w", unhosted.Flag, err),
 			"host it with --agent %[1]s=KIND:SPEC, or route its inputs to another node with --route %[1]s=NODE", unhosted.Agent)

@@ -10,23 +10,26 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	"postrider/internal/host/app"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/web/httpapi"
-	"postrider/internal/wiring"
 	"postrider/node"
 )
 
 // checkSettings reports whether serve would accept the settings, after the findings about the declarations.
 func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChecks) []Finding {
-	dry := wiring.DryRun{DB: d.DB, StoredName: store.node.Name, Secrets: true}
-	dry.Tools = append(apps.ToolNames(), d.toolNames...)
-
 	var declarations []Finding
-	if d.HostsAgents() { // otherwise an app that is left out may have the subscriptions
-		dry.Warn = func(message string, args ...any) { declarations = append(declarations, warning(message, args)) }
+	warn := func(message string, args ...any) {
+		if d.HostsAgents() { // otherwise an app that is left out may have the subscriptions
+			declarations = append(declarations, warning(message, args))
+		}
 	}
 
-	_, err := d.NodeOptions(ctx, apps, apps.Plan(), &dry)
+	var sources []ingress.RunSource
+	o, err := d.NodeOptions(apps, apps.Plan())
+	if err == nil {
+		sources, err = o.Diagnose(d.DB, store.node.Name, append(apps.ToolNames(), d.toolNames...), warn)
+	}
 	if err == nil {
 		err = checkListen(d)
 	}
@@ -49,8 +52,8 @@ func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChe
 		f = failedCheck(f.Check, config.InFlagTerms(portInUse))
 		f.State = StateWarn
 	}
-	return slices.Concat(declarations, checkReception(d, apps), checkStoredRuns(ctx, d, apps, dry.RunSources),
-		checkStranded(ctx, d, apps, store.setup.Report), checkRunNames(dry.RunSources), []Finding{f})
+	return slices.Concat(declarations, checkReception(d, apps), checkStoredRuns(ctx, d, apps, sources),
+		checkStranded(ctx, d, apps, store.setup.Report), checkRunNames(sources), []Finding{f})
 }
 
 // missingDatabase returns an error if serve would neither find a node database nor create one.

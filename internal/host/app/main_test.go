@@ -16,6 +16,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/query"
 	"postrider/internal/glob"
+	hosting "postrider/internal/host"
 	"postrider/internal/host/agenthost"
 	"postrider/internal/host/app"
 	"postrider/internal/host/tool"
@@ -24,7 +25,6 @@ import (
 	"postrider/internal/test/apptest"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/testkit"
-	"postrider/internal/wiring"
 	"postrider/node"
 )
 
@@ -163,8 +163,8 @@ func start(t *testing.T, source string, s settings) *host {
 	if s.more != nil {
 		s.more(&o)
 	}
-	apps := wiring.Apps{Reloadable: []reload.App{h.set.Apps[0]}, Checker: h.set}
-	h.Node, err = node.Open(wiring.WithApps(t.Context(), apps), db, o)
+	apps := hosting.Apps{Reloadable: []reload.App{h.set.Apps[0]}, Checker: h.set}
+	h.Node, err = node.Open(t.Context(), db, o.WithApps(apps))
 	h.must(err)
 
 	var running sync.WaitGroup

@@ -172,9 +172,9 @@ type Plan struct {
 	Declared      []Agent                // the agents of all apps
 	Subscriptions []ingress.Rule
 	Retained      map[ingress.Rule]ingress.Retained
-	Skips         []Skip
+	Skips         []ingress.Skip
 	Schedules     []Schedule
-	Connects      []Connect
+	Connects      []ingress.Connect
 
 	generations map[*App]generation
 }

@@ -11,13 +11,6 @@ import (
 	"postrider/internal/record/ingress"
 )
 
-// Skip declares --max-age or --latest for the inputs of one agent.
-type Skip struct {
-	Filter, Agent string
-	MaxAge        time.Duration // 0: no limit
-	Latest        bool
-}
-
 // subscription is a declared rule with its options. Several entries may have the same rule.
 type subscription struct {
 	Filter, Agent, Run, Mode string
@@ -62,7 +55,7 @@ func (l *Layout) addSubscription(s subscription) error {
 		l.Retained[r] |= ingress.RetainedIf(*s.Retained)
 	}
 
-	skip := Skip{Filter: s.Filter, Agent: s.Agent, Latest: s.Latest}
+	skip := ingress.Skip{Filter: s.Filter, Agent: s.Agent, Latest: s.Latest}
 	if ms := s.MaxAgeMS; ms != nil {
 		if *ms < 1 || *ms > maxAgeLimitMS {
 			return fmt.Errorf("max_age_ms must be between 1 and %d", maxAgeLimitMS)

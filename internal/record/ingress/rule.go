@@ -17,6 +17,13 @@ type Rule struct {
 	Run string
 }
 
+// UnhostedError reports MQTT inputs that could never reach their agent. Flag is --public or --subscribe.
+type UnhostedError struct{ Flag, Agent string }
+
+func (e *UnhostedError) Error() string {
+	return "agent " + e.Agent + " is not hosted here and has no route"
+}
+
 // Check validates the filter, the agent and the run.
 func (r *Rule) Check() error {
 	if err := record.CheckFilter(r.Filter); err != nil {

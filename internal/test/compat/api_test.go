@@ -30,6 +30,10 @@ var partlyAPI = map[string][]string{
 }
 
 func isAPI(owner string, o types.Object) bool {
+	if _, excluded := ownExports[owner+"."+o.Name()]; excluded {
+		return false
+	}
+
 	names, partly := partlyAPI[owner]
 	return o.Exported() && (!partly || slices.Contains(names, o.Name()))
 }

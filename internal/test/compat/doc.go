@@ -17,7 +17,7 @@
 // release or a new test. It also brings back the facts that intended breaks have removed, so follow it with -update.
 //
 // TestNewExportsHaveAUsersNeed keeps the Go API from growing by accident: a name that the pin lacks must be listed in
-// newExports, with the user's need for it.
+// newExports, with the user's need for it. The few names in ownExports are no API, and stay out of the pin.
 //
 // # Stored data
 //

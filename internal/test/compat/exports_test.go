@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -24,6 +25,8 @@ var newExports = map[string]string{
 	"durable.Tool: Timeout Concurrency": "A tool that needs longer than the others, or that has one connection, declares that.",
 	"durable.Workflow.Cleanup":          "A workflow bills what was used, or closes a valve, after it has been cancelled.",
 	"node.Node.StopTimeout":             "A program that limits its own shutdown must leave the node the time for its calls.",
+
+	"node.Options.Validate": "A program checks new options before it stops the node that has the database and the ports.",
 
 	"agent.Effects.CancelUnstarted": "An agent withdraws some of its calls, and those that may have acted keep their retries.",
 
@@ -51,11 +54,24 @@ var newExports = map[string]string{
 	"query.ReplaceableCalls":     "A program finds the call that it must resolve again for a paused run to continue.",
 }
 
+// ownExports has the names that an API package exports only for our own packages, with the reason why an internal package
+// cannot have them. They are never pinned, and their comments say that they are no API.
+var ownExports = map[string]string{
+	"durable.App.Build": "The command line and durabletest host an app's agents, and only durable can read its declarations.",
+
+	"node.Options.WithApps":      "The command line and durable give a node the declarations and the checker of their apps.",
+	"node.RelayOptions.WithApps": "A separate relay needs the apps' subscriptions too.",
+	"node.Options.Diagnose":      "doctor applies the rules and the warnings of a node without opening one.",
+	"node.Node.AwaitResult":      "durable waits for a result with the node's watcher, and until the node stops.",
+	"node.OpenVirtual":           "durabletest runs a node in virtual time, and takes the place of its relay.",
+	"node.VirtualNode":           "See node.OpenVirtual.",
+}
+
 const exportAdvice = `The next release pins every exported name of an API package, and the exported
 fields and methods of each internal type that such a package exposes.
   - If only its own package uses the name, unexport it.
   - If only our packages use it, make it a function or a type in a package under internal, such as a function that
-    takes a store or a transaction.
+    takes a store or a transaction. If that is impossible, add it to ownExports, and say in its comment that it is no API.
   - If a user's program needs it, add it to newExports in internal/test/compat/exports_test.go, with a sentence that
     says what the user cannot do without it.`
 
@@ -64,6 +80,23 @@ func TestNewExportsHaveAUsersNeed(t *testing.T) {
 	api := exportedAPI(compile(t, sourceDir(t), apiPackages))
 	if problems := checkExports(api, released.ReadPin(t, "api.txt"), expand(newExports)); len(problems) > 0 {
 		t.Errorf("\n%s\n\n%s", strings.Join(problems, "\n"), exportAdvice)
+	}
+}
+
+func TestOwnExportsSayThatTheyAreNoAPI(t *testing.T) {
+	t.Parallel()
+	for name := range ownExports {
+		doc := exec.CommandContext(t.Context(), "go", "doc", "./"+name)
+		doc.Dir, doc.Stderr = sourceDir(t), t.Output()
+		out, err := doc.Output()
+		if err != nil {
+			t.Errorf("go doc %s: %v", name, err)
+			continue
+		}
+
+		if !strings.Contains(strings.Join(strings.Fields(string(out)), " "), "is no API") {
+			t.Errorf("the comment of %s does not say that it is no API:\n%s", name, out)
+		}
 	}
 }
 

@@ -77,14 +77,14 @@ var arrows = map[string][]string{
 	"examples/go/order":     {"durable", "durable/cli"},
 	"durable": { // never internal/cli, which a program that embeds a node must not link
 		"agent", "durable/internal/device", "durable/internal/value", "executor/query", "internal/builtin", "internal/delta",
-		"internal/record", "internal/record/ingress", "internal/record/journal", "internal/setup", "internal/wiring", "node",
+		"internal/record", "internal/record/ingress", "internal/record/journal", "internal/setup", "node",
 	},
 	"durable/cmd/durablevet": {"durable/durablevet"},
 	"durable/durablevet":     {},
 	"durable/cli":            {"durable", "internal/cli"},
 	"durable/durabletest": {
 		"agent", "durable", "durable/internal/value", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
-		"internal/record/journal", "internal/setup", "internal/sqlite", "internal/wiring", "node",
+		"internal/record/journal", "internal/setup", "internal/sqlite", "node",
 	},
 	"durable/internal/device": {"agent", "durable/internal/value", "internal/record", "internal/record/ingress"},
 	"durable/internal/value":  {"internal/delta"},
@@ -167,7 +167,7 @@ var arrows = map[string][]string{
 		"internal/sqlite", "internal/sqlite/idempotency", "internal/record/journal",
 	},
 	"internal/backups": {"executor", "internal/record", "internal/sqlite"},
-	"internal/builtin": {"agent", "internal/record/ingress", "internal/replay", "internal/wiring", "node"},
+	"internal/builtin": {"agent", "internal/host", "internal/record/ingress", "internal/replay", "node"},
 	"internal/cli": {
 		"internal/backups", "internal/builtin",
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/cli/bench", "internal/cli/chat",
@@ -176,7 +176,7 @@ var arrows = map[string][]string{
 		"internal/host/subprocess", "internal/mqtt", "internal/mqtt/devbroker", "internal/mqtt/presence",
 		"internal/ops", "internal/postgres", "internal/record", "internal/record/control", "internal/record/ingress",
 		"internal/record/journal", "internal/replay", "internal/sqlite", "internal/systemd", "internal/web/httpapi",
-		"internal/wiring", "node", "outbox",
+		"node", "outbox",
 	},
 	"internal/cli/bench": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/mqtt", "internal/mqtt/devbroker",
@@ -196,7 +196,7 @@ var arrows = map[string][]string{
 		"internal/host/endpoint", "internal/host/agenthost", "internal/host/llm", "internal/host/subprocess",
 		"internal/host/tool", "internal/mqtt", "internal/postgres", "internal/record", "internal/record/ingress",
 		"internal/schedule", "internal/secret", "internal/sqlite", "internal/systemd", "internal/web/httpapi",
-		"internal/wiring", "node", "internal/builtin",
+		"internal/host", "node", "internal/builtin",
 	},
 	"internal/cli/starter/templates/shop": {"durable", "durable/cli"},
 	"internal/cli/demo": {
@@ -208,15 +208,18 @@ var arrows = map[string][]string{
 		"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/cli/config", "internal/glob",
 		"internal/host/app", "internal/host/agenthost", "internal/host/llm", "internal/host/tool", "internal/mqtt",
 		"internal/mqtt/presence", "internal/ops", "internal/record", "internal/record/control", "internal/setup",
-		"internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "internal/wiring", "node", "outbox",
+		"internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "node", "outbox",
 	},
 	"internal/cli/starter":              {},
 	"internal/cli/starter/templates/go": {}, // must build outside this module
 	"internal/delta":                    {},
 	"internal/freeport":                 {},
 	"internal/glob":                     {},
-	"internal/host/endpoint":            {"internal/glob", "internal/host/variables"},
-	"internal/host/variables":           {"internal/secret"},
+	"internal/host": {
+		"internal/mqtt/devbroker", "internal/record/ingress", "internal/reload", "internal/replay",
+	},
+	"internal/host/endpoint":  {"internal/glob", "internal/host/variables"},
+	"internal/host/variables": {"internal/secret"},
 	"internal/host/agenthost": {
 		"agent", "internal/host/endpoint", "internal/host/subprocess", "internal/record/ingress",
 	},
@@ -302,17 +305,13 @@ var arrows = map[string][]string{
 		"internal/sqlite/idempotency",
 	},
 	"internal/web/postbody": {"internal/record/ingress"},
-	"internal/wiring": {
-		"agent", "internal/mqtt/devbroker", "internal/record", "internal/record/ingress", "internal/reload", "internal/replay",
-		"internal/setup",
-	},
 	"node": {
 		"agent", "executor", "executor/query", "executor/runner", "fold", "internal/glob", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/mqtt/presence", "internal/postgres", "internal/record",
 		"internal/record/control", "internal/record/ingress",
 		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
 		"internal/web/httpapi", "outbox", "relay",
-		"internal/ops", "internal/reload", "internal/wiring", "internal/setup",
+		"internal/ops", "internal/reload", "internal/host", "internal/setup",
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",
