@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/record/ingress"
 )
 
 // subscribe stores the report of a relay that has just made a connection.
@@ -29,7 +30,7 @@ func (n *node) mustHaveConnects(want string) {
 
 func TestConnectInputs(t *testing.T) {
 	t.Parallel()
-	one := []Connect{{Agent: "a", Run: "r"}}
+	one := []ingress.Connect{{Agent: "a", Run: "r"}}
 
 	runInBubble(t, "the start waits for the first connection", func(t *testing.T) {
 		o := Options{Connects: one, ConnectWait: 2500 * time.Millisecond}
@@ -77,7 +78,7 @@ func TestConnectInputs(t *testing.T) {
 	})
 
 	runInBubble(t, "all open runs", func(t *testing.T) {
-		o := Options{Connects: append(one, Connect{Agent: "a", Run: "*"})}
+		o := Options{Connects: append(one, ingress.Connect{Agent: "a", Run: "*"})}
 		n := newNode(t, singleAgent(scripted), o)
 		n.Send("a", "done", "1", finish)
 		n.Send("a", "idle", "1", "{}")
@@ -106,7 +107,7 @@ func TestConnectInputs(t *testing.T) {
 	})
 
 	runInBubble(t, "several batches", func(t *testing.T) {
-		n := newNode(t, singleAgent(adder), Options{Connects: []Connect{{Agent: "a", Run: "*"}}})
+		n := newNode(t, singleAgent(adder), Options{Connects: []ingress.Connect{{Agent: "a", Run: "*"}}})
 		n.SendMany(70, 70)
 		n.start(t)
 		synctest.Wait()

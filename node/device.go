@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 
-	"postrider/executor"
 	"postrider/internal/mqtt"
 	"postrider/relay"
 )
@@ -90,14 +89,6 @@ func addDeviceStatus(o *Options, r *relay.Relay, publisher mqtt.Options, log *sl
 	publisher.ClientID += "-status"
 	status := relay.NewDeviceStatus(r, publisher, o.Messaging.DeviceStatus, log)
 	http.check("device_status", func(context.Context) (string, error) { return status.Health(), nil })
-}
-
-// connects returns the recipients of connect inputs, which only apps can declare.
-func (o *Options) connects() (list []executor.Connect) {
-	for _, c := range o.apps.Connects {
-		list = append(list, executor.Connect(c))
-	}
-	return list
 }
 
 // warnOfBacklogLimit logs that the limit lets an outage of the uplink stop the devices.

@@ -9,16 +9,13 @@ import (
 
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
 const connectBatch = 64 // runs per transaction
-
-// Connect asks for an input at start-up and after each new connection to the devices' broker. Run is in the default
-// tenant. "*" stands for the agent's runs that have not ended, in all tenants.
-type Connect struct{ Agent, Run string }
 
 // Connector stores the inputs that Connects ask for. It learns of connections from the relay's report in the database,
 // so the relay may be another process. It stores no position, because every start gives all runs an input.
@@ -32,7 +29,7 @@ type Connector struct {
 	write    inbox.WriteFunc
 	log      *slog.Logger
 	throttle retry.Throttle
-	connects []Connect
+	connects []ingress.Connect
 
 	created time.Time
 	wait    time.Duration
@@ -55,7 +52,7 @@ type recipient struct {
 // NewConnector returns a Connector that stores inputs through write. The input for the start waits at most wait for the
 // outcome of the first connection, so that one input serves for both.
 func NewConnector(
-	store *sqlite.Store, write inbox.WriteFunc, connects []Connect, wait time.Duration, log *slog.Logger,
+	store *sqlite.Store, write inbox.WriteFunc, connects []ingress.Connect, wait time.Duration, log *slog.Logger,
 ) *Connector {
 	return &Connector{store: store, write: write, log: log, connects: connects, created: time.Now(), wait: wait}
 }
