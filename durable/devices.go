@@ -209,7 +209,8 @@ func (d Devices[V]) declare(p *program) error {
 	}
 	for _, name := range g.Devices { // by name, because a restored backup or a new card may lack the run
 		run := g.RunOf(name)
-		a.devices.Runs, a.handlers = append(a.devices.Runs, run), append(a.handlers, OnConnect(run, step))
+		a.devices.Runs = append(a.devices.Runs, run)
+		a.handlers = append(a.handlers, OnConnect(run, step))
 		if g.Report != "" {
 			topic := Topic{Filter: device.TopicOf(g.Report, name), Run: run, Retained: g.Rest == nil || g.ReportOnChange}
 			a.handlers = append(a.handlers, OnTopic(topic, take))
@@ -227,7 +228,8 @@ func (d Devices[V]) declare(p *program) error {
 
 // linkDevices finds the tool and the agent that the options name.
 func linkDevices(p *program, g *device.Group) error {
-	if g.Tool != "" && (!slices.Contains(p.hosted.Idempotent, g.Tool) || slices.Contains(p.hosted.Approve, g.Tool)) {
+	isRepeatable := slices.Contains(p.hosted.Idempotent, g.Tool) && !slices.Contains(p.hosted.Approve, g.Tool)
+	if g.Tool != "" && !isRepeatable {
 		return fmt.Errorf("the devices %s repeat their tool %s, so the App must list it as idempotent, and without approval",
 			g.Name, g.Tool)
 	}

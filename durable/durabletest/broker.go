@@ -82,7 +82,8 @@ func (b *broker) connect(t *testing.T, n *node.VirtualNode) (catchesUp bool, err
 		queued = append(queued, n.Ingress.Decode(m.topic, m.payload, false)...)
 	}
 	for i := range queued {
-		queued[i].CatchingUp, queued[i].Gap = true, gap
+		queued[i].CatchingUp = true
+		queued[i].Gap = gap
 	}
 	b.queue = nil
 	if _, err := n.Receive(ctx, queued); err != nil {
@@ -149,12 +150,18 @@ func (b *broker) forward(ctx context.Context, store *sqlite.Store) error {
 		rows, err := sqlite.All(ctx, store, "list the app's messages",
 			"SELECT id, topic, data, retain FROM outbox WHERE kind = 3 AND id > ? ORDER BY id", []any{b.forwarded},
 			func(r *row) []any { return []any{&r.id, &r.topic, &r.payload, &r.retain} })
-		for i := 0; i < len(rows) && err == nil; i++ {
-			b.forwarded, err = rows[i].id, b.publish(ctx, rows[i].message)
+		if err != nil {
+			return err
 		}
 
-		if err != nil || !poller.Wait(ctx, nil, sqlite.Forever) {
-			return err
+		for _, r := range rows {
+			b.forwarded = r.id
+			if err := b.publish(ctx, r.message); err != nil {
+				return err
+			}
+		}
+		if !poller.Wait(ctx, nil, sqlite.Forever) {
+			return nil
 		}
 	}
 }
