@@ -20,16 +20,22 @@ import (
 // the known folds, because they can confirm nothing.
 func (o *Outbox) SetBrokerOff(ctx context.Context, off bool) error {
 	mode, err := setup.ReadUplinkMode(ctx, o.store)
-	if err != nil || !off && !mode.Off {
+	if err != nil {
 		return err
+	}
+	if !off && !mode.Off {
+		return nil
 	}
 
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		if !off {
 			return setup.UplinkMode{}.Save(ctx, tx)
 		}
-		if _, _, err := tx.Exec(ctx, "DELETE FROM fold"); err != nil || mode.Off {
+		if _, _, err := tx.Exec(ctx, "DELETE FROM fold"); err != nil {
 			return err
+		}
+		if mode.Off {
+			return nil
 		}
 
 		first := setup.UplinkMode{Off: true}
@@ -44,8 +50,11 @@ func (o *Outbox) SetBrokerOff(ctx context.Context, off bool) error {
 // records since.
 func (o *Outbox) EarlierBacklog(ctx context.Context) (runs, growing int64, err error) {
 	mode, err := setup.ReadUplinkMode(ctx, o.store)
-	if err != nil || mode.BacklogID == 0 {
+	if err != nil {
 		return 0, 0, err
+	}
+	if mode.BacklogID == 0 {
+		return 0, 0, nil
 	}
 
 	err = o.store.Get(ctx, `SELECT count(*), COALESCE(sum(b.tail_id > ?1 AND b.shipped < b.exportable), 0)
@@ -84,11 +93,15 @@ func (o *Outbox) Settle(ctx context.Context, fence int64, linger time.Duration) 
 	}
 
 	s, err := o.readSettlement(ctx)
-	if err != nil || s.records == 0 {
+	if err != nil {
 		return 0, false, err
 	}
+	if s.records == 0 {
+		return 0, false, nil
+	}
 
-	if len(s.dead) == 0 && !s.more && s.records < quantum {
+	canDefer := len(s.dead) == 0 && !s.more && s.records < quantum
+	if canDefer {
 		deferred := o.DeferAck(fence, s.shipped)
 		retry.Sleep(ctx, linger)
 		if deferred.Finish() {
@@ -172,10 +185,10 @@ func (s *settlement) addBranch(ctx context.Context, box *Outbox, c candidate) er
 
 func (o *Outbox) deadLetterWithoutBroker(ctx context.Context, tx *sqlite.Tx, it *Item) error {
 	stored, err := deadLetterUnsent(ctx, tx, it.Branch, it.LSN, it.ID, noBrokerCause(it))
-	if !stored || it.Kind != record.Command || o.deadCommand == nil {
+	if !stored {
 		return err
 	}
-	return (*o.deadCommand)(ctx, tx, it.ID)
+	return o.answerIfCommand(ctx, tx, it)
 }
 
 func noBrokerCause(it *Item) string {

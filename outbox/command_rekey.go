@@ -53,7 +53,8 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 // moveRecord moves old, which is row id of a branch, after the head to, and returns the new head.
 func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekeyedRow, to Head) (_ Head, err error) {
 	r := old.Record
-	r.LSN, r.PrevLSN = to.LSN+1, to.EventLSN
+	r.LSN = to.LSN + 1
+	r.PrevLSN = to.EventLSN
 	r.Expires = tx.Downtime().RecordExpiryUS(id, r.Expires) // past revisions do not cover the new row
 	to.Bytes += old.size
 	_, to.TailID, err = tx.Exec(ctx, `INSERT INTO outbox
@@ -153,8 +154,13 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64,
 		if err != nil {
 			return err
 		}
-		if shippedStep, err := ShippedStep(ctx, tx, creator.Branch); err != nil || creator.Step <= shippedStep {
+
+		shippedStep, err := ShippedStep(ctx, tx, creator.Branch)
+		if err != nil {
 			return err
+		}
+		if creator.Step <= shippedStep {
+			return nil
 		}
 
 		old, err := readForRekey(ctx, tx, id)
@@ -163,12 +169,15 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64,
 		}
 
 		r := old.Record
-		var ok bool
-		if r.InputID, ok = ingress.QualifyID(r.InputID, r.Occurred); ok {
-			n++
-			_, _, err = tx.Exec(ctx, "UPDATE outbox SET input_id = ?, checksum = ? WHERE id = ?",
-				r.InputID, old.checksumAs(branch, &r), id)
+		qualified, ok := ingress.QualifyID(r.InputID, r.Occurred)
+		if !ok {
+			return nil
 		}
+
+		r.InputID = qualified
+		n++
+		_, _, err = tx.Exec(ctx, "UPDATE outbox SET input_id = ?, checksum = ? WHERE id = ?",
+			r.InputID, old.checksumAs(branch, &r), id)
 		return err
 	})
 	if err != nil {

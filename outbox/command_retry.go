@@ -104,8 +104,11 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 	stored, err := v.read(ctx, u.Branch, u.LSN-1, u.LSN)
 	if errors.Is(err, errMissing) { // retention may have deleted it before a receiver's restore made it due again
 		const query = "SELECT gone_lsn >= ? FROM branch WHERE id = ?"
-		if err := sqlite.GetRow(ctx, v.from, query, []any{u.LSN, u.Branch}, &u.Over); err != nil || u.Over {
+		if err := sqlite.GetRow(ctx, v.from, query, []any{u.LSN, u.Branch}, &u.Over); err != nil {
 			return err
+		}
+		if u.Over {
+			return nil
 		}
 	}
 	if err != nil {
@@ -119,7 +122,10 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 		return errAwaitsClock
 	}
 
-	it.Node, it.Key, it.Gen, it.Epoch = u.Node, u.Key, u.Gen, u.Epoch
+	it.Node = u.Node
+	it.Key = u.Key
+	it.Gen = u.Gen
+	it.Epoch = u.Epoch
 	u.Record = it.Record
 	u.Over = it.Withheld || it.Kind != record.Command || expired
 

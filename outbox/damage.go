@@ -251,7 +251,7 @@ func (o *Outbox) readUntilDamage(
 	}
 
 	v := verifierIn(tx)
-	for lsn := from + 1; lsn <= min(hi, exportable) && (len(items) == 0 || budget > 0); lsn++ {
+	for lsn := from + 1; lsn <= min(hi, exportable); lsn++ {
 		one, err := v.read(ctx, c.id, lsn-1, lsn)
 		switch {
 		case err != nil && len(items) > 0:
@@ -264,10 +264,17 @@ func (o *Outbox) readUntilDamage(
 		}
 
 		it := one[0].Item
-		it.Node, it.DB, it.Key, it.Gen, it.Epoch = base.Node, base.DB, base.Key, base.Gen, base.Epoch
+		it.Node = base.Node
+		it.DB = base.DB
+		it.Key = base.Key
+		it.Gen = base.Gen
+		it.Epoch = base.Epoch
 		budget -= size(&it.Record)
 		o.prepare(&it, one[0].poison, keepDead)
 		items = append(items, it)
+		if budget <= 0 {
+			break
+		}
 	}
 
 	return items, nil

@@ -25,10 +25,18 @@ type storedRecord struct {
 // record's kind does not use, because the checksum does not cover them.
 func (it *Item) verify(c *checksummer) error {
 	if it.Kind != record.Command {
-		it.ToNode, it.ToAgent, it.ToRun, it.InputID, it.Attributes, it.Hops, it.Withheld = "", "", "", "", "", 0, false
+		it.ToNode = ""
+		it.ToAgent = ""
+		it.ToRun = ""
+		it.InputID = ""
+		it.Attributes = ""
+		it.Hops = 0
+		it.Withheld = false
 	}
 	if it.Kind != record.Message {
-		it.Topic, it.Retain, it.Uplink = "", false, false
+		it.Topic = ""
+		it.Retain = false
+		it.Uplink = false
 	}
 	if it.Kind == record.Event {
 		it.Expires = 0
@@ -105,7 +113,8 @@ func (r *rangeReader) QueryContext(ctx context.Context, query string, args ...an
 	}
 
 	if r.stmt == nil {
-		if r.stmt, err = r.tx.PrepareContext(ctx, query); err != nil {
+		r.stmt, err = r.tx.PrepareContext(ctx, query)
+		if err != nil {
 			return nil, err
 		}
 	}

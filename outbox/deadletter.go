@@ -120,7 +120,8 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 			return fmt.Errorf("acknowledge requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
 		}
 
-		if it.Kind == record.Command && !expired && !it.Withheld {
+		sent := !expired && !it.Withheld
+		if it.Kind == record.Command && sent {
 			return awaitReceipts(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
 		}
 		if it.Kind == record.Message && !expired {

@@ -87,7 +87,9 @@ func (o *Outbox) forQueue(q *queue) *Outbox {
 	}
 
 	d := New(o.store, o.node)
-	d.queue, d.routing, d.reported = q, o.routing, o.reported
+	d.queue = q
+	d.routing = o.routing
+	d.reported = o.reported
 	d.log.Store(o.log.Load())
 	return d
 }
@@ -102,8 +104,11 @@ func enqueueIfRouted(ctx context.Context, tx *sqlite.Tx, head Head, r *record.Re
 	}
 
 	var routed bool
-	if err := tx.Get(ctx, routedQuery, nil, &routed); err != nil || !routed {
+	if err := tx.Get(ctx, routedQuery, nil, &routed); err != nil {
 		return err
+	}
+	if !routed {
+		return nil
 	}
 	return deviceMessage{head.Branch, head.LSN, head.TailID, size(r)}.enqueue(ctx, tx)
 }

@@ -67,7 +67,8 @@ func (o *Outbox) scanMessages(
 			o.prepare(&it, nil, false)
 			it.Withheld = dead
 			items = append(items, it)
-			if budget -= size(&it.Record); budget <= 0 {
+			budget -= size(&it.Record)
+			if budget <= 0 {
 				return sqlite.SkipRest
 			}
 			return nil
@@ -87,7 +88,9 @@ func (o *Outbox) skipDeviceMessages(ctx context.Context, items []Item) error {
 		items[0].Branch, first, items[len(items)-1].LSN)
 	for _, lsn := range lsns {
 		it := &items[lsn-first]
-		it.Withheld, it.Retain, it.Expires = true, false, 0 // the device queue decides whether it is sent
+		it.Withheld = true // the device queue decides whether it is sent
+		it.Retain = false
+		it.Expires = 0
 	}
 	return err
 }

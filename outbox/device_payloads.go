@@ -31,16 +31,23 @@ type PayloadTrimmer struct {
 // of payloads deleted, and whether the pass has more work.
 func (t *PayloadTrimmer) Trim(ctx context.Context, store *sqlite.Store, untilUS int64) (n int, more bool, err error) {
 	if len(t.left) == 0 {
-		err = t.startPass(ctx, store)
+		if err := t.startPass(ctx, store); err != nil {
+			return 0, len(t.left) > 0, err
+		}
 	}
 
-	for len(t.left) > 0 && n == 0 && err == nil {
+	for len(t.left) > 0 && n == 0 {
 		var done bool
-		if n, done, err = t.trimRange(ctx, store, t.left[0], untilUS); done || err != nil {
+		n, done, err = t.trimRange(ctx, store, t.left[0], untilUS)
+		if err != nil {
+			t.left = t.left[1:] // the next call continues with the other ranges
+			return n, len(t.left) > 0, err
+		}
+		if done {
 			t.left = t.left[1:]
 		}
 	}
-	return n, len(t.left) > 0, err
+	return n, len(t.left) > 0, nil
 }
 
 // startPass lists the branches whose device queue is ahead, and forgets the others.

@@ -83,7 +83,9 @@ func (o *Outbox) adoptMessages(ctx context.Context) error {
 		case err == nil:
 			after += batch
 			batch = min(2*batch, adoptBatch)
-		case !sqlite.IsDamage(err) || done && batch == 1:
+		case !sqlite.IsDamage(err):
+			return err
+		case done && batch == 1: // the range is empty, so there is no record to pass over
 			return err
 		case batch > 1:
 			batch /= 2
@@ -102,8 +104,11 @@ func adoptRange(ctx context.Context, tx *sqlite.Tx, lo, hi int64) (done bool, er
 	}
 
 	if lo < last {
-		if err := enqueueRange(ctx, tx, lo, hi); err != nil || hi < last {
+		if err := enqueueRange(ctx, tx, lo, hi); err != nil {
 			return false, err
+		}
+		if hi < last {
+			return false, nil
 		}
 	}
 
@@ -216,8 +221,12 @@ func (o *Outbox) awaitsLeftovers(ctx context.Context, branch int64) (waits bool,
 // updateProgress runs an UPDATE with the given SET and WHERE clauses on the queues of this outbox, until it changes a row.
 func (o *Outbox) updateProgress(ctx context.Context, tx *sqlite.Tx, clauses string, args ...any) error {
 	for _, q := range o.queues() {
-		if n, _, err := tx.Exec(ctx, "UPDATE "+q.table+" "+clauses, args...); n > 0 || err != nil {
+		n, _, err := tx.Exec(ctx, "UPDATE "+q.table+" "+clauses, args...)
+		if err != nil {
 			return err
+		}
+		if n > 0 {
+			return nil
 		}
 	}
 	return nil

@@ -243,7 +243,8 @@ func (o *Outbox) serveRing(ctx context.Context, b *tenantBatch, t *roundRobin, a
 		if len(ring) < pageSize {
 			ends++
 			t.lastServed = 0
-			if t.roundEnd, err = o.newestBacklog(ctx, b.tenant); err != nil {
+			t.roundEnd, err = o.newestBacklog(ctx, b.tenant)
+			if err != nil {
 				return err
 			}
 		}
@@ -294,12 +295,15 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		return nil, nil
 	}
 
-	if waits, err := o.awaitsLeftovers(ctx, c.id); waits || err != nil {
+	waits, err := o.awaitsLeftovers(ctx, c.id)
+	if err != nil {
 		return nil, err
+	}
+	if waits {
+		return nil, nil
 	}
 
 	var items []Item
-	var err error
 	if o.batches(after) {
 		items, err = o.readBatch(ctx, c, from, after)
 	} else {

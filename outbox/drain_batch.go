@@ -114,7 +114,8 @@ func (b *batching) add(size *batchSize, it *Item) bool {
 		next.bytes += b.payloadSize(it)
 	}
 
-	if next.sent > max(size.sent, 1) && !record.BatchFits(next.sent, next.bytes) || next.records > maxTurnRecords {
+	overflows := next.sent > max(size.sent, 1) && !record.BatchFits(next.sent, next.bytes)
+	if overflows || next.records > maxTurnRecords {
 		return false
 	}
 	*size = next
@@ -137,15 +138,22 @@ func (s batchSize) full() bool {
 func (o *Outbox) readBatch(ctx context.Context, c candidate, from position, after *Cursor) ([]Item, error) {
 	b := after.batching
 	if open := b.open[c.id]; open != nil {
-		if waits, err := o.extendBatch(ctx, c, from, after, open); waits || err != nil {
+		waits, err := o.extendBatch(ctx, c, from, after, open)
+		if err != nil {
 			return nil, err
+		}
+		if waits {
+			return nil, nil
 		}
 	}
 
 	var size batchSize
 	items, full, err := o.fillBatch(ctx, c, from, after, &size)
-	if len(items) == 0 || err != nil {
+	if err != nil {
 		return nil, err
+	}
+	if len(items) == 0 {
+		return nil, nil
 	}
 	last := &items[len(items)-1]
 
@@ -153,10 +161,13 @@ func (o *Outbox) readBatch(ctx context.Context, c candidate, from position, afte
 	if err != nil {
 		return nil, err
 	}
-	switch due := dueUS <= o.store.SteadyUS(); {
+
+	due := dueUS <= o.store.SteadyUS()
+	canStayOpen := !full && len(b.open)+len(b.closed) < maxOpenBatches
+	switch {
 	case due && last.LSN < c.exportable:
 		b.closeUpTo(c.id, max(b.closed[c.id], c.exportable))
-	case !due && !full && len(b.open)+len(b.closed) < maxOpenBatches:
+	case !due && canStayOpen:
 		b.start(c.id, &openBatch{size, from.lsn, position{last.LSN, last.Bytes}, dueUS})
 		return nil, nil
 	}
@@ -178,8 +189,11 @@ func (o *Outbox) fillBatch(
 		if len(items) > 0 && sqlite.IsDamage(err) {
 			return items, true, nil // the next turn meets the error again
 		}
-		if len(more) == 0 || err != nil {
+		if err != nil {
 			return items, true, err
+		}
+		if len(more) == 0 {
+			return items, true, nil
 		}
 
 		for i := range more {
@@ -205,8 +219,11 @@ func (o *Outbox) extendBatch(
 
 	hadEvent := open.sent > 0
 	items, full, err := o.fillBatch(ctx, c, open.upTo, after, &open.batchSize)
-	if full || err != nil {
+	if err != nil {
 		return false, err
+	}
+	if full {
+		return false, nil
 	}
 
 	for i := range items {

@@ -11,7 +11,8 @@ const clockRetry = 2 * time.Second
 
 // convertExpiry turns the stored expiry of a verified item into the wall-clock time that is published.
 func (o *Outbox) convertExpiry(it *Item) {
-	if it.storedExpiry = it.Expires; it.Expires != 0 {
+	it.storedExpiry = it.Expires
+	if it.Expires != 0 {
 		it.Expires = o.store.Wall(o.store.Downtime().RecordExpiryUS(it.ID, it.storedExpiry))
 	}
 }

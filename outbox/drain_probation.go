@@ -58,8 +58,12 @@ var requeuedQuery = `SELECT ` + candidateColumns + `, d.lsn, d.deliveries
 // clock, is postponed instead.
 func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 	for _, q := range o.queues() {
-		if it, err := o.readSuspect(ctx, q, false); it != nil || err != nil {
-			return it, err
+		it, err := o.readSuspect(ctx, q, false)
+		if err != nil {
+			return nil, err
+		}
+		if it != nil {
+			return it, nil
 		}
 	}
 	if !all {
@@ -96,15 +100,19 @@ func (o *Outbox) readSuspect(ctx context.Context, q *queue, requeued bool) (*Ite
 	if sqlite.IsDamage(err) {
 		return nil, o.postpone(ctx, postpone, c.id, lsn, damageRetry)
 	}
-	if err != nil || len(items) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(items) == 0 {
+		return nil, nil
 	}
 
 	it := &items[0]
 	if _, known := o.CheckExpiry(it); !known {
 		return nil, o.postpone(ctx, postpone, c.id, lsn, clockRetry)
 	}
-	it.Requeued, it.Deliveries = requeued, deliveries
+	it.Requeued = requeued
+	it.Deliveries = deliveries
 	return it, nil
 }
 
@@ -159,16 +167,20 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil // a rewind or an operator has already dealt with the record
 		}
-		if err != nil || !t.Strike || t.Limit == 0 || attempts < t.Limit {
+		if err != nil {
 			return err
 		}
 
+		reachesLimit := t.Strike && t.Limit != 0 && attempts >= t.Limit
+		if !reachesLimit {
+			return nil
+		}
+
 		dead = true
-		err = Bury(ctx, tx, it.Branch, it.LSN, it.ID, false)
-		if err != nil || it.Kind != record.Command || o.deadCommand == nil {
+		if err := Bury(ctx, tx, it.Branch, it.LSN, it.ID, false); err != nil {
 			return err
 		}
-		return (*o.deadCommand)(ctx, tx, it.ID)
+		return o.answerIfCommand(ctx, tx, it)
 	})
 	if err != nil {
 		return false, fmt.Errorf("store probation result for record %d of branch %d: %w", it.LSN, it.Branch, err)
@@ -185,4 +197,12 @@ const resetAttempts = "deliveries = 0, attempts = 0, attempt_us = NULL, hold_us 
 // before the Outbox is used.
 func (o *Outbox) OnDeadCommand(f func(ctx context.Context, tx *sqlite.Tx, id int64) error) {
 	o.deadCommand = &f
+}
+
+// answerIfCommand passes a new dead letter to the function of OnDeadCommand, if it is a command.
+func (o *Outbox) answerIfCommand(ctx context.Context, tx *sqlite.Tx, it *Item) error {
+	if it.Kind != record.Command || o.deadCommand == nil {
+		return nil
+	}
+	return (*o.deadCommand)(ctx, tx, it.ID)
 }

@@ -94,7 +94,10 @@ func (o *Outbox) walkRecords(
 	if err != nil {
 		return nil, err
 	}
-	if n := int64(len(items)); n == 0 || items[n-1].LSN != from.lsn+1 || items[0].LSN != from.lsn+n {
+
+	n := int64(len(items))
+	contiguous := n > 0 && items[n-1].LSN == from.lsn+1 && items[0].LSN == from.lsn+n
+	if !contiguous {
 		return nil, sql.ErrNoRows
 	}
 

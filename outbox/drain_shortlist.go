@@ -48,7 +48,8 @@ func (s *shortlist) activate(branch int64) {
 	if len(s.active) < maxShortlist || s.active[branch] {
 		s.active[branch] = true
 	} else {
-		s.complete, s.overflow = false, true
+		s.complete = false
+		s.overflow = true
 	}
 }
 
@@ -73,7 +74,9 @@ func (o *Outbox) drainBatches(ctx context.Context, after *Cursor, limit int) ([]
 		b.closeAll(lastID)
 	}
 	if rewinds != b.rewinds || nowUS >= b.rescanUS {
-		b.complete, b.rewinds, b.rescanUS = false, rewinds, nowUS+rescanInterval.Microseconds()
+		b.complete = false
+		b.rewinds = rewinds
+		b.rescanUS = nowUS + rescanInterval.Microseconds()
 	}
 	if err := o.activateChanged(ctx, b, lastID); err != nil {
 		return nil, err
@@ -89,8 +92,13 @@ func (o *Outbox) drainBatches(ctx context.Context, after *Cursor, limit int) ([]
 	}
 	more, err := o.drainActive(ctx, after, limit)
 	items = append(items, more...)
-	if err != nil || backlogLimit <= 0 || b.openRecords == 0 || 2*b.openRecords < backlogLimit {
+	if err != nil {
 		return items, err
+	}
+
+	nearsLimit := backlogLimit > 0 && 2*b.openRecords >= backlogLimit
+	if !nearsLimit {
+		return items, nil
 	}
 
 	b.closeAll(lastID) // otherwise the node would refuse inputs until they are due
@@ -119,7 +127,8 @@ func (o *Outbox) activateChanged(ctx context.Context, b *batching, lastID int64)
 		return nil
 	}
 	if b.newRecords > maxNewRecords {
-		b.complete, b.lastID = false, lastID
+		b.complete = false
+		b.lastID = lastID
 		return nil
 	}
 
@@ -172,8 +181,12 @@ func (o *Outbox) drainUrgent(ctx context.Context, after *Cursor) (items []Item, 
 // drainActive serves the shortlist if it is complete, and otherwise all backlogs.
 func (o *Outbox) drainActive(ctx context.Context, after *Cursor, limit int) ([]Item, error) {
 	b := after.batching
-	b.useList, b.overflow = b.complete, false
-	defer func() { b.useList, b.loaded = false, nil }()
+	b.useList = b.complete
+	b.overflow = false
+	defer func() {
+		b.useList = false
+		b.loaded = nil
+	}()
 
 	if b.useList {
 		if err := o.loadShortlist(ctx, b); err != nil {
@@ -184,7 +197,8 @@ func (o *Outbox) drainActive(ctx context.Context, after *Cursor, limit int) ([]I
 	}
 
 	items, exhausted, err := o.drainAll(ctx, after, limit)
-	if exhausted && !b.useList && !b.overflow {
+	sawAllBacklogs := exhausted && !b.useList
+	if sawAllBacklogs && !b.overflow {
 		b.complete = true
 		maps.DeleteFunc(b.closed, func(branch, _ int64) bool { return !b.active[branch] })
 	}
@@ -219,7 +233,8 @@ func (o *Outbox) readBacklogs(ctx context.Context, branches []int64) (list []can
 // loadShortlist reads the active branches, and forgets those that have no backlog.
 func (o *Outbox) loadShortlist(ctx context.Context, b *batching) (err error) {
 	branches := slices.Collect(maps.Keys(b.active))
-	if b.loaded, err = o.readBacklogs(ctx, branches); err != nil {
+	b.loaded, err = o.readBacklogs(ctx, branches)
+	if err != nil {
 		return err
 	}
 

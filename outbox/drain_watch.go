@@ -45,7 +45,9 @@ func (w *Watch) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if w.rewinds, err = w.conn.PrepareContext(ctx, "SELECT rewinds FROM meta WHERE id = 1"); err != nil {
+
+	w.rewinds, err = w.conn.PrepareContext(ctx, "SELECT rewinds FROM meta WHERE id = 1")
+	if err != nil {
 		return err
 	}
 
@@ -72,7 +74,8 @@ func (w *Watch) Rewound(ctx context.Context) (bool, error) {
 	}
 
 	moved := rewinds != w.lastRewinds
-	w.lastVersion, w.lastRewinds = version, rewinds
+	w.lastVersion = version
+	w.lastRewinds = rewinds
 	return moved, nil
 }
 

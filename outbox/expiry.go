@@ -119,7 +119,8 @@ func (w *ExpiryWatch) startPass(ctx context.Context) error {
 	if downtime.Suspect() {
 		goal.UntilUS = w.passed.UntilUS
 	}
-	if goal.Revisions = downtime.Revisions(); goal.Revisions != w.goal.Revisions {
+	goal.Revisions = downtime.Revisions()
+	if goal.Revisions != w.goal.Revisions {
 		for page := range w.pages {
 			w.pages[page] = 0
 		}
@@ -169,8 +170,10 @@ func (w *ExpiryWatch) read(ctx context.Context, page int64) (list []Unsent, err 
 		return nil, err
 	}
 
-	if w.pages[page] = nextUS; nextUS == math.MaxInt64 {
+	if nextUS == math.MaxInt64 {
 		delete(w.pages, page)
+	} else {
+		w.pages[page] = nextUS
 	}
 	return list, nil
 }

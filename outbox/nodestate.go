@@ -79,7 +79,8 @@ func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
 	if err != nil {
 		return Standing{}, fmt.Errorf("read node state: %w", err)
 	}
-	if s.DB, err = o.DB(ctx); err != nil {
+	s.DB, err = o.DB(ctx)
+	if err != nil {
 		return Standing{}, err
 	}
 
@@ -151,8 +152,12 @@ const NameRegained = "regained"
 
 // SetDisplaced stores why another database or copy has the node's name, or "" if none has. It writes only a change.
 func (o *Outbox) SetDisplaced(ctx context.Context, cause string) error {
-	if stored, err := o.Displaced(ctx); err != nil || stored == cause {
+	stored, err := o.Displaced(ctx)
+	if err != nil {
 		return err
+	}
+	if stored == cause {
+		return nil
 	}
 
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {

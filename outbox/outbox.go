@@ -128,7 +128,8 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 			return Head{}, fmt.Errorf("append record %d: %w", r.LSN, err)
 		}
 
-		head.LSN, head.TailID = r.LSN, id
+		head.LSN = r.LSN
+		head.TailID = id
 		if r.Kind == record.Event {
 			head.EventLSN = r.LSN
 		}

@@ -80,7 +80,8 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 	}
 
 	h := historyReader{witness: w, records: verifierIn(committed)}
-	if h.shipped, err = shipped.PrepareContext(ctx, "SELECT shipped FROM branch WHERE id = ?"); err != nil {
+	h.shipped, err = shipped.PrepareContext(ctx, "SELECT shipped FROM branch WHERE id = ?")
+	if err != nil {
 		return fmt.Errorf("read shipped LSNs: %w", err)
 	}
 	defer h.shipped.Close()

@@ -83,7 +83,8 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 func (o *Outbox) toWallClock(list []Listed) {
 	for i := range list {
 		if l := &list[i]; l.probationUS != 0 {
-			l.NextUS, l.probationUS = o.store.Wall(l.probationUS), 0
+			l.NextUS = o.store.Wall(l.probationUS)
+			l.probationUS = 0
 		}
 	}
 }

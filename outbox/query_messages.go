@@ -57,7 +57,8 @@ func (s MessageSearch) Continue(ctx context.Context, from sqlite.Querier) (Messa
 
 	searched := map[int64]int64{} // a copy, because a unit may be repeated
 	maps.Copy(searched, s.searched)
-	s.searched, s.Found = searched, slices.Clip(s.Found)
+	s.searched = searched
+	s.Found = slices.Clip(s.Found)
 
 	for _, r := range ranges {
 		for lo := max(r.lo, searched[r.branch]); lo < r.hi && len(s.Found) < s.Limit; lo = searched[r.branch] {

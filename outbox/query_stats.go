@@ -80,7 +80,10 @@ const branchCountsSQL = `SELECT
 	FROM main.branch `
 
 func addBranches(s *Stats, n [4]int64) {
-	s.Pending, s.PendingBytes, s.Shipped, s.Withheld = n[0], n[1], n[2], n[3]
+	s.Pending = n[0]
+	s.PendingBytes = n[1]
+	s.Shipped = n[2]
+	s.Withheld = n[3]
 }
 
 // deadCountsSQL counts rows d of table dead. Those at or below the shipped LSN were counted as shipped.
@@ -93,7 +96,10 @@ const deadCountsSQL = `SELECT
 	FROM `
 
 func addDead(s *Stats, n [4]int64) {
-	s.Dead, s.Dropped, s.Expired, s.Superseded = n[0], n[1], n[2], n[3]
+	s.Dead = n[0]
+	s.Dropped = n[1]
+	s.Expired = n[2]
+	s.Superseded = n[3]
 	s.Shipped -= s.Dead + s.Dropped + s.Expired + s.Superseded
 }
 
@@ -133,7 +139,10 @@ var deadCounter = counter{
 var overdueCounter = counter{
 	operation: "count commands without a receipt",
 	query:     "SELECT b.tenant, count(*) FROM overdue u CROSS JOIN branch b ON b.id = u.branch GROUP BY b.tenant",
-	add:       func(s *Stats, n [4]int64) { s.Shipped, s.Unreceipted = s.Shipped-n[0], n[0] },
+	add: func(s *Stats, n [4]int64) {
+		s.Shipped -= n[0]
+		s.Unreceipted = n[0]
+	},
 }
 
 // statsByTenant returns an entry for every tenant that has a run.
@@ -179,7 +188,11 @@ func (o *Outbox) count(ctx context.Context, counters []counter) (map[string]Stat
 
 	all := map[string]Stats{}
 	for _, c := range counters {
-		if err := c.apply(ctx, tx, all); err != nil && !(c.readsRecords && sqlite.IsDamage(err)) {
+		err := c.apply(ctx, tx, all)
+		if c.readsRecords && sqlite.IsDamage(err) {
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -253,8 +266,8 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 	v := verifierIn(tx)
 	for _, b := range list {
 		s := all[b.tenant]
-		if b.shipped >= b.exportable ||
-			s.OldestUS != 0 && (b.notBeforeUS >= s.OldestUS || b.notBefore > oldest[b.tenant]) {
+		ruledOut := s.OldestUS != 0 && (b.notBeforeUS >= s.OldestUS || b.notBefore > oldest[b.tenant])
+		if b.shipped >= b.exportable || ruledOut {
 			continue
 		}
 

@@ -73,7 +73,8 @@ func (g *goneListings) next(
 			if tenant == p.tenant && record.Partition(tenant, run) == p.part {
 				gone.Except = append(gone.Except, id)
 			}
-			if scanned++; len(gone.Except) == limit || scanned == goneScanRows {
+			scanned++
+			if len(gone.Except) == limit || scanned == goneScanRows {
 				gone.Upto = id
 				return sqlite.SkipRest
 			}

@@ -31,8 +31,11 @@ const resendBatch = 4 * chain.BlockSize
 // Complete.
 func (o *Outbox) Answer(ctx context.Context, tenant string, g control.Range) (a Answer, err error) {
 	db, err := o.DB(ctx)
-	if err != nil || g.DB != "" && g.DB != db {
+	if err != nil {
 		return Answer{Upto: g.To}, err
+	}
+	if g.DB != "" && g.DB != db {
+		return Answer{Upto: g.To}, nil
 	}
 
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) { // retention may delete records concurrently

@@ -34,7 +34,8 @@ func (l *seriesList) push(s *series) {
 	} else {
 		l.tail.links[l.link].next = s
 	}
-	s.links[l.link].prev, l.tail = l.tail, s
+	s.links[l.link].prev = l.tail
+	l.tail = s
 	l.unread = cmp.Or(l.unread, s)
 }
 
@@ -71,7 +72,9 @@ func (x *topicIndex) full() bool { return x.count >= maxSeries }
 // add appends a message, which must be the last in commit order. read has the positions of the cursor.
 func (x *topicIndex) add(m *scannedMessage, read map[int64]position) {
 	if x.topics == nil {
-		x.topics, x.branches, x.seed = map[uint64]*seriesList{}, map[int64][]*series{}, maphash.MakeSeed()
+		x.topics = map[uint64]*seriesList{}
+		x.branches = map[int64][]*series{}
+		x.seed = maphash.MakeSeed()
 	}
 
 	topic := maphash.String(x.seed, m.topic)
@@ -82,9 +85,10 @@ func (x *topicIndex) add(m *scannedMessage, read map[int64]position) {
 	}
 
 	// A series that was read stays closed, because the lists may have passed it.
-	if s := list.tail; s != nil && s.branch == m.branch && s.queue == m.queue &&
-		read[s.branch].lsn < s.lastLSN && s.lastLSN < m.lsn {
-		s.lastLSN = m.lsn
+	last := list.tail
+	sameBacklog := last != nil && last.branch == m.branch && last.queue == m.queue
+	if sameBacklog && read[last.branch].lsn < last.lastLSN && last.lastLSN < m.lsn {
+		last.lastLSN = m.lsn
 		return
 	}
 
@@ -108,7 +112,8 @@ func (x *topicIndex) firstUnread(l *seriesList, read map[int64]position) *series
 		return nil
 	}
 	if l.returns != x.returns {
-		l.unread, l.returns = l.head, x.returns
+		l.unread = l.head
+		l.returns = x.returns
 	}
 
 	for l.unread != nil && l.unread.lastLSN <= read[l.unread.branch].lsn {
@@ -140,7 +145,8 @@ func (x *topicIndex) removeFunc(branch, lsn int64, matches func(*series) bool) {
 
 		x.count--
 		x.all.remove(s)
-		if x.topics[s.topic].remove(s); x.topics[s.topic].head == nil {
+		x.topics[s.topic].remove(s)
+		if x.topics[s.topic].head == nil {
 			delete(x.topics, s.topic)
 		}
 	}

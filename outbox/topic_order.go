@@ -62,7 +62,11 @@ type stuckBranch struct {
 }
 
 func (t *topicOrder) startDrain(tenant string) {
-	t.tenant, t.pages, t.recheck, t.backlogs, t.stalled = tenant, 0, false, nil, nil
+	t.tenant = tenant
+	t.pages = 0
+	t.recheck = false
+	t.backlogs = nil
+	t.stalled = nil
 }
 
 // stuckAt returns the entry for a branch whose next record is lsn.
@@ -117,12 +121,16 @@ func (c *Cursor) lastInOrder(branch candidate, from int64, limit int) int64 {
 	return branch.exportable
 }
 
+// usesTopic reports whether the item is a message that will be published, and so has a place in its topic's order.
+func (it *Item) usesTopic() bool { return it.Kind == record.Message && !it.Withheld }
+
 // readInOrder is readTurn up to the first record that has to wait, for its topic or for the clock.
 func (o *Outbox) readInOrder(
 	ctx context.Context, after *Cursor, c candidate, from position, limit int, budget int64,
 ) ([]Item, error) {
 	t := &after.order
-	if c.exportable = after.lastInOrder(c, from.lsn, limit); c.exportable <= from.lsn {
+	c.exportable = after.lastInOrder(c, from.lsn, limit)
+	if c.exportable <= from.lsn {
 		return nil, nil
 	}
 	items, err := o.readTurn(ctx, c, from, limit, budget)
@@ -132,13 +140,15 @@ func (o *Outbox) readInOrder(
 
 	for i := range items {
 		it := &items[i]
-		if it.Kind == record.Message && !it.Withheld && it.ID > t.scanned {
+		if it.usesTopic() && it.ID > t.scanned {
 			indexed, err := o.indexUpTo(ctx, after, it)
 			if err != nil {
 				return nil, err
 			}
-			if c.exportable = after.lastInOrder(c, from.lsn, limit); !indexed && it.LSN <= c.exportable {
-				t.stop, t.recheck = unindexed, true
+			c.exportable = after.lastInOrder(c, from.lsn, limit)
+			if !indexed && it.LSN <= c.exportable {
+				t.stop = unindexed
+				t.recheck = true
 				return items[:i], nil
 			}
 		}
@@ -147,7 +157,8 @@ func (o *Outbox) readInOrder(
 			return items[:i], nil
 		}
 		if _, known := o.CheckExpiry(it); !known {
-			t.stop, t.recheck = nil, true
+			t.stop = nil
+			t.recheck = true
 			return items[:i], nil
 		}
 	}
@@ -171,7 +182,12 @@ func (o *Outbox) drainTurn(
 	t := &after.order
 	holders := []turnHolder{{candidate: c}} // each waits for the next
 
-	for len(holders) > 0 && (len(items) == 0 || len(items) < limit && budget > 0) {
+	for len(holders) > 0 {
+		full := len(items) >= limit || budget <= 0
+		if full && len(items) > 0 {
+			break
+		}
+
 		h := &holders[len(holders)-1]
 		if wanted := after.ahead(h.stop); wanted != nil {
 			if holders, err = o.passTurn(ctx, after, holders, wanted); err != nil {
@@ -228,8 +244,9 @@ func (o *Outbox) passTurn(ctx context.Context, after *Cursor, holders []turnHold
 	}
 
 	own := slices.IndexFunc(backlogs, func(c candidate) bool { return c.id == s.branch && c.queue == s.queue })
+	pending := own >= 0 && backlogs[own].shipped < s.lastLSN && backlogs[own].exportable >= s.firstLSN
 	switch {
-	case own < 0 || backlogs[own].shipped >= s.lastLSN || backlogs[own].exportable < s.firstLSN:
+	case !pending:
 		t.remove(s)
 		return holders, nil
 	case backlogs[own].exportable < s.lastLSN: // a rewind has withheld the rest
@@ -275,7 +292,8 @@ func (o *Outbox) runBacklogs(ctx context.Context, t *topicOrder, branch int64) (
 	}
 
 	if t.backlogs == nil {
-		t.backlogs, t.stalled = map[int64][]candidate{}, map[int64]bool{}
+		t.backlogs = map[int64][]candidate{}
+		t.stalled = map[int64]bool{}
 	}
 	t.backlogs[branch] = list
 	return list, nil
@@ -295,7 +313,11 @@ func (o *Outbox) overtakes(after *Cursor, c candidate) bool {
 	}
 	s.seenUS = nowUS
 
-	if s.waited < rejectedWait || s.waited < suspectWait && !s.rejected && !damaged {
+	wait := suspectWait
+	if s.rejected || damaged {
+		wait = rejectedWait
+	}
+	if s.waited < wait {
 		return false
 	}
 	if log := o.log.Load(); log != nil && !s.logged {

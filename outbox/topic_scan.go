@@ -41,13 +41,14 @@ func (o *Outbox) indexUpTo(ctx context.Context, after *Cursor, it *Item) (indexe
 		return false, fmt.Errorf("read the position of message %d: %w", it.ID, err)
 	}
 
-	if position > t.scanned+scanPage && !t.full() && t.pages == 0 {
+	farBehind := position > t.scanned+scanPage
+	if farBehind && t.pages == 0 && t.mayScan() {
 		if err := o.skipSettled(ctx, t); err != nil {
 			return false, err
 		}
 	}
 
-	for ; t.scanned < position && !t.full() && t.pages < pagesPerDrain; t.pages++ {
+	for ; t.scanned < position && t.mayScan(); t.pages++ {
 		end := min(t.scanned+scanPage, max(lastID, it.ID))
 		if err := o.indexPage(ctx, after, end, t.scanned < lastMoved); err != nil {
 			return false, err
@@ -55,6 +56,9 @@ func (o *Outbox) indexUpTo(ctx context.Context, after *Cursor, it *Item) (indexe
 	}
 	return position <= t.scanned, nil
 }
+
+// mayScan reports whether the index has room for another page, and this drain has time for it.
+func (t *topicOrder) mayScan() bool { return !t.full() && t.pages < pagesPerDrain }
 
 // skipSettled moves the pass to the oldest pending record of the relay's queues.
 func (o *Outbox) skipSettled(ctx context.Context, t *topicOrder) error {
