@@ -14,7 +14,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/record/journal"
-	"postrider/internal/setup"
+	"postrider/internal/trait"
 	"postrider/node"
 )
 
@@ -37,7 +37,7 @@ func (a Agent[S]) declare(p *program) error {
 			return err
 		}
 	}
-	return cmp.Or(checkTypes("the agent "+a.name, reflect.TypeFor[S]()), p.addAgent(a.name, hostedAgent[S]{a, p}))
+	return cmp.Or(checkTypes("the agent "+a.name, reflect.TypeFor[S]()), p.addAgent(a.name, hostedAgent[S]{a, p, a.handledResults()}))
 }
 
 // checkHandler makes sure that the input alone determines its handler, because the node does not say which rule it matched.
@@ -80,22 +80,22 @@ func (a Agent[S]) declareHandler(p *program, h Handler[S]) error {
 type hostedAgent[S any] struct {
 	a Agent[S]
 	p *program
+
+	results []string
 }
 
-func (h hostedAgent[S]) Pure() bool                      { return h.a.pure }
-func (h hostedAgent[S]) Unattended() bool                { return h.a.unattended }
-func (hostedAgent[S]) InStrictApp() bool                 { return true }
-func (hostedAgent[S]) DescribeWorkflow() bool            { return false }
-func (h hostedAgent[S]) DescribeDevices() *setup.Devices { return h.a.devices }
+// Traits is for trait.Of.
+func (h hostedAgent[S]) Traits() trait.Set {
+	return trait.Set{Pure: h.a.pure, Unattended: h.a.unattended, Strict: true, Results: h.results, Devices: h.a.devices}
+}
 
-// DescribeResults returns the tools whose results have a handler. "*" stands for all.
-func (h hostedAgent[S]) DescribeResults() []string {
-	if h.handlerOf(byType, agent.TypeCallResult) != nil {
-		return []string{"*"}
-	}
-
+// handledResults returns the tools whose results have a handler. "*" stands for all.
+func (a Agent[S]) handledResults() []string {
 	tools := []string{}
-	for _, handler := range h.a.handlers {
+	for _, handler := range a.handlers {
+		if handler.trigger == byType && handler.key == agent.TypeCallResult {
+			return []string{"*"}
+		}
 		if handler.trigger == byResult {
 			tools = append(tools, handler.key)
 		}

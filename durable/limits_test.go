@@ -14,6 +14,7 @@ import (
 	"postrider/durable"
 	"postrider/durable/durabletest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 	"postrider/node"
 )
 
@@ -117,7 +118,7 @@ func TestHealthNamesTheWorkflowWhoseFunctionsTakeAllSlots(t *testing.T) {
 		// The last function returns after two minutes.
 		for _, want := range []string{"[]", "[workflow w has 512 functions of Run that have not returned for over a minute", "[]"} {
 			<-time.After(50 * time.Second)
-			got := fmt.Sprint(declared.Agents["w"].(interface{ HangingFunctions() []string }).HangingFunctions())
+			got := fmt.Sprint(trait.Of(declared.Agents["w"]).HangReporter.HangingFunctions())
 			if !strings.HasPrefix(got, want) {
 				t.Errorf("got %s, want %s", got, want)
 			}

@@ -14,6 +14,7 @@ import (
 	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 )
 
 // attempt is one invocation of an agent, and its validated result.
@@ -29,7 +30,7 @@ type attempt struct {
 	traits traits
 	// plan is nil unless the agent has returned valid effects.
 	plan *stepPlan
-	// until ends when the background work of a deferring agent does. It is nil if the step defers nothing.
+	// until ends when the background work of a trait.Deferrer does. It is nil if the step defers nothing.
 	until context.Context
 	err   error
 	// next is the claim that a lookahead assumes the commit to make. It is nil if the lookahead ends with this attempt.
@@ -43,7 +44,7 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 	if c.input != nil {
 		w.pool.inputSize.Store(int64(len(c.input.Data)))
 	}
-	if b := w.pool.batching; b == nil || !b.Concurrent() {
+	if trait.Of(w.pool.agent).Batcher == nil {
 		e.othersActive.extend(batchPause)
 	}
 
@@ -102,6 +103,7 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 		runner:    e.o.Calls,
 		olderCopy: e.olderCopy,
 		strict:    a.traits.strict,
+		confirmer: a.traits.confirmer,
 		unattended: func(name string) bool {
 			if name == c.agent {
 				return a.traits.unattended
@@ -109,7 +111,6 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 			return e.isUnattended(name)
 		},
 	}
-	pl.confirmer, _ = e.agents[c.agent].(confirmer)
 
 	effects = e.withoutHoldCommands(c, effects)
 	if c.stop().IsLast() {
@@ -189,10 +190,10 @@ func (e *Executor) invoke(ctx context.Context, a *attempt) (_ agent.Effects, err
 	}
 
 	var effects agent.Effects
-	switch hosted := e.agentFor(c.agent).(type) {
-	case deferring:
-		effects, a.until, err = hosted.StepOrDefer(ctx, s)
-	default:
+	hosted := e.agentFor(c.agent)
+	if deferrer := trait.Of(hosted).Deferrer; deferrer != nil {
+		effects, a.until, err = deferrer.StepOrDefer(ctx, s)
+	} else {
 		effects, err = hosted.Step(ctx, s)
 	}
 	if err == nil && ctx.Err() != nil {

@@ -12,19 +12,12 @@ import (
 	"postrider/executor/internal/runstate"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 )
 
 // A step may defer the step without input that it requests, while its agent works in the background. The run takes inputs
 // meanwhile. The database has only "continue", so whatever loses a deferral makes that step due: a crash, a restore or a
 // rewind. A deferral also ends after Options.StepDeadline, so that a step finds an agent that hangs.
-
-// deferring is an agent that can work for a run between its steps.
-type deferring interface {
-	// StepOrDefer is Step. Unless until is nil, the step without input waits for the end of that context.
-	StepOrDefer(ctx context.Context, s agent.Step) (_ agent.Effects, until context.Context, _ error)
-	// Interrupt ends the work for a branch that will take no further step. It must not block.
-	Interrupt(tenant, run, branch string)
-}
 
 // revisable is the context of a deferral whose work may end before the commit. It then saves the step that would collect
 // the result.
@@ -206,9 +199,9 @@ func (e *Executor) interruptFenced(ctx context.Context) error {
 			return fmt.Errorf("check run %s for a rewind: %w", d.name, err)
 		}
 
-		if a, ok := e.agentFor(d.agent).(deferring); ok && !live {
+		if deferrer := trait.Of(e.agentFor(d.agent)).Deferrer; deferrer != nil && !live {
 			ds.remove(run, d)
-			a.Interrupt(d.tenant, d.name, d.branch)
+			deferrer.Interrupt(d.tenant, d.name, d.branch)
 		}
 	}
 	return nil

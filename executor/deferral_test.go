@@ -13,6 +13,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 )
 
 // deferrer is a scripted agent that defers every step. It logs the source of each input, and "-" for a step without one.
@@ -24,6 +25,8 @@ type deferrer struct {
 	wake  context.CancelFunc
 	fails bool // in the steps without input
 }
+
+func (d *deferrer) Traits() trait.Set { return trait.Set{Deferrer: d} }
 
 func (d *deferrer) StepOrDefer(ctx context.Context, s agent.Step) (e agent.Effects, until context.Context, err error) {
 	d.mu.Lock()

@@ -77,7 +77,7 @@
 //	register.go     stores the agents, routes and limits at startup
 //	start.go        starts and removes workers
 //	pool.go         limits the workers of each agent
-//	traits.go       says whether an agent is pure, unattended, strict or a workflow
+//	traits.go       combines the traits of an agent with the options
 //	trace.go        decides which trace a step belongs to
 //	cancel.go       the step that an operator requests to cancel a run, even if its workflow is gone
 //	device_stop.go  makes that step leave a device at rest before its run pauses or ends

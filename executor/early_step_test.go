@@ -19,6 +19,7 @@ import (
 	"postrider/executor/runner"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 )
 
 // chainNode is a node in a bubble, with a call runner. An input with a number makes its agent call the tool that many
@@ -51,7 +52,7 @@ func newChainNode(t *testing.T, workflow bool, o Options, concurrency int) *chai
 	return n
 }
 
-func (n *chainNode) Workflow() bool { return n.workflow }
+func (n *chainNode) Traits() trait.Set { return trait.Set{Workflow: n.workflow} }
 
 func (n *chainNode) Step(ctx context.Context, s agent.Step) (e agent.Effects, err error) {
 	select {

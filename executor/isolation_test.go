@@ -13,6 +13,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 )
 
 // gateway is a node that a test can kill. Its agent "valves" is declared as app.devices does, and the others are ordinary.
@@ -67,6 +68,8 @@ func timer(inputType, in string) string {
 
 // backgroundWork is an agent that goes on working after each step with an input, as a concurrent workflow does.
 type backgroundWork struct{ *gateway }
+
+func (b backgroundWork) Traits() trait.Set { return trait.Set{Deferrer: b} }
 
 func (backgroundWork) Interrupt(_, _, _ string) {}
 

@@ -12,6 +12,7 @@ import (
 	"postrider/executor/internal/waits"
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 )
 
 type metrics struct {
@@ -68,7 +69,7 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 		for _, outcome := range []string{"ok", "waiting", "paused", "dead", "fenced", "stopped", "error"} {
 			m.steps.WithLabelValues(name, outcome)
 		}
-		if declaresWorkflow(a) {
+		if trait.Of(a).Workflow {
 			m.countTokens(name, agent.Usage{})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/trait"
 )
 
 const (
@@ -17,30 +18,15 @@ const (
 	growthPoll = 50 * time.Millisecond // scan interval while runs wait for a pool that may grow
 )
 
-// elastic is an agent that can at times take more steps than its Slots method says. The scheduler calls ExtraSlots in
-// every scan. If such an agent has 0 slots, it gets its share of the workers.
-type elastic interface{ ExtraSlots() int }
-
-// batching is an elastic agent that may be a concurrent workflow, whose one process can take many steps at once.
-type batching interface {
-	Concurrent() bool
-	BatchSlots() int
-}
-
-// resizable is an agent whose number of slots can change, for example when it is reloaded. The scheduler calls
-// CurrentSlots in every scan.
-type resizable interface{ CurrentSlots() int }
-
 // pool limits the runs in flight of one agent. A hanging agent must leave workers for the others, and a run must not
 // hold a worker for long while it waits for a slot, such as one of the agent's processes. But with only one run per
 // slot, the slots would idle during every commit, and commits would never be grouped. So the capacity is the number of
 // steps that the slots complete in targetSlotWait, at the speed of the last invocation.
 type pool struct {
-	// elastic, resizable and batching are the agent, if it implements them. If the first two are nil, the number of
-	// slots is fixed.
-	elastic   elastic
-	resizable resizable
-	batching  batching
+	agent agent.Agent // nil for the agents that are not hosted
+	// The number of slots is fixed unless the agent is elastic or resizable.
+	elastic   trait.Elastic
+	resizable bool
 	baseSlots int64
 	// guaranteed is the smaller of baseSlots and the agent's share of the workers. Other pools leave that many workers
 	// free.
@@ -71,20 +57,22 @@ type pool struct {
 	overtaking int64
 }
 
-// newPool returns the pool for an agent, given the total numbers of workers and agents. An agent can limit its
-// concurrency with a Slots method.
+// newPool returns the pool for an agent, given the total numbers of workers and agents.
 func newPool(a agent.Agent, workers, agents int) *pool {
-	p := &pool{free: make(chan struct{}, workers), slow: &slowLane{}}
-	p.elastic, _ = a.(elastic)
-	p.resizable, _ = a.(resizable)
-	p.batching, _ = a.(batching)
+	declared := trait.Of(a)
+	p := &pool{
+		agent:     a,
+		elastic:   declared.Elastic,
+		resizable: declared.Resizable,
+		free:      make(chan struct{}, workers),
+		slow:      &slowLane{},
+	}
 
 	slots := workers
 	share := workers / agents
-	if s, ok := a.(interface{ Slots() int }); ok {
-		slots = min(s.Slots(), workers)
-	}
-	if slots == 0 && p.elastic != nil {
+	if declared.Slots > 0 {
+		slots = min(declared.Slots, workers)
+	} else if p.elastic != nil {
 		slots = share
 	}
 	slots = max(slots, 1)
@@ -112,17 +100,22 @@ func (p *pool) fittingInputs() int64 { return claimedInputBytes / max(p.inputSiz
 // out: the slow lane would fill them. Batches also make each transaction longer, which would delay a lamp by half. So
 // there are none while other kinds of agents are active.
 func (p *pool) batchSlots(othersActive bool) int64 {
-	if p.batching == nil || !p.batching.Concurrent() || p.slow.stalled.isOpen() || othersActive {
+	if p.slow.stalled.isOpen() || othersActive {
 		return 0
 	}
-	return min(int64(p.batching.BatchSlots()), p.fittingInputs())
+
+	batcher := trait.Of(p.agent).Batcher
+	if batcher == nil {
+		return 0
+	}
+	return min(int64(batcher.BatchSlots()), p.fittingInputs())
 }
 
 // adapt updates the number of slots of an elastic or resizable agent.
 func (p *pool) adapt(othersActive bool) {
 	switch {
-	case p.resizable != nil:
-		p.resize(int64(min(max(p.resizable.CurrentSlots(), 1), cap(p.free))))
+	case p.resizable:
+		p.resize(int64(min(max(trait.Of(p.agent).Slots, 1), cap(p.free))))
 	case p.elastic != nil:
 		extra := max(int64(p.elastic.ExtraSlots()), p.batchSlots(othersActive)-p.baseSlots, 0)
 		p.resize(p.baseSlots + min(extra, int64(cap(p.free))-p.baseSlots))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/trait"
 )
 
 // growing is an agent whose steps take two seconds, and whose extra slots the test sets.
@@ -19,8 +20,8 @@ type growing struct {
 	extra, inFlight atomic.Int64
 }
 
-func (g *growing) Slots() int      { return g.slots }
-func (g *growing) ExtraSlots() int { return int(g.extra.Load()) }
+func (g *growing) Traits() trait.Set { return trait.Set{Slots: g.slots, Elastic: g} }
+func (g *growing) ExtraSlots() int   { return int(g.extra.Load()) }
 
 func (g *growing) Step(ctx context.Context, _ agent.Step) (agent.Effects, error) {
 	g.inFlight.Add(1)
@@ -41,7 +42,7 @@ func advance(d time.Duration) {
 // stalling is an agent with one slot. Its first step takes no time, and the others do not end.
 type stalling struct{ steps atomic.Int64 }
 
-func (*stalling) Slots() int { return 1 }
+func (*stalling) Traits() trait.Set { return trait.Set{Slots: 1} }
 
 func (s *stalling) Step(ctx context.Context, _ agent.Step) (agent.Effects, error) {
 	if s.steps.Add(1) > 1 {
@@ -69,8 +70,8 @@ func TestLargeInputsDoNotWaitForASlotInMemory(t *testing.T) {
 // batched is an agent that takes 32 steps at once in one process.
 type batched struct{ growing }
 
-func (*batched) Concurrent() bool { return true }
-func (*batched) BatchSlots() int  { return 32 }
+func (b *batched) Traits() trait.Set { return trait.Set{Slots: b.slots, Elastic: b, Batcher: b} }
+func (*batched) BatchSlots() int     { return 32 }
 
 func TestBatchSlotsYieldToLargeInputsAndTimeouts(t *testing.T) {
 	t.Parallel()
@@ -179,8 +180,7 @@ type resized struct {
 	slots func() int
 }
 
-func (r resized) Slots() int        { return r.slots() }
-func (r resized) CurrentSlots() int { return r.slots() }
+func (r resized) Traits() trait.Set { return trait.Set{Slots: r.slots(), Resizable: true} }
 
 func TestPoolFollowsAChangedLimit(t *testing.T) {
 	t.Parallel()

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"postrider/agent"
 	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 )
 
 // Register records the executor's agents, routes and limits in the database, so that Submit accepts inputs for them.
@@ -70,7 +70,7 @@ func (e *Executor) registerAgents(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, `INSERT INTO agent (name, kind, hosted, first_us, last_us)
 			VALUES (?1, ?2, 1, ?3, ?3)
 			ON CONFLICT (name) DO UPDATE SET kind = ?2, hosted = 1, last_us = ?3`,
-			name, kindOf(a), tx.NowUS)
+			name, trait.Of(a).Kind, tx.NowUS)
 		if err != nil {
 			return fmt.Errorf("register agent %s: %w", name, err)
 		}
@@ -100,12 +100,4 @@ func wakeUnhosted(ctx context.Context, tx *sqlite.Tx) error {
 		return err
 	}
 	return inputstate.WakeUnassigned(ctx, tx)
-}
-
-// kindOf returns how an agent is hosted: the result of its Kind method, or "go" if it has none.
-func kindOf(a agent.Agent) string {
-	if k, ok := a.(interface{ Kind() string }); ok {
-		return k.Kind()
-	}
-	return "go"
 }

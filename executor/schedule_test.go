@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 )
 
 // bounded is an agent with a limited number of concurrent steps.
@@ -19,7 +20,7 @@ type bounded struct {
 	slots int
 }
 
-func (b bounded) Slots() int { return b.slots }
+func (b bounded) Traits() trait.Set { return trait.Set{Slots: b.slots} }
 
 // A hanging agent with more runs than there are workers leaves capacity for the other agents.
 func TestHangingAgentDoesNotStarveOthers(t *testing.T) {

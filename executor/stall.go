@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 )
 
 // slowLane limits the steps that may time out again, so that they leave a process for the others. The agents of an app
@@ -30,18 +31,18 @@ type slowLane struct {
 	spreading window
 }
 
-// sharing is an agent whose processes also serve the other agents that return the same value.
-type sharing interface{ SharedPool() any }
-
 func (e *Executor) shareSlowLanes() {
 	lanes := map[any]*slowLane{}
 	for name, a := range e.agents {
-		if s, ok := a.(sharing); ok {
-			if lanes[s.SharedPool()] == nil {
-				lanes[s.SharedPool()] = &slowLane{}
-			}
-			e.pools[name].slow = lanes[s.SharedPool()]
+		shared := trait.Of(a).SharedPool
+		if shared == nil {
+			continue
 		}
+
+		if lanes[shared] == nil {
+			lanes[shared] = &slowLane{}
+		}
+		e.pools[name].slow = lanes[shared]
 	}
 }
 

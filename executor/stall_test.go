@@ -15,6 +15,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/internal/errcode"
 	"postrider/internal/record/ingress"
+	"postrider/internal/trait"
 )
 
 const stepTimeout = time.Minute
@@ -32,9 +33,9 @@ type driver struct {
 	order         []string
 }
 
-func (d *driver) Slots() int      { return d.slots }
-func (d *driver) Workflow() bool  { return d.workflow }
-func (d *driver) SharedPool() any { return d }
+func (d *driver) Traits() trait.Set {
+	return trait.Set{Slots: d.slots, Workflow: d.workflow, SharedPool: d}
+}
 
 func (d *driver) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	data := strings.Trim(string(s.Input.Data), `"`)

@@ -12,26 +12,21 @@ import (
 // A step belongs to the trace of its input, and passes it to its records, commands, timers and calls. A step without input
 // continues the trace of the step before. This file has the two exceptions.
 
-// queueing is an agent that keeps inputs in its state, and works on them later in steps without input. The step before may
-// then have finished another input, with another trace.
-type queueing interface {
-	NextTraceparent(state []byte) string
-}
-
 // settleTrace gives a claim the trace that its step belongs to. The state must be loaded.
 func (e *Executor) settleTrace(ctx context.Context, c *claim) {
 	if c.grouped { // sameStep may be comparing the cause
 		return
 	}
-	if q, ok := e.agents[c.agent].(queueing); ok && c.input == nil {
-		c.cause.trace = q.NextTraceparent(c.state)
+	declared := e.declaredBy(c.agent)
+	if declared.Queuer != nil && c.input == nil {
+		c.cause.trace = declared.Queuer.NextTraceparent(c.state)
 		return
 	}
 
 	// A workflow is one piece of work, so an input without a trace continues that of the start. The latest trace would be
 	// wrong, because it may be that of another order which the workflow has received.
 	settled := c.cause.traceSettled || c.input != nil && c.input.Source == inbox.SourceCall
-	if !settled && !c.untracedStart && record.Traceparent(c.cause.trace) == "" && e.IsWorkflow(c.agent) {
+	if !settled && !c.untracedStart && record.Traceparent(c.cause.trace) == "" && declared.Workflow {
 		e.continueStartTrace(ctx, c)
 	}
 	c.cause.traceSettled = true

@@ -14,6 +14,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 	"postrider/outbox"
 )
 
@@ -173,6 +174,8 @@ func TestPatternWithoutAToolIsLogged(t *testing.T) {
 }
 
 type hangingAgent struct{ agent.Func }
+
+func (a hangingAgent) Traits() trait.Set { return trait.Set{HangReporter: a} }
 
 func (hangingAgent) HangingFunctions() []string { return []string{"the functions of a hang"} }
 

@@ -14,6 +14,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 	"postrider/outbox"
 )
 
@@ -60,8 +61,8 @@ func (n *Node) checkAgents(context.Context) (degraded string, err error) {
 		all = append(all, outages)
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.o.Agents)) {
-		if a, ok := n.o.Agents[name].(interface{ HangingFunctions() []string }); ok {
-			all = append(all, a.HangingFunctions()...)
+		if reporter := trait.Of(n.o.Agents[name]).HangReporter; reporter != nil {
+			all = append(all, reporter.HangingFunctions()...)
 		}
 	}
 	if apps := n.o.apps.Checker; apps != nil {

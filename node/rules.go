@@ -10,6 +10,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/setup"
+	"postrider/internal/trait"
 )
 
 // warnFunc reports a mistake in the options, like slog.Logger.Warn.
@@ -58,11 +59,7 @@ func (o *Options) warnOfIdleCode(warn warnFunc, tools []string) {
 			warn("an agent is hosted here, so its route has no effect", "agent", name)
 		}
 
-		a, ok := o.Agents[name].(interface{ DescribeResults() []string })
-		if !ok {
-			continue
-		}
-		for _, tool := range glob.Unused(a.DescribeResults(), tools) {
+		for _, tool := range glob.Unused(trait.Of(o.Agents[name]).Results, tools) {
 			if tool != "*" {
 				warn("an agent handles the results of a tool that the node does not have", "agent", name, "tool", tool)
 			}

@@ -13,21 +13,12 @@ import (
 	"postrider/internal/record/control"
 	"postrider/internal/record/ingress"
 	"postrider/internal/setup"
+	"postrider/internal/trait"
 )
 
-// The agents and tools of package host describe themselves with these methods. None of them blocks or returns a secret,
-// except in an error.
+// The tools of package host describe themselves with these methods. None of them blocks or returns a secret, except in an
+// error.
 type (
-	describer interface {
-		DescribeSetup() (kind, source string)
-	}
-	appAgentDescriber interface {
-		DescribeResults() []string
-		DescribeWorkflow() bool
-	}
-	devicesDescriber interface {
-		DescribeDevices() *setup.Devices
-	}
 	serverDescriber interface {
 		DescribeServer() (tools []string, failure error)
 	}
@@ -89,8 +80,8 @@ func localZone() string {
 	return strings.TrimPrefix(name, ":")
 }
 
-func describe(agentOrTool any) (kind, source string) {
-	if d, ok := agentOrTool.(describer); ok {
+func describeTool(tool agent.Tool) (kind, source string) {
+	if d, ok := tool.(trait.Describer); ok {
 		return d.DescribeSetup()
 	}
 	return "go", ""
@@ -98,16 +89,18 @@ func describe(agentOrTool any) (kind, source string) {
 
 func (n *Node) describeAgents() (list []setup.Agent) {
 	for _, name := range slices.Sorted(maps.Keys(n.o.Agents)) {
-		a := setup.Agent{Name: name, Outage: setup.Cause(n.executor.Outage(name))}
-		a.Kind, a.Source = describe(n.o.Agents[name])
-		if declared, ok := n.o.Agents[name].(appAgentDescriber); ok {
-			a.Results, a.Workflow = declared.DescribeResults(), declared.DescribeWorkflow()
+		declared := trait.Of(n.o.Agents[name])
+		a := setup.Agent{
+			Name:           name,
+			Kind:           declared.Kind,
+			Outage:         setup.Cause(n.executor.Outage(name)),
+			Results:        declared.Results,
+			Workflow:       declared.Workflow,
+			Devices:        declared.Devices,
+			CannotSkipUndo: declared.CannotSkipUndo,
 		}
-		if declared, ok := n.o.Agents[name].(devicesDescriber); ok {
-			a.Devices = declared.DescribeDevices()
-		}
-		if declared, ok := n.o.Agents[name].(interface{ CannotSkipUndo() bool }); ok {
-			a.CannotSkipUndo = declared.CannotSkipUndo()
+		if declared.Describer != nil {
+			a.Kind, a.Source = declared.Describer.DescribeSetup()
 		}
 		list = append(list, a)
 	}
@@ -117,9 +110,7 @@ func (n *Node) describeAgents() (list []setup.Agent) {
 // agentTools returns the tools that agents perform by themselves, such as an LLM agent's publish.
 func (n *Node) agentTools() (names []string) {
 	for _, a := range n.o.Agents {
-		if a, ok := a.(interface{ BuiltinTools() []string }); ok {
-			names = append(names, a.BuiltinTools()...)
-		}
+		names = append(names, trait.Of(a).BuiltinTools...)
 	}
 	return names
 }
@@ -151,7 +142,7 @@ func (n *Node) describeTools() (list []setup.Tool) {
 		var failure error
 		var listed []string
 		if tool := n.o.Tools[key]; tool != nil {
-			t.Kind, t.Source = describe(tool)
+			t.Kind, t.Source = describeTool(tool)
 			t.Approve, t.Idempotent = slices.Contains(n.o.apps.Approve, key), slices.Contains(n.o.apps.Idempotent, key)
 			listed, failure = describeServer(tool, &t)
 		} else if apps != nil {

@@ -13,7 +13,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
-	"postrider/internal/setup"
+	"postrider/internal/trait"
 )
 
 const (
@@ -28,18 +28,10 @@ const (
 	repetitionGap = 37*24*time.Hour + time.Hour + time.Minute + 1001001001*time.Nanosecond
 )
 
-// workflow has the methods for which the node looks in a workflow's agent. Its Step has no side effects.
+// workflow is the agent of a workflow. Its Step has no side effects.
 type workflow interface {
 	agent.Agent
-	StepOrDefer(context.Context, agent.Step) (agent.Effects, context.Context, error)
-	Interrupt(tenant, run, branch string)
-	Close(context.Context) error
-	Unattended() bool
-	Workflow() bool
-	InStrictApp() bool
-	DescribeWorkflow() bool
-	DescribeResults() []string
-	DescribeDevices() *setup.Devices
+	trait.Deferrer
 
 	WatchCaptures(earlier any)
 	CheckCaptures(context.Context) (byRun map[string]string)
@@ -79,12 +71,18 @@ func (s *steps) watch(a agent.Agent) agent.Agent {
 	if w, ok := a.(workflow); ok {
 		w.WatchCaptures(s.watcher)
 		s.watcher = w
-		return watched{w, s}
+		return &watched{w, s}
 	}
 	return a
 }
 
-func (w watched) StepOrDefer(ctx context.Context, request agent.Step) (agent.Effects, context.Context, error) {
+func (w *watched) Traits() trait.Set {
+	s := trait.Of(w.workflow)
+	s.Deferrer = w
+	return s
+}
+
+func (w *watched) StepOrDefer(ctx context.Context, request agent.Step) (agent.Effects, context.Context, error) {
 	effects, until, err := w.workflow.StepOrDefer(ctx, request)
 	if err == nil {
 		w.steps.add(step{w.workflow, request, effects})

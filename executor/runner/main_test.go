@@ -20,6 +20,7 @@ import (
 	"postrider/internal/sqlite"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
@@ -87,7 +88,7 @@ type declared struct {
 	workflow bool
 }
 
-func (d declared) Workflow() bool { return d.workflow }
+func (d declared) Traits() trait.Set { return trait.Set{Workflow: d.workflow} }
 
 func test(t *testing.T, o runner.Options, body func(w *world)) {
 	t.Helper()

@@ -26,6 +26,7 @@ import (
 	"postrider/internal/record/journal"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 )
 
 const (
@@ -329,9 +330,7 @@ func (p *replayer) replayStep(ctx context.Context, r *run, a agent.Agent, s *ste
 
 // try sends a request, and compares the reply with the recorded step.
 func (p *replayer) try(ctx context.Context, r *run, a agent.Agent, s *step, request agent.Step) (*comparison, error) {
-	if declared, ok := a.(interface{ Unattended() bool }); ok {
-		request.Unattended = declared.Unattended()
-	}
+	request.Unattended = trait.Of(a).Unattended
 
 	e, failed, err := p.ask(ctx, a, request)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"postrider/internal/host/app"
+	"postrider/internal/trait"
 )
 
 // BuiltinApp returns the app of this program as the apps of --app declare themselves.
@@ -32,15 +33,10 @@ func (s *Settings) BuiltinApp() app.Builtin {
 }
 
 func (s *Settings) builtinAgent(name string) app.Agent {
-	a := app.Agent{Name: name, Kind: "handler", Inputs: []app.Input{}}
-	if s.Builtin.IsWorkflow(name) {
+	declared := trait.Of(s.Builtin.Agents[name])
+	a := app.Agent{Name: name, Kind: "handler", Pure: declared.Pure, Unattended: new(declared.Unattended), Inputs: []app.Input{}}
+	if declared.Workflow {
 		a.Kind = "workflow"
-	}
-	if declared, ok := s.Builtin.Agents[name].(interface{ Pure() bool }); ok {
-		a.Pure = declared.Pure()
-	}
-	if declared, ok := s.Builtin.Agents[name].(interface{ Unattended() bool }); ok {
-		a.Unattended = new(declared.Unattended())
 	}
 	if field, known := s.Builtin.ReportFields[name]; known {
 		a.Devices = &app.Devices{Field: &field}

@@ -13,6 +13,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/trait"
 )
 
 // Hosted is an agent with the resources that run it. Close releases those resources and returns when all are gone.
@@ -78,7 +79,14 @@ func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 // goHost runs an agent in this process. It does not recover from panics: the executor does, and logs the stack trace.
 type goHost struct{ agent.Agent }
 
-func (goHost) Close(context.Context) error { return nil }
+func (h goHost) Traits() trait.Set { return trait.Of(h.Agent) }
+
+func (h goHost) Close(ctx context.Context) error {
+	if closer := h.Traits().Closer; closer != nil {
+		return closer.Close(ctx)
+	}
+	return nil
+}
 
 // urlDetails matches the first URL in a text, and everything after it.
 var urlDetails = regexp.MustCompile(`(?s)://.*`)

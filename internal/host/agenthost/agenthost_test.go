@@ -16,6 +16,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 )
 
 func TestParseSpec(t *testing.T) {
@@ -131,4 +132,23 @@ func TestGoAgentPanicFailsItsStepAndKeepsItsStack(t *testing.T) {
 			t.Errorf("no stack trace in the error of a dry run: %v", err)
 		}
 	})
+}
+
+// closingAgent is a compiled-in agent with optional methods.
+type closingAgent struct{ agent.Func }
+
+var errOwnClose = errors.New("closed")
+
+func (closingAgent) Pure() bool                  { return true }
+func (closingAgent) Close(context.Context) error { return errOwnClose }
+
+func TestGoHostKeepsTheTraitsOfItsAgent(t *testing.T) {
+	t.Parallel()
+	s := trait.Of(goHost{closingAgent{}})
+	if !s.Pure {
+		t.Error("the agent is not pure")
+	}
+	if err := s.Closer.Close(t.Context()); !errors.Is(err, errOwnClose) {
+		t.Errorf("got %v, want the error of the agent's Close", err)
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"postrider/internal/errcode"
 	"postrider/internal/host/endpoint"
 	"postrider/internal/retry"
+	"postrider/internal/trait"
 )
 
 // maxFrame is the maximum size in bytes of one request or reply line, excluding the line feed.
@@ -361,5 +362,7 @@ func (e *Exec) Close(ctx context.Context) error {
 	return nil
 }
 
-// Kind returns "exec".
-func (e *Exec) Kind() string { return "exec" }
+// Traits is for trait.Of.
+func (e *Exec) Traits() trait.Set {
+	return trait.Set{Kind: "exec", Slots: e.Slots(), Elastic: e, Describer: e}
+}

@@ -17,6 +17,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/errcode"
 	"postrider/internal/host/endpoint"
+	"postrider/internal/trait"
 )
 
 // HTTP hosts an agent of kind http. It posts each step to a URL and reads the reply from the response.
@@ -180,8 +181,10 @@ func (resp *response) quote(b []byte) string {
 	return quote([]byte(resp.secrets.Replace(string(b[:min(len(b), 64<<10)]))))
 }
 
-// Slots returns the explicit limit of concurrent steps, or 0 to request the agent's share of the workers.
-func (h *HTTP) Slots() int { return h.limit }
+// Traits is for trait.Of. Without an explicit limit of concurrent steps, the agent gets its share of the workers.
+func (h *HTTP) Traits() trait.Set {
+	return trait.Set{Kind: "http", Slots: h.limit, Elastic: h, Describer: h}
+}
 
 // ExtraSlots lets an agent without a limit also use the workers that other agents cannot use.
 func (h *HTTP) ExtraSlots() int {
@@ -190,9 +193,6 @@ func (h *HTTP) ExtraSlots() int {
 	}
 	return math.MaxInt
 }
-
-// Kind returns "http".
-func (h *HTTP) Kind() string { return "http" }
 
 // Close cancels the connection attempts that cancelled steps have left behind.
 func (h *HTTP) Close(context.Context) error {

@@ -108,11 +108,11 @@ func TestHTTPAgentTakesManyStepsAtOnce(t *testing.T) {
 		})
 	}
 	running.Wait()
-	if h.Slots() != 0 || h.ExtraSlots() < steps {
-		t.Errorf("%d+%d slots without a limit", h.Slots(), h.ExtraSlots())
+	if h.Traits().Slots != 0 || h.ExtraSlots() < steps {
+		t.Errorf("%d+%d slots without a limit", h.Traits().Slots, h.ExtraSlots())
 	}
-	if h, _ = NewHTTP("a", "http://host", ExecOptions{Procs: 3}); h.Slots() != 3 || h.ExtraSlots() != 0 {
-		t.Errorf("%d+%d slots with a limit of 3", h.Slots(), h.ExtraSlots())
+	if h, _ = NewHTTP("a", "http://host", ExecOptions{Procs: 3}); h.Traits().Slots != 3 || h.ExtraSlots() != 0 {
+		t.Errorf("%d+%d slots with a limit of 3", h.Traits().Slots, h.ExtraSlots())
 	}
 }
 

@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"postrider/internal/host/agenthost"
+	"postrider/internal/trait"
 )
 
 func TestDeclarationNeedsAKnownVersion(t *testing.T) {
@@ -23,22 +26,38 @@ func TestDeclarationNeedsAKnownVersion(t *testing.T) {
 	}
 }
 
+// agentOf returns an agent of an app that has no process.
+func agentOf(d *Declaration, name string) *hostedAgent {
+	a := &App{loading: make(chan struct{}, 1), current: generation{Declaration: d}}
+	a.pool = &pool{Shared: agenthost.NewShared("app", "true", "true", agenthost.ExecOptions{}, nil), app: a}
+	return &hostedAgent{a, name}
+}
+
+func TestReadingTraitsAllocatesNothing(t *testing.T) {
+	lamp := agentOf(&Declaration{Layout: Layout{Agents: []Agent{{Name: "lamp", Concurrent: true, Devices: &Devices{}}}}}, "lamp")
+
+	var s trait.Set
+	if n := testing.AllocsPerRun(100, func() { s = trait.Of(lamp) }); n != 0 || s.Batcher == nil || s.Devices == nil {
+		t.Errorf("%v allocations for %+v", n, s)
+	}
+}
+
 func TestAgentIsNotPureWhileItsDeclarationMayBeOutdated(t *testing.T) {
 	t.Parallel()
 	declared := &Declaration{Layout: Layout{Agents: []Agent{{Name: "light", Pure: true}}}}
-	a := &App{loading: make(chan struct{}, 1), current: generation{Declaration: declared}}
-	light := hostedAgent{a, "light"}
+	light := agentOf(declared, "light")
+	a := light.app
 
 	var whileLoading bool
-	if err := a.whileLoading(t.Context(), func() error { whileLoading = light.Pure(); return nil }); err != nil {
+	if err := a.whileLoading(t.Context(), func() error { whileLoading = light.Traits().Pure; return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if whileLoading || !light.Pure() {
-		t.Errorf("pure during a reload: %t, and after it: %t", whileLoading, light.Pure())
+	if whileLoading || !light.Traits().Pure {
+		t.Errorf("pure during a reload: %t, and after it: %t", whileLoading, light.Traits().Pure)
 	}
 
 	a.wanted++
-	if light.Pure() {
+	if light.Traits().Pure {
 		t.Error("the agent is pure after newer code has taken a step")
 	}
 }

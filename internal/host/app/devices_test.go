@@ -28,8 +28,7 @@ func TestDevicesAreDeclaredOrHaveTheSignatureOfTheOlderSDK(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		lamp := hostedAgent{&App{current: generation{Declaration: d}}, "lamp"}
-		if got, _ := json.Marshal(lamp.DescribeDevices()); string(got) != want {
+		if got, _ := json.Marshal(agentOf(d, "lamp").Traits().Devices); string(got) != want {
 			t.Errorf("%s: got %s, want %s", entry, got, want)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/host/tool"
 	"postrider/internal/ops"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 )
 
 func TestAgentsShareTheirProcesses(t *testing.T) {
@@ -38,7 +39,7 @@ func TestPureFollowsEdits(t *testing.T) {
 	for _, dev := range []bool{false, true} {
 		h := start(t, source("v0"), settings{dev: dev})
 		agents := h.set.Plan().Agents
-		isPure := func(name string) bool { return agents[name].(interface{ Pure() bool }).Pure() }
+		isPure := func(name string) bool { return trait.Of(agents[name]).Pure }
 
 		for _, want := range []bool{true, false} {
 			h.write("app.json", fmt.Sprintf(`{"agents":[{"name":"clerk","pure":%t},{"name":"guard"}]}`, want))

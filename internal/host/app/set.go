@@ -194,7 +194,7 @@ func (s *Set) Plan() *Plan {
 		p.add(g.Layout)
 
 		for _, declared := range g.Agents {
-			p.Agents[declared.Name] = hostedAgent{a, declared.Name}
+			p.Agents[declared.Name] = &hostedAgent{a, declared.Name}
 		}
 	}
 	return p

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/host/endpoint"
 	"postrider/internal/record"
 	"postrider/internal/retry"
+	"postrider/internal/trait"
 )
 
 // Types of the events that end an input. Their data is {"text": …}, and their subject is the input's ID. A structured answer
@@ -82,11 +83,10 @@ func newWithMetrics(name string, f *File, o Options, m *metrics) (*Agent, error)
 		topics: o.Topics, maxRecord: cmp.Or(o.MaxRecord, 256<<10), log: log, wait: retry.Sleep}, nil
 }
 
-// Kind returns "llm".
-func (a *Agent) Kind() string { return "llm" }
-
-// Slots returns the limit of concurrent steps.
-func (a *Agent) Slots() int { return a.file.concurrency }
+// Traits is for trait.Of.
+func (a *Agent) Traits() trait.Set {
+	return trait.Set{Kind: "llm", Slots: a.file.concurrency, BuiltinTools: a.file.BuiltinTools(), Queuer: a}
+}
 
 // Close cancels the connection attempts that cancelled steps have left behind.
 func (a *Agent) Close(context.Context) error {

@@ -15,6 +15,8 @@ import (
 // publishTool is the name of the built-in tool, which exists if the file lists topics.
 const publishTool = "publish"
 
+var onlyPublish = []string{publishTool} // shared, because Traits must not allocate
+
 func publishInfo(topics []string) agent.ToolInfo {
 	return agent.ToolInfo{
 		Name:        publishTool,
@@ -29,7 +31,7 @@ func (f *File) BuiltinTools() []string {
 	if len(f.topics) == 0 {
 		return nil
 	}
-	return []string{publishTool}
+	return onlyPublish
 }
 
 // mayPublish reports whether to offer the built-in tool. A message cannot wait for approval, so the tool is withheld

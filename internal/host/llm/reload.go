@@ -9,6 +9,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/glob"
 	"postrider/internal/host/endpoint"
+	"postrider/internal/trait"
 )
 
 // Reloadable is an Agent whose file can be read again while it takes steps. Its counters continue across reloads.
@@ -48,8 +49,9 @@ func (r *Reloadable) Reload(ctx context.Context) error {
 		}
 	}
 
+	before, after := r.Traits().BuiltinTools, append(glob.Keys(r.o.Tools), f.BuiltinTools()...)
 	for _, pattern := range r.o.Approve {
-		if glob.Applies(pattern, r.BuiltinTools()...) && !glob.Applies(pattern, append(glob.Keys(r.o.Tools), f.BuiltinTools()...)...) {
+		if glob.Applies(pattern, before...) && !glob.Applies(pattern, after...) {
 			return fmt.Errorf("%s: publish: removing it needs a restart, because --approve %s matches it", f.path, pattern)
 		}
 	}
@@ -67,23 +69,19 @@ func (r *Reloadable) Step(ctx context.Context, in agent.Step) (agent.Effects, er
 	return effects, err
 }
 
-// Kind returns "llm".
-func (r *Reloadable) Kind() string { return r.current.Load().Kind() }
+// Traits returns those of the current Agent.
+func (r *Reloadable) Traits() trait.Set {
+	s := r.current.Load().Traits()
+	s.Resizable = true
+	s.Describer = r
+	return s
+}
 
 // DescribeSetup returns the agent's kind, and its file, model and server without secrets.
 func (r *Reloadable) DescribeSetup() (kind, source string) {
 	f := r.current.Load().file
-	return r.Kind(), fmt.Sprintf("%s: %s at %s", f.path, f.Model, endpoint.Describe(f.endpoint))
+	return "llm", fmt.Sprintf("%s: %s at %s", f.path, f.Model, endpoint.Describe(f.endpoint))
 }
-
-// BuiltinTools is File.BuiltinTools.
-func (r *Reloadable) BuiltinTools() []string { return r.current.Load().file.BuiltinTools() }
-
-// Slots returns the limit of concurrent steps.
-func (r *Reloadable) Slots() int { return r.current.Load().Slots() }
-
-// CurrentSlots is Slots. It tells the executor that the limit can change.
-func (r *Reloadable) CurrentSlots() int { return r.Slots() }
 
 // Close is Agent.Close.
 func (r *Reloadable) Close(ctx context.Context) error { return r.current.Load().Close(ctx) }

@@ -71,8 +71,8 @@ func TestReloadLetsAStepFinishWithTheOldFile(t *testing.T) {
 	testkit.Receive(t, "the step to end", done)
 	e.answersAs("new")
 
-	if requests := testutil.ToFloat64(e.requests.WithLabelValues("ok")); requests != 2 || e.CurrentSlots() != 7 {
-		t.Errorf("%v requests are counted and there are %d slots, want 2 and 7", requests, e.CurrentSlots())
+	if requests := testutil.ToFloat64(e.requests.WithLabelValues("ok")); requests != 2 || e.Traits().Slots != 7 {
+		t.Errorf("%v requests are counted and there are %d slots, want 2 and 7", requests, e.Traits().Slots)
 	}
 }
 

@@ -22,8 +22,3 @@ func (*Agent) NextTraceparent(state []byte) string {
 	}
 	return ""
 }
-
-// NextTraceparent is Agent.NextTraceparent.
-func (r *Reloadable) NextTraceparent(state []byte) string {
-	return r.current.Load().NextTraceparent(state)
-}

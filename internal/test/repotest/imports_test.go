@@ -78,13 +78,14 @@ var arrows = map[string][]string{
 	"durable": { // never internal/cli, which a program that embeds a node must not link
 		"agent", "durable/internal/device", "durable/internal/value", "executor/query", "internal/builtin", "internal/delta",
 		"internal/record", "internal/record/ingress", "internal/record/journal", "internal/setup", "node",
+		"internal/trait",
 	},
 	"durable/cmd/durablevet": {"durable/durablevet"},
 	"durable/durablevet":     {},
 	"durable/cli":            {"durable", "internal/cli"},
 	"durable/durabletest": {
 		"agent", "durable", "durable/internal/value", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
-		"internal/record/journal", "internal/setup", "internal/sqlite", "node",
+		"internal/record/journal", "internal/setup", "internal/sqlite", "node", "internal/trait",
 	},
 	"durable/internal/device": {"agent", "durable/internal/value", "internal/record", "internal/record/ingress"},
 	"durable/internal/value":  {"internal/delta"},
@@ -94,6 +95,7 @@ var arrows = map[string][]string{
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
 		"internal/sqlite/chain", "internal/record/journal", "executor/internal/inputstate", "executor/internal/waits",
+		"internal/trait",
 	},
 	"executor/admin": {
 		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
@@ -167,7 +169,7 @@ var arrows = map[string][]string{
 		"internal/sqlite", "internal/sqlite/idempotency", "internal/record/journal",
 	},
 	"internal/backups": {"executor", "internal/record", "internal/sqlite"},
-	"internal/builtin": {"agent", "internal/host", "internal/record/ingress", "internal/replay", "node"},
+	"internal/builtin": {"agent", "internal/host", "internal/record/ingress", "internal/replay", "node", "internal/trait"},
 	"internal/cli": {
 		"internal/backups", "internal/builtin",
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/cli/bench", "internal/cli/chat",
@@ -176,7 +178,7 @@ var arrows = map[string][]string{
 		"internal/host/subprocess", "internal/mqtt", "internal/mqtt/devbroker", "internal/mqtt/presence",
 		"internal/ops", "internal/postgres", "internal/record", "internal/record/control", "internal/record/ingress",
 		"internal/record/journal", "internal/replay", "internal/sqlite", "internal/systemd", "internal/web/httpapi",
-		"node", "outbox",
+		"node", "outbox", "internal/trait",
 	},
 	"internal/cli/bench": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/mqtt", "internal/mqtt/devbroker",
@@ -196,7 +198,7 @@ var arrows = map[string][]string{
 		"internal/host/endpoint", "internal/host/agenthost", "internal/host/llm", "internal/host/subprocess",
 		"internal/host/tool", "internal/mqtt", "internal/postgres", "internal/record", "internal/record/ingress",
 		"internal/schedule", "internal/secret", "internal/sqlite", "internal/systemd", "internal/web/httpapi",
-		"internal/host", "node", "internal/builtin",
+		"internal/host", "node", "internal/builtin", "internal/trait",
 	},
 	"internal/cli/starter/templates/shop": {"durable", "durable/cli"},
 	"internal/cli/demo": {
@@ -221,16 +223,16 @@ var arrows = map[string][]string{
 	"internal/host/endpoint":  {"internal/glob", "internal/host/variables"},
 	"internal/host/variables": {"internal/secret"},
 	"internal/host/agenthost": {
-		"agent", "internal/host/endpoint", "internal/host/subprocess", "internal/record/ingress",
+		"agent", "internal/host/endpoint", "internal/host/subprocess", "internal/record/ingress", "internal/trait",
 	},
 	"internal/host/app": {
 		"agent", "internal/glob", "internal/host/agenthost", "internal/host/subprocess", "internal/host/tool", "internal/record",
 		"internal/record/ingress", "internal/replay", "internal/schedule", "internal/setup",
-		"internal/record/journal",
+		"internal/record/journal", "internal/trait",
 	},
 	"internal/host/llm": {
 		"agent", "internal/glob", "internal/host/endpoint", "internal/record", "internal/record/ingress",
-		"internal/secret",
+		"internal/secret", "internal/trait",
 	},
 	"internal/host/subprocess": {},
 	"internal/host/tool": {
@@ -251,11 +253,12 @@ var arrows = map[string][]string{
 	"internal/record/control": {"internal/record"},
 	"internal/record/ingress": {"internal/record", "internal/record/journal"},
 	"internal/series":         {},
-	"internal/reload":         {"agent", "internal/sqlite"},
+	"internal/reload":         {"agent", "internal/sqlite", "internal/trait"},
 	"internal/record/journal": {"internal/record"},
 	"internal/replay": {
 		"internal/setup",
 		"agent", "internal/record", "internal/record/ingress", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
+		"internal/trait",
 	},
 	"internal/errcode":            {},
 	"internal/retry":              {},
@@ -286,6 +289,7 @@ var arrows = map[string][]string{
 	"internal/test/repotest":  {},
 	"internal/test/sdktest":   {},
 	"internal/test/testkit":   {"internal/sqlite"},
+	"internal/trait":          {"agent", "internal/setup"},
 	"internal/units":          {},
 	"internal/web/adminapi": {
 		"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/ops", "internal/record",
@@ -311,7 +315,7 @@ var arrows = map[string][]string{
 		"internal/record/control", "internal/record/ingress",
 		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
 		"internal/web/httpapi", "outbox", "relay",
-		"internal/ops", "internal/reload", "internal/host", "internal/setup",
+		"internal/ops", "internal/reload", "internal/host", "internal/setup", "internal/trait",
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",

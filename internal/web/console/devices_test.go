@@ -14,15 +14,14 @@ import (
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/setup"
+	"postrider/internal/trait"
 	"postrider/node"
 )
 
 // valves stands for the agent of app.devices. An input of the type "state" sets its state.
 type valves struct{ setup.Devices }
 
-func (v valves) DescribeDevices() *setup.Devices { return &v.Devices }
-func (valves) DescribeResults() []string         { return nil }
-func (valves) DescribeWorkflow() bool            { return false }
+func (v valves) Traits() trait.Set { return trait.Set{Devices: &v.Devices} }
 
 func (valves) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	if s.Cancelled && s.Run == "hangs" {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"postrider/agent"
+	"postrider/internal/trait"
 	"postrider/node"
 )
 
@@ -70,7 +71,7 @@ func TestStalePageSkipsNoOtherUndo(t *testing.T) {
 
 type oldWorkflow struct{ agent.Func }
 
-func (oldWorkflow) CannotSkipUndo() bool { return true }
+func (oldWorkflow) Traits() trait.Set { return trait.Set{CannotSkipUndo: true} }
 
 func TestSkipIsRefusedForAnOldSDK(t *testing.T) {
 	s := newSite(t, func(o *node.Options) {

@@ -10,17 +10,16 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/setup"
+	"postrider/internal/trait"
 	"postrider/node"
 )
 
 // valves stands for the agent of app.devices. An input of the type "state" sets its state, and it knows an operator's lock.
 type valves struct{}
 
-func (valves) DescribeResults() []string { return nil }
-func (valves) DescribeWorkflow() bool    { return false }
-
-func (valves) DescribeDevices() *setup.Devices {
-	return &setup.Devices{Runs: []string{"valve-1", "valve-2", markup("device")}, Rest: json.RawMessage(quoted("rest")), Lock: true}
+func (valves) Traits() trait.Set {
+	runs := []string{"valve-1", "valve-2", markup("device")}
+	return trait.Set{Devices: &setup.Devices{Runs: runs, Rest: json.RawMessage(quoted("rest")), Lock: true}}
 }
 
 func (valves) Step(_ context.Context, s agent.Step) (agent.Effects, error) {
