@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+
+	"postrider/internal/charset"
 )
 
 // ReadCertPool returns the CA certificates in a PEM file.
@@ -47,7 +49,8 @@ func ParseKeyPair(cert, key []byte) (tls.Certificate, error) {
 // normalizePEM repairs what would make package pem skip a block silently. PEM is ASCII, so removing every BOM and zero byte
 // also converts UTF-16, even if files in different encodings were concatenated.
 func normalizePEM(b []byte) []byte {
-	text := strings.NewReplacer(bomUTF8, "", bomUTF16LE, "", bomUTF16BE, "", "\x00", "", "\r\n", "\n", "\r", "\n").Replace(string(b))
+	text := strings.NewReplacer(charset.BOMUTF8, "", charset.BOMUTF16LE, "", charset.BOMUTF16BE, "", "\x00", "",
+		"\r\n", "\n", "\r", "\n").Replace(string(b))
 	text = strings.ReplaceAll(text, "----------BEGIN ", "-----\n-----BEGIN ") // the previous file had no final line break
 	var out []byte
 	for line := range strings.Lines(text) {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"postrider/internal/charset"
 )
 
 // The tests of packages mqtt and httpapi log in with files in every supported encoding.
@@ -20,22 +22,22 @@ func readLineOf(t *testing.T, text string) (string, error) {
 }
 
 func TestBinaryPasswordIsKept(t *testing.T) {
-	const password = "\xff\x00 \xfe\xff\t" + bomUTF8
+	const password = "\xff\x00 \xfe\xff\t" + charset.BOMUTF8
 	if got, err := readLineOf(t, password+"\n"); got != password || err != nil {
 		t.Errorf("got %q, %v, want %q", got, err, password)
 	}
 }
 
 func TestDamagedUTF16IsRefused(t *testing.T) {
-	if got, err := readLineOf(t, bomUTF16LE+"s\x003\x00\n"); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+	if got, err := readLineOf(t, charset.BOMUTF16LE+"s\x003\x00\n"); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
 		t.Errorf("got %q, %v, want an error about the encoding", got, err)
 	}
 }
 
 func TestPEMBlocksInDifferentEncodings(t *testing.T) {
 	const block = "-----BEGIN A-----\nYQ==\n-----END A-----"
-	wide := bomUTF16LE + strings.Join(strings.Split(block, ""), "\x00") + "\x00"
-	if got := string(normalizePEM([]byte(block + wide + bomUTF8 + block))); got != strings.Repeat(block+"\n", 3) {
+	wide := charset.BOMUTF16LE + strings.Join(strings.Split(block, ""), "\x00") + "\x00"
+	if got := string(normalizePEM([]byte(block + wide + charset.BOMUTF8 + block))); got != strings.Repeat(block+"\n", 3) {
 		t.Errorf("got %q, want the block three times", got)
 	}
 }

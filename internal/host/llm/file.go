@@ -15,9 +15,9 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"golang.org/x/text/encoding"
 
+	"postrider/internal/charset"
 	"postrider/internal/host/endpoint"
 )
 
@@ -132,9 +132,9 @@ func fileText(b []byte) (string, error) {
 	if len(b) > maxFile {
 		return "", fmt.Errorf("the file is longer than %d bytes", maxFile)
 	}
-	b, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), b)
+	b, err := charset.Decode(b, encoding.Nop)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("%w; save the file as UTF-8", err)
 	}
 	b = bytes.ReplaceAll(bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 	for i, line := range bytes.Split(b, []byte("\n")) {

@@ -19,7 +19,13 @@ func (p *configParser) envFile(c *serverConfig, v value) {
 		return
 	}
 
-	for rest, number := string(plainText(data))+"\n", 1; rest != ""; {
+	data, err = plainText(data)
+	if err != nil {
+		p.errorf(v, "%q: %s: %w", v.key, path, err)
+		return
+	}
+
+	for rest, number := string(data)+"\n", 1; rest != ""; {
 		entry := rest[:strings.IndexByte(rest, '\n')+1]
 		if m := assignment.FindStringSubmatch(rest); m != nil && !strings.Contains(m[0], "\x00") {
 			entry = m[0]

@@ -3,6 +3,7 @@ package tool
 import (
 	"encoding/binary"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -56,10 +57,27 @@ func TestConfigInEveryEncoding(t *testing.T) {
 	crlf := strings.ReplaceAll(sampleConfig, "\n", "\r\n")
 	for _, text := range []string{
 		sampleConfig, bom + crlf, strings.ReplaceAll(sampleConfig, "\n", "\r"), strings.Replace(sampleConfig, "mcpServers", "servers", 1),
-		inUTF16(binary.LittleEndian, bom+crlf), inUTF16(binary.BigEndian, bom+crlf), inUTF16(binary.LittleEndian, crlf),
+		inUTF16(binary.LittleEndian, bom+crlf), inUTF16(binary.BigEndian, bom+crlf),
 	} {
 		expect(t, parsed(text), `f:3 files npx ["//é,]" "ab$" "${KEY}"] ["KEY=hunter2" "PORT=8080"] /srv
 f:5 web https://localhost/mcp map[Authorization:[Bearer hunter2]]`)
+	}
+
+	dir := t.TempDir()
+	for text, want := range map[string]string{
+		inUTF16(binary.LittleEndian, crlf):           "UTF-16 without a byte order mark",
+		inUTF16(binary.BigEndian, crlf):              "UTF-16 without a byte order mark",
+		inUTF16(binary.LittleEndian, bom+crlf) + "x": "not valid in the charset",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, ".env"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		asEnvFile := parsedAs(filepath.Join(dir, "f"), `{"mcpServers": {"a": {"command": "a", "envFile": ".env"}}}`)
+		for _, got := range []string{parsed(text), asEnvFile} {
+			if !strings.HasPrefix(got, "error ") || !strings.Contains(got, want) {
+				t.Errorf("%.10q: got %s, want an error with %q", text, got, want)
+			}
+		}
 	}
 }
 

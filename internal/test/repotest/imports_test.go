@@ -62,7 +62,8 @@ func sources(t *testing.T) map[string]*source {
 
 // basics are small packages that every package may import.
 var basics = []string{
-	"internal/errcode", "internal/operator", "internal/rawjson", "internal/retry", "internal/secret", "internal/units",
+	"internal/charset", "internal/errcode", "internal/operator", "internal/rawjson", "internal/retry", "internal/secret",
+	"internal/units",
 }
 
 // arrows lists the packages of this module that each package may import, besides the basics. A package that is
@@ -265,6 +266,7 @@ var arrows = map[string][]string{
 	"internal/operator":           {},
 	"internal/runsearch":          {"internal/record"},
 	"internal/schedule":           {},
+	"internal/charset":            {},
 	"internal/secret":             {},
 	"internal/setup":              {"internal/glob", "internal/record", "internal/record/control", "internal/sqlite"},
 	"internal/sqlite":             {},

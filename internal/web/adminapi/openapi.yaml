@@ -99,7 +99,7 @@ components:
     Conflict: {description: The request contradicts what is stored., content: *problem}
     Gone: {description: The position to continue from no longer exists., content: *problem}
     TooLarge: {description: The body is too large., content: *problem}
-    Unsupported: {description: The content type or encoding is not supported., content: *problem}
+    Unsupported: {description: "The content type, charset or encoding is not supported.", content: *problem}
     Throttled: {description: This address has sent too many wrong tokens., content: *problem, headers: &retry {Retry-After: {description: Seconds to wait., schema: {type: integer}}}}
     Internal: {description: The process had an internal error., content: *problem}
     Unavailable: {description: "The process is busy, stopping or at a limit.", content: *problem, headers: *retry}
@@ -156,7 +156,8 @@ paths:
         The body is the input's data, a CloudEvent in structured mode, or a batch of CloudEvents. With the header ce-specversion, it is
         the data of a CloudEvent in binary mode, and may have any content type. The body may have up to 8 MiB, also after
         decompression (gzip or deflate) and conversion to JSON. JSON is recognized under any content type. A form becomes an
-        object of strings, text becomes a string, and anything else an object with the field base64.
+        object of strings, text becomes a string, and anything else an object with the field base64. JSON, text and
+        forms get 415 unless they are UTF-8 or declare their charset. A form cannot declare UTF-16.
 
         Without Idempotency-Key, a webhook's delivery ID, such as webhook-id or X-GitHub-Delivery, is the input's ID. Its event
         type header, such as X-GitHub-Event, is passed to the agent in the input's extensions.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding/charmap"
+
 	"postrider/executor"
 	"postrider/internal/record/ingress"
 )
@@ -85,11 +87,7 @@ func binaryInput(request executor.Input, h http.Header) (executor.Input, *Proble
 // encode their values, so a value is kept as it is if it cannot be the result of encoding.
 func decodeAttribute(name, value string) string {
 	if !utf8.ValidString(value) { // JavaScript and Python send headers in Latin-1
-		letters := make([]rune, len(value))
-		for i := range letters {
-			letters[i] = rune(value[i])
-		}
-		value = string(letters)
+		value, _ = charmap.ISO8859_1.NewDecoder().String(value) // every byte is valid
 	}
 	if strings.HasPrefix(value, `"`) {
 		if unquoted, err := unquote(value); err == nil {

@@ -85,7 +85,6 @@ func TestRejectedRequests(t *testing.T) {
 		{"invalid JSON", request{body: "{\"a\": 1,}"}, 400, "data", "at byte"},
 		{"two values", request{body: `1 2`}, 400, "data", "is not JSON"},
 		{"only a byte order mark", request{body: "\ufeff"}, 400, "data", "is not JSON"},
-		{"invalid UTF-8", request{body: "\"\xff\""}, 400, "data", "is not UTF-8"},
 		{"too deep", request{body: strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001)}, 400, "data", "is not JSON"},
 		{"query on the status route", request{method: "GET", path: run1 + "/taken?data=1"}, 400, "", "no query parameters"},
 
@@ -118,6 +117,7 @@ func TestRejectedRequests(t *testing.T) {
 		{"two content types", request{body: `1`, header: headers("Content-Type", "application/json", "Content-Type", "application/json")}, 415, "Content-Type", ""},
 		{"CloudEvents in another format", request{body: `1`, header: headers("Content-Type", "application/cloudevents+avro")}, 415, "Content-Type", ""},
 		{"charset", request{body: `1`, header: headers("Content-Type", "application/json; charset=utf-16")}, 415, "Content-Type", ""},
+		{"Latin-1", request{body: "\"K\xf6ln\""}, 415, "Content-Type", "the text is not UTF-8"},
 		{"compressed", request{body: `1`, header: headers("Content-Encoding", "br")}, 415, "Content-Encoding", "gzip"},
 		{"not gzip", request{body: `1`, header: headers("Content-Encoding", "gzip")}, 400, "data", "Content-Encoding"},
 		{"truncated gzip", request{body: gzipped("1")[:20], header: headers("Content-Encoding", "gzip")},

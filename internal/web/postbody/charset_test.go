@@ -2,7 +2,6 @@ package postbody
 
 import (
 	"errors"
-	"net/url"
 	"testing"
 	"unicode/utf16"
 )
@@ -30,29 +29,22 @@ func wantData(t *testing.T, contentType, body, want string) {
 	}
 }
 
-func TestFormInUTF16(t *testing.T) {
+func TestFormWithAByteOrderMark(t *testing.T) {
 	t.Parallel()
-	const want = `{"city":"Köln 1","t":"☺😀"}` // these symbols have the bytes of & and =
+	const want = `{"city":"Köln 1","t":"☺😀"}` // in UTF-16, these symbols have the bytes of & and =
 
 	for _, encode := range []func(string) string{littleEndian, bigEndian} {
-		for _, mark := range []string{"", "\ufeff"} {
-			escape := func(text string) string { return url.QueryEscape(encode(mark + text)) }
-			for _, label := range []string{"", "; charset=UTF-16", "; charset=utf-16le", "; charset=utf-16be", "; charset=utf16"} {
-				wantData(t, formType+label, encode(mark+"city=Köln+1&t=☺😀\r\n"), want)
-				wantData(t, formType+label, encode(mark+"city=K%C3%B6ln%201&t=☺😀\x00"), want)
-				wantData(t, formType+label, escape("city")+"="+escape("Köln 1")+"&"+escape("t")+"="+escape("☺😀"), want)
-			}
-			wantData(t, formType+"; charset=utf-16", encode(mark+"温度=1"), `{"温度":"1"}`)
-			wantData(t, formType+"; charset=utf-16", encode(mark+"door open"), `"door open"`)
+		wantData(t, formType, encode("\ufeffcity=Köln+1&t=☺😀\r\n"), want)
+		wantData(t, formType, encode("\ufeffcity=K%C3%B6ln%201&t=☺😀\x00"), want)
+		wantData(t, formType, encode("\ufeffdoor open"), `"door open"`)
 
-			for _, header := range []string{"", "Content-Type: text/plain\r\n", "Content-Type: text/plain; charset=utf-16\r\n"} {
-				wantData(t, multipartType, parts("name=a\r\n"+header+"\r\n"+encode(mark+"Köln")), `{"a":"Köln"}`)
-			}
+		for _, header := range []string{"", "Content-Type: text/plain\r\n", "Content-Type: text/plain; charset=utf-16\r\n"} {
+			wantData(t, multipartType, parts("name=a\r\n"+header+"\r\n"+encode("\ufeffKöln")), `{"a":"Köln"}`)
 		}
 	}
-	wantData(t, formType, "a=%FF%FEx%00&b=x%00y%00", `{"a":"x","b":"xy"}`)
 	wantData(t, multipartType, parts("name=a\r\n\r\n\xff\xfe\x01"), `{"a":{"base64":"//4B"}}`)
 	wantData(t, formType, "ab=\x00", `{"ab":""}`)
+	wantData(t, formType, "a=1%00", `{"a":"1\u0000"}`)
 }
 
 func TestFormDeclaresItsCharset(t *testing.T) {
@@ -66,35 +58,61 @@ func TestFormDeclaresItsCharset(t *testing.T) {
 	wantData(t, multipartType+"; charset=koi8-r",
 		parts("name=a\r\nContent-Type: text/plain; charset=utf-8\r\n\r\nä", `name=f; filename="`+yes+"\"\r\n\r\n"+yes),
 		`{"a":"ä","f":{"filename":"да","base64":"xME="}}`)
-	wantData(t, multipartType+"; charset=utf-16be", parts("name=ab\r\n\r\n"+bigEndian("да")), `{"ab":"да"}`)
-	wantData(t, multipartType, parts("name=f; filename=\"\xe4\"\r\n\r\n"), `{"f":{"filename":"ä","base64":""}}`)
+	wantData(t, multipartType, parts("name=a\r\nContent-Type: text/plain; charset=utf-16\r\n\r\n"+littleEndian("да")), `{"a":"да"}`)
 }
 
-func TestFormWithDoubtfulCharsetIsRefused(t *testing.T) {
+func TestRefusalOfACharsetNamesItsCause(t *testing.T) {
 	t.Parallel()
 	const wide = "; charset=utf-16"
-	for _, c := range [][2]string{
-		{formType + wide, "a=12"},
-		{formType + wide, "ab=12"},
-		{formType + wide, "a=K\xf6"},
-		{formType, "ab=12&_charset_=UTF-16"},
-		{formType + wide, "ab=K%FE%FF%00%F6ln"}, // only the escapes are UTF-16
-		{formType, "ab=%FE%FF%00%F6ln"},
-		{formType + wide, littleEndian("a=K%F6%00ln")},
-		{formType + wide, littleEndian("a=%34%04")},
-		{formType + wide, littleEndian("a=1") + "2"},
-		{formType, littleEndian("\ufeffa=1") + "\x00\xd8"},
-		{formType, "a%00=1"},
-		{formType + "; charset=utf-32", "a\x00\x00\x00=\x00\x00\x00"},
-		{formType + "; charset=utf-32", "a%00%00%00=1%00%00%00"},
-		{formType, "%FF%FE%00%00a%00%00%00="},
-		{formType, "\xff\xfe\x00\x00a\x00\x00\x00=\x00\x00\x00"},
-		{formType, "a=%FF&_charset_=unknown"},
-		{multipartType + wide, parts("name=a\r\n\r\n12")},
-		{multipartType, parts("name=a\r\nContent-Type: text/plain; charset=utf-32\r\n\r\n1\x00\x00\x00")},
+	for want, cases := range map[error][][2]string{
+		errNotUTF8: {
+			{"application/json", "\"K\xf6ln\""},
+			{"text/plain", "21 \xb0C"},
+			{"text/plain; charset=utf-8", "21 \xb0C"},
+			{"text/plain; charset=latin1", "\ufeff21 \xb0C"},
+			{formType, "{\"a\":\"K\xf6ln\"}"},
+			{formType, "K%F6ln=1"},
+			{formType, "a=K%F6ln"},
+			{formType, "a=K\xf6ln"},
+			{formType, "ab=K%FE%FF%00%F6ln"},
+			{multipartType, parts("name=a\r\nContent-Type: text/plain\r\n\r\n\xe4")},
+			{multipartType, parts("name=f; filename=\"\xe4\"\r\n\r\n")},
+		},
+		errUnknownCharset: {
+			{formType, "a=%FF&_charset_=unknown"},
+			{"text/plain; charset=utf-32", "1\x00\x00\x00"},
+			{multipartType, parts("name=a\r\nContent-Type: text/plain; charset=utf-32\r\n\r\n1\x00\x00\x00")},
+		},
+		errByteOrder: {
+			{"text/plain" + wide, bigEndian("Köln")},
+			{"application/json" + wide, bigEndian("[1]")},
+		},
+		errWideForm: {
+			{formType + wide, "ab=12"},
+			{formType + wide, littleEndian("a=1")},
+			{formType + wide, littleEndian("\ufeffa=1")},
+			{formType + "; charset=utf-32", "a%00%00%00=1%00%00%00"},
+			{formType, "ab=12&_charset_=UTF-16"},
+			{formType, "ab=%FE%FF%00%F6ln"}, // only the escapes are UTF-16
+			{formType, littleEndian("a=1")},
+			{formType, bigEndian("a=1")},
+			{formType, littleEndian("\ufeffa=1") + "\x00\xd8"},
+			{formType, "\xff\xfe\x00\x00a\x00\x00\x00=\x00\x00\x00"},
+			{formType, "a%00=1"},
+			{formType, "a=x%00y%00"},
+			{multipartType + wide, parts("name=a\r\n\r\n12")},
+			{multipartType, parts("name=a\r\n\r\n" + littleEndian("12"))},
+		},
+		ErrCharset: {
+			{"text/plain", littleEndian("\ufeffa") + "\x00\xd8"},
+			{"text/plain", "\xff\xfe\x00\x00a\x00\x00\x00"},
+			{formType, "%FF%FE%00%00a%00%00%00="},
+		},
 	} {
-		if got, _, err := ToJSON(c[0], []byte(c[1])); !errors.Is(err, ErrCharset) {
-			t.Errorf("%s %q: got %s, %v", c[0], c[1], got, err)
+		for _, c := range cases {
+			if got, _, err := ToJSON(c[0], []byte(c[1])); !errors.Is(err, want) {
+				t.Errorf("%s %q: got %s, %v; want %v", c[0], c[1], got, err, want)
+			}
 		}
 	}
 }
