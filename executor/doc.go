@@ -3,6 +3,8 @@
 // Different runs step concurrently; the steps of one run are strictly ordered. The executor never calls a broker or
 // waits for one.
 //
+// This package is no API, and may change in any release; docs/embedding.md lists the packages that are.
+//
 // # Read first
 //
 //	Executor.commitStep  commit.go    the transaction of a step

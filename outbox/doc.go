@@ -1,5 +1,7 @@
 // Package outbox is the durable queue between the executor and the relay.
 //
+// This package is no API, and may change in any release; docs/embedding.md lists the packages that are.
+//
 // # Read first
 //
 //	Append        outbox.go     writes a step's records in the step's transaction
