@@ -42,23 +42,43 @@ func (a Agent[S]) declare(p *program) error {
 
 // checkHandler makes sure that the input alone determines its handler, because the node does not say which rule it matched.
 func (a Agent[S]) checkHandler(h Handler[S], earlier []Handler[S]) error {
-	if h.bind == nil || h.key == "" && h.trigger != byConnect {
+	lacksKey := h.key == "" && h.trigger != byConnect
+	if h.bind == nil || lacksKey {
 		return fmt.Errorf("a handler of %s has no type, filter, schedule or tool", a.name)
 	}
 
 	for _, other := range earlier {
-		sameRun := h.topic.Run == other.topic.Run
-		switch {
-		case h.trigger != other.trigger:
-		case h.trigger == byConnect && sameRun:
-			return fmt.Errorf("the agent %s has two connect handlers for the run %s", a.name, h.topic.Run)
-		case h.trigger != byConnect && h.key == other.key && (sameRun || h.trigger != bySchedule):
-			return fmt.Errorf("the agent %s has two handlers for %s", a.name, h.key)
-		case h.trigger == byTopic && !sameRun && record.FiltersOverlap(h.key, other.key):
-			return fmt.Errorf("the filters %s and %s of %s overlap, so they need the same run", other.key, h.key, a.name)
+		if err := a.checkConflict(h, other); err != nil {
+			return err
 		}
 	}
 	return checkTypes("the agent "+a.name, h.types...)
+}
+
+// checkConflict returns an error if an input would not tell two handlers apart.
+func (a Agent[S]) checkConflict(h, other Handler[S]) error {
+	if h.trigger != other.trigger {
+		return nil
+	}
+
+	sameRun := h.topic.Run == other.topic.Run
+	isSelectedByRun := h.trigger == byConnect || h.trigger == bySchedule
+	if isSelectedByRun && !sameRun {
+		return nil
+	}
+
+	if h.trigger == byConnect {
+		return fmt.Errorf("the agent %s has two connect handlers for the run %s", a.name, h.topic.Run)
+	}
+	if h.key == other.key {
+		return fmt.Errorf("the agent %s has two handlers for %s", a.name, h.key)
+	}
+
+	overlaps := h.trigger == byTopic && record.FiltersOverlap(h.key, other.key)
+	if overlaps && !sameRun {
+		return fmt.Errorf("the filters %s and %s of %s overlap, so they need the same run", other.key, h.key, a.name)
+	}
+	return nil
 }
 
 func (a Agent[S]) declareHandler(p *program, h Handler[S]) error {
@@ -201,8 +221,9 @@ func (h hostedAgent[S]) bind(s *Step, in *agent.Input) (func(*S, *Step) (any, er
 		return handler.bind(in, c)
 	}
 
+	isConnect := in.Type == typeConnected && in.Source == "connect"
 	switch {
-	case declined || in.Type == typeConnected && in.Source == "connect": // new code has removed that handler
+	case declined || isConnect: // new code has removed that handler
 		return nil, nil
 	case in.Type == agent.TypeCallResult:
 		var r agent.CallResult
@@ -244,7 +265,12 @@ func (h hostedAgent[S]) subscriber(m *message) (found *Handler[S], declined bool
 			return false
 		}
 		declined = true
-		return !m.Retained || handler.topic.Retained && (m.Filters == nil || slices.Contains(m.Filters, handler.key))
+		if !m.Retained {
+			return true
+		}
+
+		isMeantForFilter := m.Filters == nil || slices.Contains(m.Filters, handler.key)
+		return handler.topic.Retained && isMeantForFilter
 	})
 	return found, declined
 }

@@ -70,7 +70,9 @@ func (b *broker) connect(t *testing.T, n *node.VirtualNode) (catchesUp bool, err
 	stopMonitor := n.Monitor.Start(ctx)
 
 	var forwarding sync.WaitGroup
-	b.node, b.stopped, b.disconnect = n, time.Time{}, func() {
+	b.node = n
+	b.stopped = time.Time{}
+	b.disconnect = func() {
 		cancel()
 		forwarding.Wait()
 		stopMonitor()

@@ -100,7 +100,8 @@ func (s *steps) add(taken step) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	run := runOf{taken.code, taken.request.Run}
-	if s.kinds[kind]++; s.kinds[kind] > stepsOfOneKind {
+	s.kinds[kind]++
+	if s.kinds[kind] > stepsOfOneKind {
 		s.latest[run] = taken
 		return
 	}
@@ -130,7 +131,8 @@ func (s *steps) repeat(ctx context.Context, hasBug func(run string) bool) []stri
 
 	if s.watcher != nil {
 		for run, problem := range s.watcher.CheckCaptures(ctx) {
-			if problem != "" && problems[run] == "" && !hasBug(run) { // any nondeterminism would look like an assignment
+			hasOtherProblem := problems[run] != "" || hasBug(run) // any nondeterminism would look like an assignment
+			if problem != "" && !hasOtherProblem {
 				problems[run] = problem
 			}
 		}
@@ -157,7 +159,10 @@ func (s step) repeat(ctx context.Context) string {
 // mismatch replays the journal that the step has written, because a different operation then names its line.
 func (s step) mismatch(ctx context.Context) string {
 	check := s.request
-	check.State, check.Input, check.Cancelled, check.Replay = s.effects.State, nil, false, agent.ReplayCheck
+	check.State = s.effects.State
+	check.Input = nil
+	check.Cancelled = false
+	check.Replay = agent.ReplayCheck
 	for range repetitions {
 		if _, err := s.code.Step(ctx, check); err != nil {
 			return err.Error()
