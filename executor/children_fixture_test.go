@@ -120,7 +120,7 @@ func (n *node) outgoing() (list []record.Record) {
 func (n *node) take(list []record.Record) {
 	decoder := ingress.Ingress{Node: n.node}
 	for _, r := range list {
-		n.Deliver(decoder.Decode(record.Named(decoder.Topics.Of(&r), r.Node), r.AppendCloudEvent(nil), false)...)
+		n.Deliver(decoder.Decode(decoder.Topics.Of(&r), r.AppendCloudEvent(nil), false)...)
 		n.settle()
 	}
 }

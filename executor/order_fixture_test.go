@@ -133,7 +133,7 @@ func (l *commandLink) arrive(list transmissions) {
 	decoder := ingress.Ingress{Node: "n2"}
 	var in []ingress.Inbound
 	for _, r := range list {
-		in = append(in, decoder.Decode(record.Named(decoder.Topics.Of(&r), "n1"), r.AppendCloudEvent(nil), false)...)
+		in = append(in, decoder.Decode(decoder.Topics.Of(&r), r.AppendCloudEvent(nil), false)...)
 	}
 	l.receipt(in, l.to.Deliver(in...))
 }

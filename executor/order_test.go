@@ -14,6 +14,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/query"
+	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
@@ -330,18 +331,27 @@ func TestWaitingCommandIsVisible(t *testing.T) {
 	})
 }
 
-func TestLegacyTopicCannotReleaseANamedCommand(t *testing.T) {
+// A node of 0.6.0 sends a copy on the legacy topic after a command, if it is in doubt about its receiver.
+func TestCopyOnTheLegacyTopicIsADeadLetterOnlyWithoutItsCommand(t *testing.T) {
 	t.Parallel()
-	onLink(t, "release", func(l *commandLink) {
+	onLink(t, "copies", func(l *commandLink) {
 		l.send("A", "B")
-		l.deliverEarly(l.ship().only("B"))
+		sent := l.ship()
+		expectCopy := func(name string, want record.Outcome) {
+			l.t.Helper()
+			decoder := ingress.Ingress{Node: "n2"}
+			in := decoder.Decode("postrider/v1/d/nodes/n2/inbox", sent.only(name)[0].AppendCloudEvent(nil), false)
+			if got := l.to.Deliver(in...); len(got) != 1 || got[0] != want {
+				l.t.Errorf("the copy of %s has the outcomes %q, want %s", name, got, want)
+			}
+		}
 
-		w, err := l.to.newOutbox().NextWaiting(l.t.Context(), ingress.Waiting{})
-		testkit.Must(l.t, err)
-		w.Named = false
-		testkit.Must(l.t, l.to.newOutbox().EndWait(l.t.Context(), w))
-		l.deliverEarly(nil)
-		l.round()
+		l.deliverEarly(sent.only("B"))
+		expectCopy("B", record.Duplicate) // B waits
+		expectCopy("A", record.DeadInput)
+		l.deliver(sent.only("A")) // the dead letter has not used up the command
+		expectCopy("A", record.Duplicate)
+		expectCopy("B", record.Duplicate)
 	})
 }
 

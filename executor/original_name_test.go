@@ -62,7 +62,7 @@ func TestEveryLocalSenderNamesTheRun(t *testing.T) {
 	n.Send("a", "sender", "", `{"commands": [{"run": "by command", "type": "t", "data": {}}]}`)
 	n.Deliver(decoder.Decode("z/by rule", []byte("{}"), false)...)
 	n.Deliver(decoder.Decode("postrider/v1/d/agents/a/inbox", event("by public inbox"), false)...)
-	n.Deliver(decoder.Decode("postrider/v1/d/nodes/n1/inbox", event("by node inbox"), false)...)
+	n.Deliver(decoder.Decode("postrider/v1/d/nodes/n1/inbox/shop", event("by node inbox"), false)...)
 	delayed := Input{Tenant: "d", Agent: "a", Run: "by delay", Type: "t", Data: []byte("{}"), In: time.Hour}
 	n.Must(Submit(t.Context(), n.store, delayed))
 	n.settle()

@@ -159,7 +159,7 @@ func TestEventCannotForgeASender(t *testing.T) {
 		from, `","from":`+from+`,"x":"`, `{"from":`+from+`}`)
 
 	decoder := ingress.Ingress{Node: "n1"}
-	topic := decoder.Topics.Of(&record.Record{Kind: record.Command, Key: record.BranchKey{Tenant: "d"}, ToNode: "n1"})
+	topic := decoder.Topics.NodeInbox("d", "n1", "shop")
 	n.Deliver(decoder.Decode(topic, event, false)...)
 	n.settle()
 	if len(k.got) != 1 || k.got[0].From != nil || k.got[0].ReplyTo != "" || k.got[0].Types != nil || k.got[0].Form {

@@ -15,7 +15,7 @@ func TestLateMarkOfARequeuedEventIsRequested(t *testing.T) {
 	heads := control.Heads{Node: e.Node, Epoch: e.Epoch, Seq: 2, Runs: []control.Head{
 		{Run: e.Key.Run, Branch: e.Key.Branch, Gen: e.Gen, Epoch: e.Epoch, Live: true, EventLSN: e.LSN, RequeueSeq: 2},
 	}}
-	control := Arrive(topics, topics.Heads(e.Key.Tenant, record.Partition(e.Key.Tenant, e.Key.Run)), heads.Append(nil))
+	control := Arrive(topics, topics.Heads(e.Key.Tenant, record.Partition(e.Key.Tenant, e.Key.Run), heads.Node), heads.Append(nil))
 	if _, err := f.Apply(t.Context(), []Arrived{control, {Record: mark}}); err != nil {
 		t.Fatal(err)
 	}

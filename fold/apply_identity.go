@@ -137,7 +137,7 @@ func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth)
 	if err := storeInventory(ctx, tx, node, m); err != nil {
 		return err
 	}
-	if err := storePublicURL(ctx, tx, node, m.URL); err != nil || control.IsLegacy(m.DB) {
+	if err := storePublicURL(ctx, tx, node, m.URL); err != nil || m.DB == "" {
 		return err
 	}
 

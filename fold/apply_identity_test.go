@@ -213,7 +213,7 @@ func TestHoleFromAnotherDatabaseIsIgnored(t *testing.T) {
 
 func TestOnlyTheOnlineDatabaseIsAsked(t *testing.T) {
 	t.Parallel()
-	current, earlier := missingRange{latest: 1, Range: control.Range{DB: "a"}}, missingRange{latest: 1}
+	current, earlier := missingRange{Range: control.Range{DB: "a"}}, missingRange{}
 	for _, c := range []struct {
 		state control.Birth
 		m     missingRange
@@ -223,8 +223,6 @@ func TestOnlyTheOnlineDatabaseIsAsked(t *testing.T) {
 		{control.Birth{DB: "a", Epoch: 1}, current, false},
 		{control.Birth{DB: "b", Epoch: 1, Online: true}, current, false},
 		{control.Birth{DB: "b", Epoch: 2, Online: true}, earlier, false},
-		{control.Birth{Epoch: 1, Online: true}, earlier, true},
-		{control.Birth{Epoch: 2, Online: true}, earlier, false},
 	} {
 		if got := (&presence{Birth: c.state}).canResend(c.m); got != c.want {
 			t.Errorf("state %+v, range of %q: got %v", c.state, c.m.DB, got)

@@ -133,7 +133,7 @@ func TestCommitLimitsCountDecodedEvents(t *testing.T) {
 			queue <- mqtt.Message{Topic: topicOfR1, Payload: frame, Size: len(frame)}
 		}
 
-		var b receiveBatch
+		b := receiveBatch{ignores: func(*Arrived) bool { return false }}
 		b.fill(queue)
 		if len(b.acks) != c.messages || len(b.arrived) != c.messages*len(c.records) {
 			t.Errorf("%s: a commit has %d messages and %d events, want %d messages", name, len(b.acks), len(b.arrived), c.messages)

@@ -69,6 +69,4 @@
 //	waiting.go        tracks the paused runs, and the calls that wait for an operator
 //	metrics.go        the fold's own Prometheus metrics
 //	upgrade.go        fills the tables of newer schema versions
-//
-// The files named *_legacy.go serve only 0.1.0 nodes.
 package fold

@@ -85,10 +85,10 @@ func TestEveryTopicIsDocumented(t *testing.T) {
 		return strings.TrimSuffix(topics.EventsFilters(tenant, []int{0})[0], "0/#") + "#"
 	}
 	want := []string{
-		generic(pattern.Events("<tenant>", "<node>", "<run>")), record.Named(pattern.NodeInbox("<tenant>", "<node>"), "<writer>"), pattern.AgentInbox("<tenant>", "<agent>"),
-		record.Named(pattern.Receipts("<node>"), "<writer>"), pattern.NodeState("<node>"), pattern.NodeProgress("<node>"),
+		generic(pattern.Events("<tenant>", "<node>", "<run>")), pattern.NodeInbox("<tenant>", "<node>", "<writer>"), pattern.AgentInbox("<tenant>", "<agent>"),
+		pattern.Receipts("<node>", "<writer>"), pattern.NodeState("<node>"), pattern.NodeProgress("<node>"),
 		pattern.DeviceProbe("<node>"), generic(pattern.Sync("<tenant>", part)), pattern.DirectSync("<tenant>", "<node>"),
-		record.Named(generic(pattern.Heads("<tenant>", part)), "<node>"),
+		generic(pattern.Heads("<tenant>", part, "<node>")),
 		generic(pattern.Resend("<tenant>", "<fold>", "<node>", "<run>")),
 		topics.Of(&event), allEvents(""), allEvents("acme"), topics.EventsFilters("", []int{3})[0],
 	}

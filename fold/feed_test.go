@@ -46,10 +46,10 @@ func TestFeed(t *testing.T) {
 	applied := func(want string, messages ...Arrived) step { return step{messages, want} }
 	start := events("+A.1 +A.2 +A.3", chain("A", 1, 3, db("a"))...)
 	birth := birthMessage(control.Birth{Node: "n1", DB: strings.Repeat("a", 12), Epoch: 2, BackupEpoch: 1, Online: true})
-	fullPage := control.Heads{Node: "n1", Epoch: 2, Seq: 1}
-	for i := 0; len(fullPage.Runs) < legacyHeadsPage; i++ {
+	firstPage := control.Heads{Node: "n1", Epoch: 2, Seq: 1, Partial: true}
+	for i := 0; len(firstPage.Runs) < 2; i++ {
 		if run := fmt.Sprint("other-", i); record.Partition("acme", run) == record.Partition("acme", "r1") {
-			fullPage.Runs = append(fullPage.Runs, control.Head{Run: run, Branch: fmt.Sprintf("%026d", i), Gen: 1, Epoch: 1})
+			firstPage.Runs = append(firstPage.Runs, control.Head{Run: run, Branch: fmt.Sprintf("%026d", i), Gen: 1, Epoch: 1})
 		}
 	}
 	for name, steps := range map[string][]step{
@@ -69,7 +69,7 @@ func TestFeed(t *testing.T) {
 		"heads keep the ancestors of a removed run whose name is in use again": {start, events("+B.4", opened("B", "A", 3, 3, gen(2, 1), db("a"))),
 			events("", opened("D", "C", 1, 1, gen(4, 2), db("a"))),
 			applied("", restoredHeads(false, control.Head{Run: "r1", Branch: ulid("B"), Gen: 2, Epoch: 1, Parent: ulid("A"), ForkLSN: 3}))},
-		"a full page of an earlier version": {events("+A.1", ev("A", 1, 0)), applied("", headsMessage("r1", fullPage)),
+		"a partial page": {events("+A.1", ev("A", 1, 0)), applied("", headsMessage("r1", firstPage)),
 			applied("-A.1-1", headsMessage("r1", control.Heads{Node: "n1", Epoch: 2, After: 1, Seq: 2}))},
 		"a restore reverses a rewind": {start, events("-A.2-3 +B.2", opened("B", "A", 1, 1, gen(2, 1), db("a"))),
 			events("-B.2-2 +A.2 +A.3 +C.4", opened("C", "A", 3, 3, gen(2, 2), db("a")))},

@@ -20,7 +20,6 @@ const (
 type missingRange struct {
 	tenant string
 	branch int64 // row id
-	latest int64 // the latest epoch of the branch's database
 	tail   bool  // only heads show that it exists, so its events may still be queued at the broker
 	control.Range
 
@@ -92,7 +91,6 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 				list = append(list, missingRange{
 					tenant: d.tenant,
 					branch: p.branch,
-					latest: l.latest,
 					tail:   tail,
 					Range: control.Range{
 						Node:    d.node,

@@ -22,8 +22,7 @@ type idleSim struct {
 	arrived chan Arrived
 
 	mu        sync.Mutex
-	db        string // empty for a 0.1.0 node
-	seq       int64  // the ship sequence number, and the last LSN of r1
+	seq       int64 // the ship sequence number, and the last LSN of r1
 	confirmed int64
 	lose      func(*control.Sync) bool // may be nil
 	offline   bool
@@ -36,14 +35,14 @@ type idleTraffic struct{ polls, sharedChecks, cursorRequests, bytes int }
 var idlePart = record.Partition("acme", "r1")
 
 // inIdleSim calls test when the fold has stored one event and has sent its first polls.
-func inIdleSim(t *testing.T, db string, test func(*testing.T, *idleSim)) {
+func inIdleSim(t *testing.T, test func(*testing.T, *idleSim)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s, err := NewSubscriber(openNew(t, Options{Name: "wall"}), SubscriberOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := &idleSim{t: t, s: s, db: db, seq: 1, arrived: make(chan Arrived, 100)}
+		m := &idleSim{t: t, s: s, seq: 1, arrived: make(chan Arrived, 100)}
 		m.r = newRequester(s, m.serve)
 		ctx, cancel := context.WithCancel(t.Context())
 		var loops sync.WaitGroup
@@ -84,14 +83,14 @@ func (m *idleSim) send(topic string, payload []byte) {
 
 func (m *idleSim) announce(online bool) {
 	m.change(func() { m.offline = !online })
-	b := control.Birth{Node: "n1", Instance: "i", Epoch: 1, ShipSeq: 1, Online: online, Tenants: []string{"acme"}, DB: m.db,
-		Direct: m.db != ""}
+	b := control.Birth{Node: "n1", Instance: "i", Epoch: 1, ShipSeq: 1, Online: online, Tenants: []string{"acme"}, DB: monitoredDB,
+		Direct: true}
 	m.send(record.Topics{}.NodeState("n1"), b.Append(nil))
 }
 
 func (m *idleSim) event(lsn int64) []byte {
 	e := ev("A", lsn, lsn-1, justRecorded)
-	e.DB = m.db
+	e.DB = monitoredDB
 	return e.AppendCloudEvent(nil)
 }
 
@@ -108,11 +107,11 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 		return nil
 	}
 	m.traffic.bytes += len(topic) + len(payload)
-	h := control.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: m.seq}
+	h := control.Heads{Node: "n1", DB: monitoredDB, Epoch: 1, Seq: m.seq}
 	if slices.Contains(q.Probe, "n1") {
 		probed := h
 		probed.After, probed.Probe = m.seq, true
-		m.send(topics.Heads("acme", where.Part), probed.Append(nil))
+		m.send(topics.Heads("acme", where.Part, "n1"), probed.Append(nil))
 	}
 	for _, c := range q.Confirmed {
 		m.confirmed = c.Seqs[idlePart]
@@ -125,7 +124,7 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 			m.send(topics.Resend("acme", q.Fold, "n1", "r1"), (&control.Answered{Branch: g.Branch, From: g.From, To: g.To}).Append(nil))
 		}
 	}
-	if m.db == "" && len(q.Ranges) > 0 || m.db != "" && !q.WantsHeads("n1") {
+	if !q.WantsHeads("n1") {
 		return nil
 	}
 	parts := []int{max(where.Part, q.Part)}
@@ -145,7 +144,7 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 	}
 	if slices.Contains(parts, idlePart) && h.After < m.seq && !m.offline {
 		h.Runs = []control.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1, Live: true, EventLSN: m.seq}}
-		m.send(topics.Heads("acme", idlePart), h.Append(nil))
+		m.send(topics.Heads("acme", idlePart, "n1"), h.Append(nil))
 	}
 	return nil
 }
@@ -171,7 +170,7 @@ func (m *idleSim) expect(events int64) {
 	var confirmed int64
 	m.change(func() { confirmed = m.confirmed })
 	v := verify(m.t, m.s.fold)
-	if !v.OK() || v.Records != events || m.db != "" && confirmed != events || m.s.monitor.health() != "" {
+	if !v.OK() || v.Records != events || monitoredDB != "" && confirmed != events || m.s.monitor.health() != "" {
 		m.t.Fatalf("%d events stored and %d confirmed, want %d; health %q; %+v", v.Records, confirmed, events, m.s.monitor.health(), *v)
 	}
 }
@@ -185,7 +184,7 @@ func (m *idleSim) commits() (n int64) {
 }
 
 func TestIdleFoldSendsOnePollAMinuteAndOneSharedCheckAnHour(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
 		got := m.pass(time.Hour)
 		if got.polls < 60 || got.polls > 66 || got.sharedChecks != 1 || got.cursorRequests != 0 || got.bytes > 21_000 {
 			t.Errorf("in one hour, with up to six probes: %+v", got)
@@ -195,7 +194,7 @@ func TestIdleFoldSendsOnePollAMinuteAndOneSharedCheckAnHour(t *testing.T) {
 }
 
 func TestIdleFoldSleepsAndWritesNothing(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
 		// Each counter advances in every tick that its loop runs. The recorder adds the ticks of a sleep only when it wakes.
 		ticks := func() [3]int {
 			m.s.monitor.mu.Lock()
@@ -220,7 +219,7 @@ func TestIdleFoldSleepsAndWritesNothing(t *testing.T) {
 }
 
 func TestIdleFoldFindsALostLastEventAtTheNextPoll(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
 		for m.pass(time.Second).polls == 0 {
 		}
 		m.change(func() { m.seq++ })
@@ -230,7 +229,7 @@ func TestIdleFoldFindsALostLastEventAtTheNextPoll(t *testing.T) {
 }
 
 func TestSleepingFoldRepairsAGapWithinSeconds(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
 		m.change(func() { m.seq = 3 })
 		m.send(record.Topics{}.Of(new(ev("A", 3, 2))), m.event(3))
 		m.pass(4 * time.Second)
@@ -243,7 +242,7 @@ func TestSleepingFoldRepairsAGapWithinSeconds(t *testing.T) {
 }
 
 func TestLostPollsAreRepeated(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
 		m.change(func() { m.seq, m.lose = 2, func(q *control.Sync) bool { return q.Consumes != nil } })
 		m.pass(5 * time.Minute)
 		m.change(func() { m.lose = nil })
@@ -254,7 +253,7 @@ func TestLostPollsAreRepeated(t *testing.T) {
 
 // The node comes back with the confirmations of an earlier fold database.
 func TestConnectingNodeIsPolledAtOnce(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
 		m.announce(false)
 		if got := m.pass(2 * time.Minute); got.bytes > 0 {
 			t.Errorf("while the node is offline: %+v", got)
@@ -266,26 +265,8 @@ func TestConnectingNodeIsPolledAtOnce(t *testing.T) {
 	})
 }
 
-func TestEarlierVersionIsAskedWithCursorsWhileItIsOnline(t *testing.T) {
-	inIdleSim(t, "", func(t *testing.T, m *idleSim) {
-		if got := m.pass(5 * time.Minute); got.polls != 0 || got.cursorRequests != 5*record.Partitions {
-			t.Errorf("while the node is online: %+v", got)
-		}
-		m.announce(false)
-		if got := m.pass(5 * time.Minute); got.bytes > 0 {
-			t.Errorf("while the node is offline: %+v", got)
-		}
-
-		m.change(func() { m.offline, m.seq = false, 2 }) // its birth is lost, but it answers the shared check
-		m.pass(time.Hour)
-		if got := m.pass(5 * time.Minute); got.cursorRequests != 5*record.Partitions {
-			t.Errorf("after the node has returned: %+v", got)
-		}
-	})
-}
-
 func TestSleepingFoldReportsASilentNode(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
 		m.change(func() { m.lose = func(q *control.Sync) bool { return len(q.Probe) > 0 } })
 		m.pass((idleProbe - 150) * time.Second)
 		m.expect(1)
@@ -301,7 +282,7 @@ func TestSleepingFoldReportsASilentNode(t *testing.T) {
 }
 
 func TestSleepingFoldRecordsAWillAtOnce(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
 		m.announce(false)
 		m.pass(2 * time.Second)
 		if nodes, _, err := m.s.fold.Nodes(t.Context(), "", 1); err != nil || len(nodes) != 1 || nodes[0].Announced != "offline" {
@@ -312,15 +293,15 @@ func TestSleepingFoldRecordsAWillAtOnce(t *testing.T) {
 
 // A poll is answered with the first page after the confirmation, which may end before the fold's cursor.
 func TestUnfinishedListingIsRequestedInEveryRound(t *testing.T) {
-	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
-		m.send(record.Topics{}.Heads("acme", idlePart), (&control.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: 1, More: true}).Append(nil))
+	inIdleSim(t, func(t *testing.T, m *idleSim) {
+		m.send(record.Topics{}.Heads("acme", idlePart, "n1"), (&control.Heads{Node: "n1", DB: monitoredDB, Epoch: 1, Seq: 1, More: true}).Append(nil))
 		m.pass(3 * time.Minute) // the retries end
 		if got := m.pass(2 * time.Minute); got.polls != 2 || got.cursorRequests != 2 {
 			t.Errorf("got %+v", got)
 		}
 
 		m.announce(false)
-		m.send(record.Topics{}.Heads("acme", idlePart), (&control.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: 2, More: true}).Append(nil))
+		m.send(record.Topics{}.Heads("acme", idlePart, "n1"), (&control.Heads{Node: "n1", DB: monitoredDB, Epoch: 1, Seq: 2, More: true}).Append(nil))
 		if got := m.pass(3 * time.Minute); got.bytes > 0 {
 			t.Errorf("while the node is offline: %+v", got)
 		}

@@ -391,7 +391,7 @@ func TestSubscriberReportsFallingBehind(t *testing.T) {
 	heads := control.Heads{Node: "n1", Epoch: 1, Seq: 1, Runs: []control.Head{
 		{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1, Live: true, EventLSN: 100},
 	}}
-	publish(t, b, record.Topics{}.Heads("acme", record.Partition("acme", "r1")), heads.Append(nil))
+	publish(t, b, record.Topics{}.Heads("acme", record.Partition("acme", "r1"), "n1"), heads.Append(nil))
 	testkit.Eventually(t, "the heads are stored", func() bool {
 		s.lag.mu.Lock()
 		defer s.lag.mu.Unlock()

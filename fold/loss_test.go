@@ -76,7 +76,7 @@ func TestWhichHolesAreLosses(t *testing.T) {
 	}
 	otherHeads := func(h control.Heads) step {
 		h.Node, h.DB, h.Seq = "n1", monitoredDB, 1
-		topic := record.Topics{}.Heads("acme", record.Partition("acme", "r1"))
+		topic := record.Topics{}.Heads("acme", record.Partition("acme", "r1"), "n1")
 		return func(s *monitorSim) { s.receive(topic, h.Append(nil)) }
 	}
 	consume := func(tenant string) step { return func(s *monitorSim) { s.restart(SubscriberOptions{Tenant: tenant}) } }

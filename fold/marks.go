@@ -102,7 +102,6 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 			v.lsn,
 			r.id,
 			p.owner,
-			p.latest,
 			e.mark AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND v.lsn BETWEEN o.lo AND o.hi)
 		FROM vain v
 		CROSS JOIN record e ON e.branch = v.branch AND e.lsn = v.lsn AND e.shown = 1
@@ -117,7 +116,7 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 			var owner string
 			var wanted bool
 			err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch,
-				&m.From, &m.To, &m.runID, &owner, &m.latest, &wanted)
+				&m.From, &m.To, &m.runID, &owner, &wanted)
 			if err != nil {
 				return err
 			}

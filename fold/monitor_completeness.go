@@ -274,7 +274,7 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx, moved map[no
 		}
 
 		switch {
-		case control.IsLegacy(c.DB) || !o.scope.hasTenant(p.tenant):
+		case c.DB == "", !o.scope.hasTenant(p.tenant): // the cursors of 0.1.0 have no database ID
 			return nil
 		case partial && first:
 			c.Seq = control.Unchanged

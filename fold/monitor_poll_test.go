@@ -41,8 +41,6 @@ func (s *monitorSim) during(ticks int) []sentSync {
 	return s.sent
 }
 
-func notDirect(b *control.Birth) { b.Direct = false }
-
 func TestEachNodeGetsOnlyItsOwnPollAndThePollsAreSpread(t *testing.T) {
 	s := newMonitorSim(t, SubscriberOptions{})
 	const nodes = 600
@@ -138,30 +136,6 @@ func TestFirstPollsWaitForAFoldThatIsBehind(t *testing.T) {
 	}
 }
 
-func TestNodeOfVersion020IsPolledOnTheSharedTopic(t *testing.T) {
-	s := newMonitorSim(t, SubscriberOptions{Partitions: []int{3, 4}})
-	s.answers = true
-	s.announce("n1", 5, notDirect)
-
-	var parts []int
-	for _, m := range s.during(1) {
-		if m.topic.Kind != record.SyncTopic || !m.WantsHeads("n1") || m.WantsHeads("n2") || len(m.Ranges) == 0 {
-			t.Errorf("got %+v", m)
-		}
-		if m.Check == 0 {
-			parts = append(parts, m.topic.Part)
-		}
-	}
-	if !slices.Equal(parts, []int{3, 4}) {
-		t.Errorf("the fold asks for all heads of the partitions %v", parts)
-	}
-
-	s.tick(90)
-	if got := s.during(60); len(got) != 1 || got[0].Check != 1<<3|1<<4 || got[0].topic.Part != 3 {
-		t.Errorf("in one minute: %+v", got)
-	}
-}
-
 func TestNodeWithoutAStateIsPolledWhileItAnswers(t *testing.T) {
 	s := newMonitorSim(t, SubscriberOptions{})
 	s.answers = true
@@ -180,7 +154,7 @@ func TestNodeWithoutAStateIsPolledWhileItAnswers(t *testing.T) {
 
 	s.tick(10 * 60)
 	got := s.during(60)
-	if len(got) != 1 || got[0].topic.Kind != record.SyncTopic || got[0].Confirmed[0].Seqs[idlePart] != 7 {
+	if len(got) != 1 || got[0].topic.Kind != record.DirectSyncTopic || got[0].Announce || got[0].Confirmed[0].Seqs[idlePart] != 7 {
 		t.Errorf("in one minute: %+v", got)
 	}
 
@@ -285,10 +259,9 @@ func TestSharedCheckGoesToALargeFleetOnlyForANodeWithoutAState(t *testing.T) {
 	}
 }
 
-func TestRangesGoToTheTopicThatTheirNodeReads(t *testing.T) {
+func TestRangesGoToTheirNodesTopic(t *testing.T) {
 	s := newMonitorSim(t, SubscriberOptions{})
 	s.announce("new", 1)
-	s.announce("old", 1, notDirect)
 
 	got := map[string][]string{}
 	sender := syncSender{s.m.s, func(topic string, payload []byte) error {
@@ -301,14 +274,14 @@ func TestRangesGoToTheTopicThatTheirNodeReads(t *testing.T) {
 	}}
 
 	var ranges []control.Range
-	for _, node := range []string{"old", "new", "unknown"} {
+	for _, node := range []string{"new", "unknown"} {
 		ranges = append(ranges, control.Range{Node: node, Run: "r1", Branch: ulid("A"), From: 1, To: 1})
 	}
 	if err := sender.requestRanges(partition{"acme", 3}, ranges); err != nil {
 		t.Fatal(err)
 	}
 
-	const want = "map[postrider/v1/acme/sync/3 0:[old unknown] postrider/v1/acme/sync/to-new 3:[new]]"
+	const want = "map[postrider/v1/acme/sync/to-new 3:[new] postrider/v1/acme/sync/to-unknown 3:[unknown]]"
 	if fmt.Sprint(got) != want {
 		t.Errorf("got %v", got)
 	}

@@ -89,7 +89,7 @@ func (s *monitorSim) events(records ...record.Record) {
 func (s *monitorSim) heads(after, seq, lsn int64, partial bool) {
 	h := control.Heads{Node: "n1", DB: monitoredDB, Epoch: 1, After: after, Seq: seq, Partial: partial,
 		Runs: []control.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1, Live: true, EventLSN: lsn}}}
-	s.receive(record.Topics{}.Heads("acme", record.Partition("acme", "r1")), h.Append(nil))
+	s.receive(record.Topics{}.Heads("acme", record.Partition("acme", "r1"), "n1"), h.Append(nil))
 }
 
 func (s *monitorSim) tick(n int) {
@@ -113,7 +113,7 @@ func (s *monitorSim) tick(n int) {
 		}
 		for _, node := range probed {
 			if s.answers {
-				s.receive(record.Topics{}.Heads("acme", 0), (&control.Heads{Node: node, DB: monitoredDB, Epoch: 1, Probe: true}).Append(nil))
+				s.receive(record.Topics{}.Heads("acme", 0, node), (&control.Heads{Node: node, DB: monitoredDB, Epoch: 1, Probe: true}).Append(nil))
 			}
 		}
 	}
@@ -258,7 +258,6 @@ func TestAcceptedSilenceLastsUntilTheNodeShips(t *testing.T) {
 
 func TestNodesThatCannotAnswerAreNotProbed(t *testing.T) {
 	s := newMonitorSim(t, SubscriberOptions{Tenant: "acme"})
-	s.announce("released", 5, func(b *control.Birth) { b.DB = "" })
 	s.announce("empty", 0, func(b *control.Birth) { b.Tenants = nil })
 	s.announce("foreign", 5, func(b *control.Birth) { b.Tenants = []string{"other"} })
 	s.announce("offline", 5)

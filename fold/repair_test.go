@@ -122,7 +122,7 @@ func (m *repairSim) serve(topic string, payload []byte) error {
 	}
 	if q.Probe != nil {
 		h := control.Heads{Node: "n", Epoch: 1, After: m.shipped, Seq: m.shipped, DB: simDB, Probe: true}
-		m.send(topics.Heads(simTenant, 0), h.Append(nil))
+		m.send(topics.Heads(simTenant, 0, "n"), h.Append(nil))
 	}
 	if q.Paged {
 		m.sendHeads(q.Part, append(q.After, control.Cursor{})[0].Seq)
@@ -160,7 +160,7 @@ func (m *repairSim) sendHeads(part int, after int64) {
 	}
 	for _, piece := range h.Split() {
 		if len(piece.Runs) > 0 {
-			m.send(record.Topics{}.Heads(simTenant, part), piece.Append(nil))
+			m.send(record.Topics{}.Heads(simTenant, part, "n"), piece.Append(nil))
 		}
 	}
 }
@@ -368,7 +368,7 @@ func TestRestoreTriggersAHeadsRequest(t *testing.T) {
 	var cursors []control.Cursor
 	r := newRequester(s, func(topic string, payload []byte) error {
 		q, err := control.ParseSync(payload)
-		if topic == s.o.Topics.Sync("acme", record.Partition("acme", "r1")) {
+		if topic == s.o.Topics.DirectSync("acme", "n1") && q.Part == record.Partition("acme", "r1") {
 			cursors = append(cursors, q.After...)
 		}
 		return err

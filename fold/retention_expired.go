@@ -43,7 +43,7 @@ func (r *runVisibility) keepExpired(ctx context.Context, tx *sqlite.Tx, listing 
 // markGone notes when the fold learned that the node no longer has some branches. It ignores heads from before a
 // restore, which may have brought those branches back.
 func markGone(ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic, h *control.Heads) error {
-	if h.Gone == nil || control.IsLegacy(h.DB) {
+	if h.Gone == nil {
 		return nil
 	}
 

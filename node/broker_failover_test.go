@@ -85,7 +85,7 @@ func TestNodeFailsOver(t *testing.T) {
 			c.awaitLog(t, "msg=connected")
 
 			c.failOver(fault)
-			publishOnce(t, broker, "postrider/v1/acme/nodes/n1/inbox",
+			publishOnce(t, broker, "postrider/v1/acme/nodes/n1/inbox/shop",
 				`{"specversion":"1.0","id":"1","source":"/shop","type":"order","toagent":"a","torun":"r","data":1}`)
 			testkit.Eventually(t, "the input's event is shipped", func() bool {
 				var shipped int

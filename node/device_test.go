@@ -280,7 +280,7 @@ func TestQueuedInputsSurviveABrokersChangeOfRole(t *testing.T) {
 			must(t, g.Close())
 
 			if fleet != local { // the former session must not keep queuing anything
-				local.publish("postrider/v1/default/nodes/n1/inbox", false,
+				local.publish("postrider/v1/default/nodes/n1/inbox/shop", false,
 					`{"specversion":"1.0","id":"1","source":"s","type":"t","toagent":"a","torun":"r","data":{"text":"x"}}`)
 			}
 			local.press("c")

@@ -25,7 +25,7 @@ func TestRelayStoresNoInputsBeforeItsNodeHasRun(t *testing.T) {
 	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker.URL, ClientID: "sender"})
 	must(t, err)
 	defer c.Close()
-	d := c.Publish("postrider/v1/acme/nodes/n1/inbox", false,
+	d := c.Publish("postrider/v1/acme/nodes/n1/inbox/shop", false,
 		[]byte(`{"specversion":"1.0","id":"1","source":"/shop","type":"order","toagent":"a","torun":"r","data":1}`))
 	testkit.Receive(t, "PUBACK", d.Done())
 	must(t, d.Error())

@@ -163,7 +163,7 @@ func (s *soak) syncHeads() {
 			Scan(&c.Epoch, &c.Seq, &c.DB)
 		must(s.t, err)
 		c.Node = "n1"
-		m := control.Sync{Fold: s.fold.Name(), After: []control.Cursor{c}, Paged: true, Topics: record.ReadsBoth}
+		m := control.Sync{Fold: s.fold.Name(), After: []control.Cursor{c}, Paged: true, Topics: record.ReadsNamed}
 		s.publisher.Publish(record.Topics{}.Sync(record.DefaultTenant, part), false, m.Append(nil))
 	}
 	s.await(s.fold.Reader(), "the fold has all heads", "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE heads_seq IS NULL)")

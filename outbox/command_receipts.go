@@ -34,11 +34,6 @@ func awaitReceipts(ctx context.Context, tx *sqlite.Tx, branch int64, sent []Awai
 
 // Receipted stores a receipt for commands that this node sent. It returns the number of commands that were awaiting it.
 func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err error) {
-	return o.ReceiptedBy(ctx, r, "")
-}
-
-// ReceiptedBy is like Receipted, and also stores the receiver's instance, for a receipt that has no database ID.
-func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance string) (n int, err error) {
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		n = 0
 		for _, it := range r.Items {
@@ -57,14 +52,13 @@ func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance st
 
 			for _, g := range it.Ranges {
 				part := receiptRange{
-					branch:   branch,
-					lo:       g[0],
-					hi:       min(g[1], head),
-					outcome:  it.Outcome,
-					from:     r.From,
-					db:       r.DB,
-					instance: instance,
-					epoch:    r.Epoch,
+					branch:  branch,
+					lo:      g[0],
+					hi:      min(g[1], head),
+					outcome: it.Outcome,
+					from:    r.From,
+					db:      r.DB,
+					epoch:   r.Epoch,
 				}
 				stored, err := part.store(ctx, tx)
 				if err != nil {
@@ -83,20 +77,20 @@ func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance st
 
 // receiptRange is a receipt for consecutive LSNs of one branch.
 type receiptRange struct {
-	branch, lo, hi     int64
-	outcome            record.Outcome
-	from, db, instance string
-	epoch              int64
+	branch, lo, hi int64
+	outcome        record.Outcome
+	from, db       string
+	epoch          int64
 }
 
 // store ends the wait of the commands in the range that were sent to r.from, and returns their number.
 func (r receiptRange) store(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
-	_, _, err = tx.Exec(ctx, `INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us, db, instance)
-		SELECT branch, lsn, lsn, receiver, ?2, ?3, `+sqlite.ObservedNowSQL+`, ?4, ?5
+	_, _, err = tx.Exec(ctx, `INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us, db)
+		SELECT branch, lsn, lsn, receiver, ?2, ?3, `+sqlite.ObservedNowSQL+`, ?4
 		FROM unreceipted
-		WHERE branch = ?6 AND lsn BETWEEN ?7 AND ?8 AND receiver = ?9
+		WHERE branch = ?5 AND lsn BETWEEN ?6 AND ?7 AND receiver = ?8
 		ON CONFLICT DO NOTHING`,
-		tx.SteadyUS, string(r.outcome), r.epoch, r.db, r.instance, r.branch, r.lo, r.hi, r.from)
+		tx.SteadyUS, string(r.outcome), r.epoch, r.db, r.branch, r.lo, r.hi, r.from)
 	if err != nil {
 		return 0, fmt.Errorf("store receipt from node %s: %w", r.from, err)
 	}

@@ -30,10 +30,7 @@ func TestCommandsAreRepeatedOnlyAfterARestoreOfTheirReceiver(t *testing.T) {
 		"upgraded by the restore":        {"", "", []control.Birth{state(a, "j", 9, 7)}, 1, 0},
 		"upgraded, same instance":        {"", "i", []control.Birth{state(a, "i", 9, 5)}, 1, 0},
 		"released, then a new database":  {"", "i", []control.Birth{state(other, "j", 9, 0)}, 0, 1},
-		"released, restored":             {"", "i", []control.Birth{state("", "i", 9, 0)}, 1, 0},
-		"released, instance learned":     {"", "", []control.Birth{state("", "i", 7, 0), state("", "i", 9, 0)}, 1, 0},
-		"released, another instance":     {"", "i", []control.Birth{state("", "j", 9, 0)}, 0, 1},
-		"released, no evidence":          {"", "", []control.Birth{state("", "i", 9, 0)}, 0, 1},
+		"state retained by 0.1.0":        {"", "i", []control.Birth{state("", "i", 9, 0)}, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -44,10 +41,11 @@ func TestCommandsAreRepeatedOnlyAfterARestoreOfTheirReceiver(t *testing.T) {
 			if err := b.store.Get(t.Context(), "SELECT ulid FROM branch", nil, &item.Branch); err != nil {
 				t.Fatal(err)
 			}
-			if n, err := b.ReceiptedBy(t.Context(), &record.Receipt{From: "n2", Epoch: 7, DB: c.db, Items: []record.ReceiptItem{item}}, c.instance); n != 1 || err != nil {
+			if n, err := b.Receipted(t.Context(), &record.Receipt{From: "n2", Epoch: 7, DB: c.db, Items: []record.ReceiptItem{item}}); n != 1 || err != nil {
 				t.Fatalf("%d commands receipted, error %v", n, err)
 			}
-			if list, err := b.Receivers(t.Context()); !slices.Equal(list, []Receiver{{"n2", c.db != ""}}) || err != nil {
+			b.exec("UPDATE receipt SET instance = ?", c.instance) // as earlier versions have stored it
+			if list, err := b.Receivers(t.Context()); !slices.Equal(list, []string{"n2"}) || err != nil {
 				t.Errorf("receivers: %v, %v", list, err)
 			}
 			var again, doubtful int64

@@ -50,7 +50,7 @@ func TestUnconfirmedEventsStayOverdueUntilAFoldConfirms(t *testing.T) {
 		b.expectOverdue(0, true)
 	}
 
-	b.ask("wall", record.ReadsBoth, "t2", 2) // only the link to the node works
+	b.ask("wall", record.ReadsNamed, "t2", 2) // only the link to the node works
 	b.expectOverdue(0, true)
 	b.confirm("wall", "t2", "t2", 2)
 	b.expectOverdue(0, false)
@@ -95,8 +95,8 @@ func TestWhichShipmentsBecomeOverdue(t *testing.T) {
 		}},
 		{"commands and messages", false, ship(command("r"), message("lamp"))},
 		{"event before a message", true, ship(event("1"), message("lamp"))},
-		{"0.1.0 fold has the heads", false, func(b *foldsFixture) { b.ask("released", "", "t1", 2) }},
-		{"0.1.0 fold lacks them", true, func(b *foldsFixture) { b.ask("released", "", "t1", 0) }},
+		{"consumer without polls has the heads", false, func(b *foldsFixture) { b.ask("simple", "", "t1", 2) }},
+		{"consumer without polls lacks them", true, func(b *foldsFixture) { b.ask("simple", "", "t1", 0) }},
 		{"suspended", true, func(b *foldsFixture) {
 			b.confirm("wall", "", "t1", 0)
 			b.runFor(0)
@@ -135,7 +135,7 @@ func TestTimeoutIsThreePollRoundsOfASlowFold(t *testing.T) {
 			b := newFoldsFixture(t)
 			for _, pause := range pauses {
 				b.clock.Advance(time.Duration(pause) * time.Minute)
-				b.ask("released", "", "t1", 2)
+				b.ask("simple", "", "t1", 2)
 				b.runFor(0)
 			}
 
@@ -174,7 +174,7 @@ func TestTimeoutIsThreeOfTheRoundsThatAPollStates(t *testing.T) {
 	b := newFoldsFixture(t)
 	b.poll("wall", b.Node(), 0, 360)
 	for range 17 {
-		b.ask("wall", record.ReadsBoth, "t1", 0)
+		b.ask("wall", record.ReadsNamed, "t1", 0)
 		b.expectOverdue(time.Minute, false)
 	}
 	b.expectOverdue(time.Minute, true)

@@ -61,7 +61,7 @@ func (b *foldsFixture) restart() { b.tracker = NewFoldTracker(b.Outbox, b.logged
 
 // confirm sends the status of a fold that consumes all partitions of scope, with the same position in each.
 func (b *foldsFixture) confirm(fold, scope, tenant string, seq int64) {
-	m := control.Sync{Fold: fold, Topics: record.ReadsBoth, Consumes: &control.Scope{Tenant: scope},
+	m := control.Sync{Fold: fold, Topics: record.ReadsNamed, Consumes: &control.Scope{Tenant: scope},
 		Confirmed: []control.Confirmed{{Node: b.Node(), DB: b.cursor.DB, Epoch: b.cursor.Epoch}}}
 	for part := range record.Partitions {
 		m.Consumes.Parts, m.Confirmed[0].Seqs = append(m.Consumes.Parts, part), append(m.Confirmed[0].Seqs, seq)
@@ -71,7 +71,7 @@ func (b *foldsFixture) confirm(fold, scope, tenant string, seq int64) {
 
 // poll sends a poll for a node on the shared topic of tenant t1, with the same position in all partitions.
 func (b *foldsFixture) poll(fold, node string, seq, round int64) {
-	m := control.Sync{Fold: fold, Topics: record.ReadsBoth, Check: 0xffff, Round: round, Nodes: control.OnlyName(node),
+	m := control.Sync{Fold: fold, Topics: record.ReadsNamed, Check: 0xffff, Round: round, Nodes: &control.NameSpan{From: node, Before: node + "-"},
 		Consumes:  &control.Scope{Tenant: "t1"},
 		Confirmed: []control.Confirmed{{Node: node, DB: b.cursor.DB, Epoch: b.cursor.Epoch}}}
 	for part := range record.Partitions {
@@ -158,38 +158,24 @@ func TestOnlyAFoldsOwnTenantsAndPartitionsCount(t *testing.T) {
 		other++
 	}
 	b.tracker.Observe("t1", other, &control.Sync{Fold: "c", Consumes: &control.Scope{Parts: []int{other}}})
-	b.ask("released", "", "t2", 2)
-	b.expect("a:2 b:2 c:2 released:2", "")
+	b.ask("simple", "", "t2", 2)
+	b.expect("a:2 b:2 c:2 simple:2", "")
 	b.confirm("b", "", "t3", 0)
-	b.expect("a:2 b:0 c:2 released:2", "fold b has not")
+	b.expect("a:2 b:0 c:2 simple:2", "fold b has not")
 }
 
-func TestCursorConfirmsOnlyForEarlierVersions(t *testing.T) {
+func TestCursorConfirmsOnlyInARequestWithoutTopics(t *testing.T) {
 	b := newFoldsFixture(t)
-	b.ask("current", record.ReadsBoth, "t1", 2)
-	b.ask("released", "", "t1", 2)
-	b.ask("released", "", "t2", 0)
-	b.expect("current:0 released:1", "")
-	for range 12 { // the released fold no longer consumes t2
+	b.ask("current", record.ReadsNamed, "t1", 2)
+	b.ask("simple", "", "t1", 2)
+	b.ask("simple", "", "t2", 0)
+	b.expect("current:0 simple:1", "")
+	for range 12 { // the simple consumer no longer consumes t2
 		b.clock.Advance(time.Minute)
-		b.ask("released", "", "t1", 2)
+		b.ask("simple", "", "t1", 2)
 		b.must(b.tracker.Refresh(t.Context()))
 	}
-	b.expect("current:0 released:2", "")
-}
-
-func TestNodeWithExpiryWarnsOfAnEarlierFold(t *testing.T) {
-	b := newFoldsFixture(t)
-	const warning = "will hide expired runs"
-	for i, idle := range []time.Duration{0, time.Hour, time.Hour} {
-		b.exec("UPDATE meta SET keep_idle_us = ?", idle.Microseconds())
-		b.ask("current", record.ReadsBoth, "t1", 2)
-		b.ask("released", "", "t1", 2)
-		b.must(b.tracker.Refresh(t.Context()))
-		if b.logged.Count(warning) != min(i, 1) || b.logged.Count("fold=released") != min(i, 1) {
-			t.Fatalf("after request %d, the log is:\n%s", i, b.logged.String())
-		}
-	}
+	b.expect("current:0 simple:2", "")
 }
 
 func TestConfirmationCanGoBack(t *testing.T) {
@@ -245,9 +231,9 @@ func TestIdleNodeRarelyWritesItsFolds(t *testing.T) {
 	var before int64
 	for minute := range 50 {
 		b.confirm("wall", "t1", "t1", 2)
-		b.ask("wall", record.ReadsBoth, "t1", 2)
-		b.ask("released", "", "t1", 2)
-		b.expect("released:2 wall:2", "")
+		b.ask("wall", record.ReadsNamed, "t1", 2)
+		b.ask("simple", "", "t1", 2)
+		b.expect("simple:2 wall:2", "")
 		if b.clock.Advance(time.Minute); minute == 0 {
 			before = b.queryInt("SELECT commit_seq FROM meta")
 		}
@@ -260,7 +246,7 @@ func TestIdleNodeRarelyWritesItsFolds(t *testing.T) {
 // A fold whose status is lost may send nothing but checks.
 func TestCheckCountsAsARequestForEachOfItsPartitions(t *testing.T) {
 	b := newFoldsFixture(t)
-	b.tracker.Observe("t1", (b.parts["t1"]+1)%record.Partitions, &control.Sync{Fold: "wall", Topics: record.ReadsBoth, Check: 0xffff})
+	b.tracker.Observe("t1", (b.parts["t1"]+1)%record.Partitions, &control.Sync{Fold: "wall", Topics: record.ReadsNamed, Check: 0xffff})
 	b.expect("wall:0", "")
 }
 

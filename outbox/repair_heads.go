@@ -95,7 +95,7 @@ func (o *Outbox) Heads(
 			return err
 		}
 
-		known := (control.IsLegacy(after.DB) || after.DB == h.DB) && after.Epoch == h.Epoch && after.Seq <= h.Seq
+		known := (after.DB == "" || after.DB == h.DB) && after.Epoch == h.Epoch && after.Seq <= h.Seq
 		if known {
 			h.After = after.Seq
 		}

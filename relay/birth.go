@@ -409,25 +409,18 @@ func (b *Birth) announceOffline(
 // The state of a node with many tenants exceeds the limit for a control message. It is then sent in parts, which differ
 // only in their lists of names. The first part is retained, and the others follow it.
 
-// partInterval separates the parts. A 0.1.0 fold keeps only the last part, and looks at it once a second.
+// partInterval separates the parts, so that they do not delay records on a slow link.
 const partInterval = 2 * time.Second
 
 // firstPart returns the payload of the state's first part, and schedules the others.
 func (b *Birth) firstPart(stored outbox.Standing, online bool, last ...control.LastEvent) []byte {
 	parts := b.stateWithProblems(stored, online).Split()
 	if len(parts) > 1 {
-		b.repeatParts()
+		b.wantParts.Signal()
 	}
 
 	parts[0].SetLast(last)
 	return parts[0].Append(nil)
-}
-
-// repeatParts schedules the parts after the first, if there are any. b may be nil.
-func (b *Birth) repeatParts() {
-	if b != nil {
-		b.wantParts.Signal()
-	}
 }
 
 // partsLoop publishes the parts after the first whenever they are scheduled.

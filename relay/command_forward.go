@@ -86,9 +86,8 @@ func (c *commandSender) forwardOnce(ctx context.Context, out *sideChannel) (sent
 // sendCommand publishes a command and waits for its PUBACK.
 func (c *commandSender) sendCommand(ctx context.Context, out *sideChannel, r *record.Record) error {
 	payload := r.AppendCloudEvent(make([]byte, 0, len(r.Data)+envelopeBytes))
-	messages := c.messages(ctx, r, 0, payload)
 
 	out.Lock()
 	defer out.Unlock()
-	return out.sendBurst(ctx, messages)
+	return out.sendBurst(ctx, []message{{c.topics.Of(r), payload}})
 }

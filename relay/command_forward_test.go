@@ -91,7 +91,7 @@ func TestForwardNeedsPuback(t *testing.T) {
 		var ids []string
 		for _, d := range slices.Concat(first.sent, second.sent) {
 			r, err := record.ParseCloudEvent([]byte(d.payload))
-			if err != nil || d.topic != "postrider/v1/acme/nodes/hq/inbox" || d.retain {
+			if err != nil || d.topic != "postrider/v1/acme/nodes/hq/inbox/n1" || d.retain {
 				t.Errorf("%+v: %v", d, err)
 			}
 			ids = append(ids, fmt.Sprint(r.LSN))

@@ -57,6 +57,7 @@ func (c *commandSender) retryDueCommands(ctx context.Context, out *sideChannel) 
 			return err
 		}
 
+		c.o.Receiver.awaitFirstSubscription(ctx)
 		if limit == commandRetryBatch { // yield once per full batch, not before each of many small bursts
 			out.yield(ctx)
 		}
@@ -93,8 +94,7 @@ func (c *commandSender) retryBurst(ctx context.Context, out *sideChannel, limit 
 	return err
 }
 
-// dueCommands returns as many due commands as fit into one burst, up to limit, and their messages. It may wait for the
-// result of an access probe.
+// dueCommands returns as many due commands as fit into one burst, up to limit, and their messages.
 func (c *commandSender) dueCommands(
 	ctx context.Context, limit int,
 ) (due []outbox.Unreceipted, messages []message, err error) {
@@ -105,7 +105,8 @@ func (c *commandSender) dueCommands(
 	for i := range due {
 		before := len(messages)
 		if u := &due[i]; !u.Over {
-			messages = append(messages, c.messages(ctx, &u.Record, u.Sends, u.AppendCloudEvent(nil))...)
+			c.exchange.follow(u.ToNode)
+			messages = append(messages, message{c.topics.Of(&u.Record), u.AppendCloudEvent(nil)})
 		}
 		if before > 0 && burstLen(messages) < len(messages) {
 			return due[:i], messages[:before], nil

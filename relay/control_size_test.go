@@ -44,31 +44,20 @@ func TestHeadsAreAnnouncedOnlyAfterAShipment(t *testing.T) {
 	})
 }
 
-// Current folds ignore heads on the legacy topic, so only a reply to a current fold makes an announcement unnecessary.
-func TestReplyToAnEarlierFoldDoesNotReplaceTheAnnouncement(t *testing.T) {
+// All folds receive every reply, whichever topics its request names.
+func TestReplyReplacesTheAnnouncement(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		asking        []string // the topics that each fold reads
-		named, legacy int      // heads messages; this relay has no decision on the ACL, so it announces on both topics
-	}{
-		"earlier fold":          {[]string{""}, 1, 2},
-		"current fold":          {[]string{record.ReadsNamed}, 1, 0},
-		"current, then earlier": {[]string{record.ReadsNamed, ""}, 1, 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				l, part := newLinkFixture(t), record.Partition("t", "r")
-				l.export("r", "event", "last", 20)
-				<-time.After(5 * time.Second)
-				for i, topics := range c.asking {
-					l.relay.Load().HandleSync("t", part, control.Sync{Fold: fmt.Sprint("f", i), Topics: topics, Paged: topics != ""})
-				}
-				<-time.After(time.Minute)
-				named := len(l.publishedOn(fmt.Sprintf("/heads/%d/%s", part, nodeName)))
-				if legacy := len(l.publishedOn("/heads/")) - named; named != c.named || legacy != c.legacy {
-					t.Errorf("%d named and %d legacy heads, want %d and %d", named, legacy, c.named, c.legacy)
-				}
-			})
+	for _, topics := range []string{"", "both", record.ReadsNamed} {
+		synctest.Test(t, func(t *testing.T) {
+			l, part := newLinkFixture(t), record.Partition("t", "r")
+			l.export("r", "event", "last", 20)
+			<-time.After(5 * time.Second)
+			l.relay.Load().HandleSync("t", part, control.Sync{Fold: "f", Topics: topics})
+			<-time.After(time.Minute)
+			named := len(l.publishedOn(fmt.Sprintf("/heads/%d/%s", part, nodeName)))
+			if all := len(l.publishedOn("/heads/")); named != 1 || all != 1 {
+				t.Errorf("topics %q: %d heads messages, %d of them on the node's topic; want 1", topics, all, named)
+			}
 		})
 	}
 }

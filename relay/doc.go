@@ -93,8 +93,7 @@
 //
 // Shared by all parts:
 //
-//	topic_access.go  probes whether the broker's ACL allows the named or the legacy topics
-//	shared.go        the settings that the parts share, a message, and the forms of its topic
-//	reconnect.go     the loop of sessions, and the reasons for which one ends
-//	concurrency.go   actors, locks and cooldowns
+//	shared.go       the settings that the parts share, and a message
+//	reconnect.go    the loop of sessions, and the reasons for which one ends
+//	concurrency.go  actors, locks and cooldowns
 package relay

@@ -30,6 +30,9 @@ func (b *Birth) AssumeNothingRetainedAfter(d time.Duration) {
 	}
 }
 
+// SetProbeWait replaces accessProbeWait.
+func (v *Receiver) SetProbeWait(d time.Duration) { v.probeWait = d }
+
 // MQTTOptions returns connection options whose timeouts a stalled test process does not trigger.
 func MQTTOptions(broker, clientID string) mqtt.Options {
 	return mqtt.Options{Broker: broker, ClientID: clientID, Prompt: true,

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	nodeTopic  = "postrider/v1/acme/nodes/n1/inbox"
+	nodeTopic  = "postrider/v1/acme/nodes/n1/inbox/shop"
 	agentTopic = "postrider/v1/acme/agents/counter/inbox"
 )
 

@@ -43,8 +43,8 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 
 	for sent < len(batch.items) {
 		p := publication{items: batch.items[sent : sent+batch.span(sent)], index: sent, batchBytes: batchBytes}
-		p.messages = s.r.recordMessages(ctx, &p.items[0].Record, batch.messages[sent:sent+1])
-		p.size = wireSize(p.messages)
+		p.message = batch.messages[sent]
+		p.size = p.message.size()
 
 		if admitted, err := s.admit(ctx, &p); !admitted {
 			return sent, err
@@ -57,10 +57,9 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 
 // publication is what is published at once: one record, or the records of a frame.
 type publication struct {
-	items []outbox.Item
-	// messages has one message, or two for a command that is sent on both forms of topic. size is their total.
-	messages []message
-	size     int64
+	items   []outbox.Item
+	message message
+	size    int64
 	// index is the position of its first record in a batch that was read for batchBytes.
 	index      int
 	batchBytes int64
@@ -82,7 +81,7 @@ func (s *session) publish(p *publication) {
 	}
 
 	if len(p.items) > 1 {
-		s.publishFrame(p.items, p.messages[0], p.size)
+		s.publishFrame(p.items, p.message, p.size)
 	} else {
 		s.inFlight <- s.publishItem(p)
 	}
@@ -97,7 +96,7 @@ func (s *session) publishItem(p *publication) inFlightRecord {
 
 	s.r.noteOutcome(&f.shipped, it, p.order.Position, p.expired, p.order.Superseded())
 	if isSent(it, p.expired, p.order.Superseded()) {
-		f.delivery = s.publishRecord(&it.Record, p.messages)
+		f.delivery = s.publishRecord(&it.Record, p.message)
 		s.messagesSent(f.shipped.Retained)
 		s.r.o.Receiver.warnOfEcho(it, s.r.log)
 	}
@@ -128,20 +127,9 @@ func (r *Relay) noteOutcome(shipped *outbox.Shipped, it *outbox.Item, position i
 	}
 }
 
-// recordMessages returns the messages that deliver a record from the outbox. encoded holds the one message from encode.
-func (r *Relay) recordMessages(ctx context.Context, rec *record.Record, encoded []message) []message {
-	if rec.Kind != record.Command {
-		return encoded
-	}
-	return r.commands.messages(ctx, rec, 0, encoded[0].payload)
-}
-
-// publishRecord publishes the messages of a record. If there are two, it returns the delivery of the second. That is
-// enough, because a command is retried until it has a receipt.
-func (s *session) publishRecord(rec *record.Record, messages []message) (d mqtt.Delivery) {
-	for _, m := range messages {
-		d = s.conn.Publish(m.topic, rec.Kind == record.Message && rec.Retain, m.payload)
-	}
+// publishRecord publishes the message of a record.
+func (s *session) publishRecord(rec *record.Record, m message) mqtt.Delivery {
+	d := s.conn.Publish(m.topic, rec.Kind == record.Message && rec.Retain, m.payload)
 	s.r.metrics.published.Inc()
 	return d
 }

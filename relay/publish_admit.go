@@ -65,10 +65,13 @@ func (s *session) checkSequence(it *outbox.Item) error {
 	return nil
 }
 
-// awaitReceiver delays a message for the devices until the receiver has subscribed, so that no answer is lost. With a Device,
-// only its publisher waits.
+// awaitReceiver delays a command or a message for the devices until the receiver has subscribed, so that no answer is lost.
+// With a Device, only its publisher waits for a message.
 func (s *session) awaitReceiver(ctx context.Context, it *outbox.Item) {
-	if it.Kind == record.Message && s.r.device == nil {
+	switch {
+	case it.Kind == record.Command:
+		s.r.o.Receiver.awaitFirstSubscription(ctx)
+	case it.Kind == record.Message && s.r.device == nil:
 		s.receiverLate = s.r.o.Receiver.awaitSubscription(ctx, s.receiverLate)
 	}
 }

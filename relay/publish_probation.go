@@ -243,8 +243,7 @@ func (s *session) sendTrialProbe(ctx context.Context) (mqtt.Delivery, error) {
 func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	one := outboundBatch{items: []outbox.Item{*t.Item}}
 	one.encode(s.r.topics)
-	messages := s.r.recordMessages(ctx, &t.Record, one.messages)
-	sent := s.publishRecord(&t.Record, messages)
+	sent := s.publishRecord(&t.Record, one.messages[0])
 
 	probe, err := s.sendTrialProbe(ctx)
 	if err != nil {
@@ -254,7 +253,7 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	if probe != nil {
 		after = probe.Done()
 	}
-	limit := time.After(s.r.minAckTimeout + time.Duration(wireSize(messages))*time.Second/minLinkRate)
+	limit := time.After(s.r.minAckTimeout + time.Duration(wireSize(one.messages))*time.Second/minLinkRate)
 
 	for err == nil {
 		select {

@@ -35,7 +35,7 @@ func TestRecordsGoToTheirTopics(t *testing.T) {
 		}
 		c := conn.sent[2]
 		r, err := record.ParseCloudEvent([]byte(c.payload))
-		if err != nil || c.topic != root+"/v1/t/nodes/hq/inbox" || c.retain || r.Kind != record.Command || r.ToAgent != "billing" || r.ToRun != "inv-7" ||
+		if err != nil || c.topic != root+"/v1/t/nodes/hq/inbox/n1" || c.retain || r.Kind != record.Command || r.ToAgent != "billing" || r.ToRun != "inv-7" ||
 			r.InputID != "pr:"+nodeName+"/t/r/c-1" || r.Hops != 1 || r.LSN != 3 {
 			t.Errorf("command: %+v, %+v, %v", c, r, err)
 		}

@@ -131,15 +131,20 @@ func exactSyncFilters() []string {
 	return filters
 }
 
-func TestUpgradeReplacesTheWildcardsWithoutAGap(t *testing.T) {
+// subscribeEarlier leaves filters in the session, and in the database's record of it, as an earlier process would.
+func (f *filterFixture) subscribeEarlier(filters ...string) {
+	f.t.Helper()
+	conn, err := mqtt.Subscribe(f.t.Context(), relay.MQTTOptions(f.proxy.URL(), "inputs-of-n1"), mqtt.Subscription{Filters: filters})
+	testkit.Must(f.t, err)
+	conn.Close()
+	_, _, err = f.box.Subscribing(f.t.Context(), f.proxy.Addr(), filters)
+	testkit.Must(f.t, err)
+}
+
+func TestExactFiltersReplaceTheWildcardsWithoutAGap(t *testing.T) {
 	t.Parallel()
 	f, topics := newFilterFixture(t), record.Topics{}
-	earlier, err := mqtt.Subscribe(t.Context(), relay.MQTTOptions(f.proxy.URL(), "inputs-of-n1"), mqtt.Subscription{
-		Filters: []string{topics.NodeInboxFilter("", nodeName)}, QoS0Filters: []string{topics.SyncFilter(""), topics.NodeStateFilter()}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	earlier.Close()
+	f.subscribeEarlier(topics.SyncFilter(""), topics.NodeStateFilter())
 
 	states := f.route("hq", 2)
 	f.start(0)
@@ -149,10 +154,27 @@ func TestUpgradeReplacesTheWildcardsWithoutAGap(t *testing.T) {
 	}
 }
 
+// Without the filter, the broker would drop what a program still publishes to the legacy inbox.
+func TestLegacyInboxStaysInTheSession(t *testing.T) {
+	t.Parallel()
+	f := newFilterFixture(t)
+	f.subscribeEarlier(record.Topics{}.LegacyInboxFilter(nodeName), "stale")
+	f.route("hq", 26) // the legacy filters leave room for 25
+	f.start(0)
+	f.await(exactSyncFilters(), []string{stateWildcard})
+	testkit.Eventually(t, "the stale filter is removed", func() bool { return f.log.Count("removed subscriptions") == 1 })
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.session["+/nodes/n1/inbox"] || f.session["stale"] {
+		t.Errorf("the session has %v", f.session)
+	}
+}
+
 // A script may start a fold or a peer as soon as the node is ready, and their first requests must not be lost.
 func TestReceiverIsDegradedUntilAllSubscriptionsAreAnswered(t *testing.T) {
 	t.Parallel()
-	for _, unanswered := range []string{"nodes/n1/receipts", "+/sync/to-n1", "nodes/n1/state"} {
+	for _, unanswered := range []string{"nodes/n1/receipts/+", "+/sync/to-n1", "nodes/n1/state"} {
 		t.Run(unanswered, func(t *testing.T) {
 			t.Parallel()
 			f := newFilterFixture(t)
@@ -190,11 +212,11 @@ func TestSessionStaysWithinFiftySubscriptions(t *testing.T) {
 		routes, rules      int
 		allSync, allStates bool
 	}{
-		{peers: "a", routes: 25},
-		{peers: "b", routes: 25},
-		{peers: "b", routes: 26, allStates: true},
-		{peers: "c", routes: 25},
-		{peers: "c", routes: 1, rules: 26, allSync: true},
+		{peers: "a", routes: 27},
+		{peers: "b", routes: 27},
+		{peers: "b", routes: 28, allStates: true},
+		{peers: "c", routes: 27},
+		{peers: "c", routes: 1, rules: 28, allSync: true},
 		{},
 	} {
 		requests, states := exactSyncFilters(), f.route(c.peers, c.routes)

@@ -17,6 +17,7 @@ import (
 
 const (
 	maxReceiverWait = 5 * time.Second // the device still gets its command if the receiver cannot subscribe
+	maxCommandWait  = 1500 * time.Millisecond
 	receiverPoll    = 5 * time.Millisecond
 	pollsPerAttempt = 100 // the receiver then retries, whatever its backoff
 )
@@ -40,6 +41,24 @@ func (v *Receiver) awaitSubscription(ctx context.Context, late bool) bool {
 		late = !retry.Sleep(ctx, receiverPoll)
 	}
 	return late
+}
+
+// awaitFirstSubscription delays the first command of a process until the receiver has subscribed. The broker would drop
+// an earlier receipt, and the command would be sent again half a minute later. v may be nil.
+func (v *Receiver) awaitFirstSubscription(ctx context.Context) {
+	if v == nil {
+		return
+	}
+
+	v.firstCommand.Do(func() {
+		ctx, cancel := context.WithTimeout(ctx, maxCommandWait)
+		defer cancel()
+		for !v.receiving() {
+			if !retry.Sleep(ctx, receiverPoll) {
+				return
+			}
+		}
+	})
 }
 
 func (v *Receiver) receiving() bool { return v.conn.Load() != nil && v.subscribed.Load() }

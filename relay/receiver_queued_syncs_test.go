@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"log/slog"
 	"testing"
 
 	"postrider/internal/mqtt"
@@ -23,12 +22,9 @@ func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
 	poll, foreign := direct("me", control.Sync{Check: 1}), direct("other", control.Sync{Check: 1})
 	nodeProbe := direct("me", control.Sync{Check: 1, Probe: []string{"me"}})
 	part := func(n int) mqtt.Message { return direct("me", control.Sync{Part: n, Paged: true}) }
-	access := newTopicAccess(topics, "me", slog.New(slog.DiscardHandler))
-	newProbe := func() mqtt.Message {
-		access.startConnection()
-		return mqtt.Message{Topic: record.Named(topics.Receipts("me"), "me"), Payload: access.newProbe()}
-	}
-	earlierProbe, probe := newProbe(), newProbe()
+	earlier, current := newAccessProbe(), newAccessProbe()
+	earlierProbe := mqtt.Message{Topic: topics.Receipts("me", "me"), Payload: earlier.payload}
+	probe := mqtt.Message{Topic: topics.Receipts("me", "me"), Payload: current.payload}
 	for name, c := range map[string]struct {
 		messages []mqtt.Message
 		warnings int
@@ -44,7 +40,7 @@ func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
 		var log testkit.Log
 		v := NewReceiver(outbox.New(nil, "me"), &ingress.Ingress{Node: "me"}, mqtt.Options{}, nil, ReceiverOptions{Logger: log.Logger()})
 		v.onSync = func(record.Topic, []byte) {}
-		v.access = access
+		v.probe = current
 		v.queuedSyncs.start()
 		for _, m := range c.messages {
 			new(inboundBatch).add(v, m)

@@ -180,10 +180,9 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 		return list
 	}
 	testkit.Eventually(t, "the dropped filter is deleted", func() bool { return !slices.Contains(filters(), "b/#") })
-	if got := filters(); !slices.Equal(got, []string{"a/+", "postrider/v1/+/agents/counter/inbox", "postrider/v1/+/nodes/n1/inbox", "postrider/v1/+/nodes/n1/inbox/+"}) {
+	if got := filters(); !slices.Equal(got, []string{"a/+", "postrider/v1/+/agents/counter/inbox", "postrider/v1/+/nodes/n1/inbox/+"}) {
 		t.Errorf("stored subscriptions: %v", got)
 	}
-	proxy.Await("the wildcards are removed too", func(c mqtttest.Counts) bool { return c.Unsubscribes >= 2 })
 	delivered := proxy.Counts().Delivered
 	send("b/1", "5")
 	send("a/1", "6")
@@ -191,8 +190,8 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	if n := proxy.Counts().Delivered; n != delivered+1 {
 		t.Errorf("got %d messages, want 1 for the remaining filter", n-delivered)
 	}
-	if n := proxy.Counts().Unsubscribes; n != 2 {
-		t.Errorf("got %d UNSUBSCRIBEs, want 2", n)
+	if n := proxy.Counts().Unsubscribes; n != 1 {
+		t.Errorf("got %d UNSUBSCRIBEs, want 1", n)
 	}
 	const counts = `# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, ` +
 		`by outcome; unmatched and ignored count dropped messages.

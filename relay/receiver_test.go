@@ -319,7 +319,7 @@ func TestControlMessagesAreAppliedWhileCommitsFail(t *testing.T) {
 	send := newPublisher(t, b.URL())
 	send(nodeTopic, orderEvent(0))
 	awaitTrouble(t, v, sqlite.ErrFull.Error())
-	send(record.Topics{Root: root}.Receipts(nodeName), "no receipt")
+	send(record.Topics{Root: root}.Receipts(nodeName, "peer"), "no receipt")
 	testkit.Eventually(t, "the invalid receipt is logged", func() bool {
 		return strings.Contains(log.String(), "receipt or node state could not be applied")
 	})

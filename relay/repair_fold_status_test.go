@@ -73,7 +73,7 @@ func TestNodeAnswersAProbeWithNothingToReport(t *testing.T) {
 		return false
 	})
 	m.ship()
-	probe := control.Sync{Fold: "wall", Topics: record.ReadsBoth, Probe: []string{"other", nodeName}}
+	probe := control.Sync{Fold: "wall", Topics: record.ReadsNamed, Probe: []string{"other", nodeName}}
 	conn, err := mqtt.Dial(t.Context(), relay.MQTTOptions(m.broker, "wall"))
 	if err != nil {
 		t.Fatal(err)
@@ -105,14 +105,14 @@ func TestNodeAnswersACheckWithTheHeadsThatTheFoldHasNotConfirmed(t *testing.T) {
 		t.Fatal(err)
 	}
 	folds := outbox.NewFoldTracker(m.box, slog.New(slog.DiscardHandler))
-	folds.Observe("tenant0", 0, &control.Sync{Fold: "wall", Topics: record.ReadsBoth, Consumes: &control.Scope{Parts: []int{part(0)}},
+	folds.Observe("tenant0", 0, &control.Sync{Fold: "wall", Topics: record.ReadsNamed, Consumes: &control.Scope{Parts: []int{part(0)}},
 		Confirmed: []control.Confirmed{{Node: nodeName, DB: stored.DB, Epoch: stored.Epoch, Seqs: []int64{stored.ShipSeq}}}})
 	if err := folds.Refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	listed := make(chan control.Heads, 100)
 	m.lose(func(p mqtttest.Packet) bool {
-		if h, err := control.ParseHeads(p.Payload()); err == nil && isHeads(p) && strings.HasSuffix(p.Topic(), nodeName) { // not the legacy copy
+		if h, err := control.ParseHeads(p.Payload()); err == nil && isHeads(p) {
 			listed <- h
 		}
 		return false
@@ -127,7 +127,7 @@ func TestNodeAnswersACheckWithTheHeadsThatTheFoldHasNotConfirmed(t *testing.T) {
 		fold string
 		want []runKey
 	}{{"wall", keys[2:]}, {"wall", keys[2:]}, {"unknown", []runKey{keys[0], keys[2]}}} {
-		check := control.Sync{Fold: c.fold, Topics: record.ReadsBoth, Check: 1<<part(0) | 1<<part(2)}
+		check := control.Sync{Fold: c.fold, Topics: record.ReadsNamed, Check: 1<<part(0) | 1<<part(2)}
 		conn.Publish(record.Topics{Root: root}.Sync("tenant0", part(0)), false, check.Append(nil))
 		for _, want := range c.want {
 			if got := testkit.Receive(t, "heads", listed); len(got.Runs) != 1 || got.Runs[0].Run != want.run {

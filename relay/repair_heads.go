@@ -108,7 +108,7 @@ func (r *repairer) announceHeads(ctx context.Context) error {
 				tenant:      tenant,
 				part:        part,
 				unrequested: true,
-				Sync:        control.Sync{After: []control.Cursor{after}, Paged: true, Topics: record.ReadsBoth},
+				Sync:        control.Sync{After: []control.Cursor{after}, Paged: true},
 			})
 		}
 	}
@@ -147,10 +147,7 @@ func (r *repairer) announceLastHeads(stopped context.Context, conn Conn) (last [
 	err := r.eachLastHeads(ctx, func(tenant string, part int, h *control.Heads) error {
 		startGrace()
 		listed = append(listed, h.Runs...)
-
-		// The Receiver is stopping too, so do not wait for the result of an access probe.
-		q := syncRequest{tenant: tenant, part: part, Sync: control.Sync{Topics: record.ReadsBoth}}
-		return w.publish(ctx, r.headsMessages(stopped, q, h.Append(nil)))
+		return w.publish(ctx, r.headsMessage(tenant, part, h))
 	})
 	if err == nil {
 		err = w.awaitBelow(ctx, 1)
@@ -263,13 +260,11 @@ type lastHeadsWriter struct {
 	inFlight []mqtt.Delivery
 }
 
-func (w *lastHeadsWriter) publish(ctx context.Context, messages []message) error {
-	for _, m := range messages {
-		if err := w.awaitBelow(ctx, lastHeadsWindow); err != nil {
-			return err
-		}
-		w.inFlight = append(w.inFlight, w.conn.Publish(m.topic, false, m.payload))
+func (w *lastHeadsWriter) publish(ctx context.Context, m message) error {
+	if err := w.awaitBelow(ctx, lastHeadsWindow); err != nil {
+		return err
 	}
+	w.inFlight = append(w.inFlight, w.conn.Publish(m.topic, false, m.payload))
 	return ctx.Err()
 }
 

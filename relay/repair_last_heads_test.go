@@ -87,7 +87,7 @@ func TestLastHeadsListWhatNoFoldHasConfirmed(t *testing.T) {
 	folds := outbox.NewFoldTracker(m.box, slog.New(slog.DiscardHandler))
 	confirm := func() {
 		stored, err := m.box.Standing(t.Context())
-		status := control.Sync{Fold: "wall", Topics: record.ReadsBoth, Consumes: &control.Scope{},
+		status := control.Sync{Fold: "wall", Topics: record.ReadsNamed, Consumes: &control.Scope{},
 			Confirmed: []control.Confirmed{{Node: nodeName, DB: stored.DB, Epoch: stored.Epoch}}}
 		for part := range record.Partitions {
 			status.Consumes.Parts = append(status.Consumes.Parts, part)

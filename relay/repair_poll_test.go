@@ -97,7 +97,7 @@ func TestNodeAnswersAPollFromItsNumbers(t *testing.T) {
 	epoch, seq, empty := f.stored.Epoch, f.stored.ShipSeq, (f.part+1)%record.Partitions
 	addressed := func(node string) control.Sync {
 		m := f.poll(f.part, epoch, 0)
-		m.Nodes = control.OnlyName(node)
+		m.Nodes = &control.NameSpan{From: node, Before: node + "-"}
 		return m
 	}
 

@@ -373,7 +373,7 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 	const tenants = 2
 	testkit.Eventually(t, "six rounds of polls", func() bool { return polls.Load() >= polled+6*tenants })
 	testkit.Eventually(t, "the node answers a probe", func() bool { return m.probeAnswers.Load() > answered })
-	if n, sent := m.probeAnswers.Load()-answered, probes.Load()-probed; n > 2*sent { // on the named topic and the legacy one
+	if n, sent := m.probeAnswers.Load()-answered, probes.Load()-probed; n > sent {
 		t.Errorf("got %d answers to %d probes", n, sent)
 	}
 	if n := m.replies.Load() - replies; n != 0 {

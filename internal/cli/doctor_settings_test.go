@@ -69,6 +69,7 @@ var refusedSettings = []string{
 	"LINKED --batch=2h",
 	"LINKED --topic-root=#",
 	"LINKED --legacy-topics=perhaps",
+	"LINKED --legacy-topics",
 	"LINKED --device-broker-user=u",
 	"LINKED --device-broker=CLOSED --broker-client-id=c --device-broker-client-id=c",
 

@@ -125,7 +125,7 @@ func TestEnvironmentFileSavedOnWindows(t *testing.T) {
 		t.Setenv("POSTRIDER_"+name, value)
 	}
 	n, ran := devFlags(t)
-	if ran.db != "edge.db" || n.Name != "edge-1" || !n.NoLegacyTopics || n.Steps.Workers != 64 ||
+	if ran.db != "edge.db" || n.Name != "edge-1" || n.Steps.Workers != 64 ||
 		!slices.Equal(n.AgentSpecs, []string{"a=go:counter", "b=go:counter"}) {
 		t.Errorf("database %q, flags %+v", ran.db, n)
 	}

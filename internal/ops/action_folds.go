@@ -50,7 +50,7 @@ func (r RetireNode) Do(ctx context.Context, f *fold.Fold) (fold.Retirement, erro
 
 // StopNodeAdvice words the advice StopNode, which is the same for all front ends.
 const StopNodeAdvice = "stop the node, and retry when the running fold lists it as offline or silent, which can take " +
-	"eleven minutes; a 0.1.0 node or one without runs is never probed, so if it is gone, delete its retained state at the broker"
+	"eleven minutes; a node without runs is never probed, so if it is gone, delete its retained state at the broker"
 
 // StartFoldAdvice words the advice StartFold.
 const StartFoldAdvice = "start the fold or reconnect it to its broker, and retry when it lists the node as offline or silent"

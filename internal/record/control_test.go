@@ -174,16 +174,6 @@ func TestControlEncodersMatchEncodingJSON(t *testing.T) {
 	}
 }
 
-func TestCompatibleAccessProbeIsValidForEarlierVersions(t *testing.T) {
-	t.Parallel()
-	probe := record.CompatibleAccessProbe("X1")
-	receipt, receiptErr := record.ParseReceipt(probe)
-	request, syncErr := control.ParseSync(probe)
-	if !record.IsAccessProbe(probe) || receiptErr != nil || syncErr != nil || len(receipt.Items) > 0 || len(request.Ranges) == 0 {
-		t.Errorf("%s: %v, %v", probe, receiptErr, syncErr)
-	}
-}
-
 // Any control message that parses must survive encoding and parsing again.
 func FuzzParseControl(f *testing.F) {
 	record.AddGolden(f)

@@ -64,8 +64,8 @@ func FuzzParseCloudEvent(f *testing.F) {
 
 func FuzzParseTopic(f *testing.F) {
 	var s Topics
-	for _, topic := range []string{s.Events("acme", "n", "a"), s.Resend("acme", "f", "n", "a"), s.NodeState("n"), s.Sync("acme", 3), s.NodeInbox("a", "n"),
-		Named(s.NodeInbox("a", "n"), "w"), Named(s.Receipts("n"), "w"), Named(s.Heads("a", 3), "w")} {
+	for _, topic := range []string{s.Events("acme", "n", "a"), s.Resend("acme", "f", "n", "a"), s.NodeState("n"), s.Sync("acme", 3), "postrider/v1/a/nodes/n/inbox",
+		s.NodeInbox("a", "n", "w"), s.Receipts("n", "w"), s.Heads("a", 3, "w")} {
 		f.Add(topic)
 	}
 	f.Fuzz(func(t *testing.T, topic string) {
@@ -78,22 +78,22 @@ func FuzzParseTopic(f *testing.F) {
 		case EventsTopic:
 			back = s.Events(p.Tenant, p.Node, p.Run)
 		case NodeInboxTopic:
-			back = s.NodeInbox(p.Tenant, p.Node)
+			back = s.NodeInbox(p.Tenant, p.Node, p.Writer)
 		case AgentInboxTopic:
 			back = s.AgentInbox(p.Tenant, p.Agent)
 		case NodeStateTopic:
 			back = s.NodeState(p.Node)
 		case ReceiptsTopic:
-			back = s.Receipts(p.Node)
+			back = s.Receipts(p.Node, p.Writer)
 		case SyncTopic:
 			back = s.Sync(p.Tenant, p.Part)
 		case HeadsTopic:
-			back = s.Heads(p.Tenant, p.Part)
+			back = s.Heads(p.Tenant, p.Part, p.Writer)
 		case ResendTopic:
 			back = s.Resend(p.Tenant, p.Fold, p.Node, p.Run)
 		}
-		if p.Writer != "" {
-			back = Named(back, p.Writer)
+		if p.Legacy() {
+			back = back[:len(back)-1]
 		}
 		if back != topic {
 			t.Fatalf("topic %s was rebuilt as %s", topic, back)

@@ -20,7 +20,7 @@ func DatabaseID(clientID string) string {
 	return hex.EncodeToString(sum[:databaseIDLength/2])
 }
 
-// checkDatabaseID validates a database ID. It may be empty, because version 0.1.0 sends none.
+// checkDatabaseID validates a database ID. It may be empty, as in the events of version 0.1.0.
 func checkDatabaseID(s string) error {
 	if s != "" && (len(s) != databaseIDLength || strings.Trim(s, "0123456789abcdef") != "") {
 		return fmt.Errorf("%.40q is not %d lowercase hexadecimal digits", s, databaseIDLength)

@@ -18,19 +18,19 @@ func TestNamedTopicsParseWithAnyNames(t *testing.T) {
 	}
 	for _, a := range names {
 		for _, b := range names {
-			check(Named(s.Receipts(a), b), receipt, Topic{Kind: ReceiptsTopic, Node: a, Writer: b})
-			check(Named(s.Heads(a, 3), b), nil, Topic{Kind: HeadsTopic, Tenant: a, Part: 3, Writer: b})
-			check(s.NodeInbox(a, b), nil, Topic{Kind: NodeInboxTopic, Tenant: a, Node: b})
+			check(s.Receipts(a, b), receipt, Topic{Kind: ReceiptsTopic, Node: a, Writer: b})
+			check(s.Heads(a, 3, b), nil, Topic{Kind: HeadsTopic, Tenant: a, Part: 3, Writer: b})
+			check(s.Base()+a+"/nodes/"+b+"/inbox", nil, Topic{Kind: NodeInboxTopic, Tenant: a, Node: b})
 			check(s.AgentInbox(a, b), nil, Topic{Kind: AgentInboxTopic, Tenant: a, Agent: b})
 			for _, c := range names {
-				check(Named(s.NodeInbox(a, b), c), nil, Topic{Kind: NodeInboxTopic, Tenant: a, Node: b, Writer: c})
+				check(s.NodeInbox(a, b, c), nil, Topic{Kind: NodeInboxTopic, Tenant: a, Node: b, Writer: c})
 			}
 		}
 	}
-	for _, legacy := range []string{s.Receipts("a"), s.Heads("a", 3), s.NodeInbox("a", "b")} {
-		for _, writer := range []string{"", "a b", "a/b"} {
-			if p, err := s.Parse(Named(legacy, writer)); err == nil {
-				t.Errorf("%s was parsed as %+v", Named(legacy, writer), p)
+	for _, writer := range []string{"", "a b", "a/b"} {
+		for _, topic := range []string{s.Receipts("a", writer), s.Heads("a", 3, writer), s.NodeInbox("a", "b", writer)} {
+			if p, err := s.Parse(topic); err == nil {
+				t.Errorf("%s was parsed as %+v", topic, p)
 			}
 		}
 	}

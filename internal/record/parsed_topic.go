@@ -26,7 +26,7 @@ const (
 type Topic struct {
 	Kind                           TopicKind
 	Tenant, Node, Run, Agent, Fold string
-	Writer                         string // the last level of a named topic
+	Writer                         string // the last level of a heads, node inbox or receipts topic; see Legacy
 	Part                           int
 }
 

@@ -50,18 +50,18 @@ func TestTopicLayout(t *testing.T) {
 		}{
 			{s.Events("acme", "edge-1", "a"), "/v1/acme/events/4/edge-1/a", Topic{Kind: EventsTopic, Tenant: "acme", Node: "edge-1", Run: "a", Part: 4}},
 			{s.Events("default", "n", NodeRun), "/v1/default/events/8/n/~node", Topic{Kind: EventsTopic, Tenant: "default", Node: "n", Run: NodeRun, Part: 8}},
-			{s.NodeInbox("acme", "hq"), "/v1/acme/nodes/hq/inbox", Topic{Kind: NodeInboxTopic, Tenant: "acme", Node: "hq"}},
-			{s.NodeInbox("nodes", "state"), "/v1/nodes/nodes/state/inbox", Topic{Kind: NodeInboxTopic, Tenant: "nodes", Node: "state"}},
+			{s.NodeInbox("acme", "hq", "w"), "/v1/acme/nodes/hq/inbox/w", Topic{Kind: NodeInboxTopic, Tenant: "acme", Node: "hq", Writer: "w"}},
+			{s.NodeInbox("nodes", "state", "w"), "/v1/nodes/nodes/state/inbox/w", Topic{Kind: NodeInboxTopic, Tenant: "nodes", Node: "state", Writer: "w"}},
 			{s.AgentInbox("acme", "billing"), "/v1/acme/agents/billing/inbox", Topic{Kind: AgentInboxTopic, Tenant: "acme", Agent: "billing"}},
 			{s.NodeState("hq"), "/v1/nodes/hq/state", Topic{Kind: NodeStateTopic, Node: "hq"}},
 			{s.NodeState("sync"), "/v1/nodes/sync/state", Topic{Kind: NodeStateTopic, Node: "sync"}},
-			{s.Receipts("edge-1"), "/v1/nodes/edge-1/receipts", Topic{Kind: ReceiptsTopic, Node: "edge-1"}},
+			{s.Receipts("edge-1", "w"), "/v1/nodes/edge-1/receipts/w", Topic{Kind: ReceiptsTopic, Node: "edge-1", Writer: "w"}},
 			{s.Sync("acme", 15), "/v1/acme/sync/15", Topic{Kind: SyncTopic, Tenant: "acme", Part: 15}},
 			{s.Sync("nodes", 0), "/v1/nodes/sync/0", Topic{Kind: SyncTopic, Tenant: "nodes"}},
-			{s.Heads("acme", 0), "/v1/acme/heads/0", Topic{Kind: HeadsTopic, Tenant: "acme"}},
+			{s.Heads("acme", 0, "w"), "/v1/acme/heads/0/w", Topic{Kind: HeadsTopic, Tenant: "acme", Writer: "w"}},
 			{s.Resend("acme", "wall", "edge-1", "b"), "/v1/acme/resend/wall/13/edge-1/b", Topic{Kind: ResendTopic, Tenant: "acme", Fold: "wall", Node: "edge-1", Run: "b", Part: 13}},
 			{s.Of(&event), "/v1/default/events/12/edge-1/order-9", Topic{Kind: EventsTopic, Tenant: "default", Node: "edge-1", Run: "order-9", Part: 12}},
-			{s.Of(&com), "/v1/default/nodes/hq/inbox", Topic{Kind: NodeInboxTopic, Tenant: "default", Node: "hq"}},
+			{s.Of(&com), "/v1/default/nodes/hq/inbox/edge-1", Topic{Kind: NodeInboxTopic, Tenant: "default", Node: "hq", Writer: "edge-1"}},
 		} {
 			if c.got != base+c.want {
 				t.Errorf("%s, want %s", c.got, base+c.want)
@@ -85,10 +85,10 @@ func TestFiltersMatchOnlyTheirPartitions(t *testing.T) {
 	}{
 		{s.EventsFilters("", []int{3, 7}), "postrider/v1/+/events/3/# postrider/v1/+/events/7/#"},
 		{s.EventsFilters("acme", []int{3}), "postrider/v1/acme/events/3/#"},
-		{s.HeadsFilters("", []int{0, 1}), "postrider/v1/+/heads/0 postrider/v1/+/heads/1"},
+		{s.LegacyHeadsFilters("", []int{0, 1}), "postrider/v1/+/heads/0 postrider/v1/+/heads/1"},
 		{s.ResendFilters("", "wall", []int{9}), "postrider/v1/+/resend/wall/9/+/+"},
 		{[]string{s.SyncFilter("acme"), s.SyncFilter("")}, "postrider/v1/acme/sync/+ postrider/v1/+/sync/+"},
-		{[]string{s.NodeInboxFilter("", "hq")}, "postrider/v1/+/nodes/hq/inbox"},
+		{[]string{s.NodeInboxFilter("hq"), s.LegacyInboxFilter("hq")}, "postrider/v1/+/nodes/hq/inbox/+ postrider/v1/+/nodes/hq/inbox"},
 		{[]string{s.AgentInboxFilter("acme", "billing")}, "postrider/v1/acme/agents/billing/inbox"},
 		{[]string{s.NodeStateFilter()}, "postrider/v1/nodes/+/state"},
 	} {
@@ -148,10 +148,10 @@ func TestTopicCarriesOnlyItsOwnRecords(t *testing.T) {
 		{s.Events("default", "edge-1", "order-8"), &event, false},
 		{s.Events("acme", "edge-1", "order-9"), &event, false},
 		{s.Events("default", "edge-1", "order-9"), &com, false},
-		{s.NodeInbox("default", "hq"), &com, true},
-		{s.NodeInbox("acme", "hq"), &com, false},
-		{s.NodeInbox("default", "hq"), &event, false},
-		{s.Heads("default", 3), &event, false},
+		{s.NodeInbox("default", "hq", com.Node), &com, true},
+		{s.NodeInbox("acme", "hq", com.Node), &com, false},
+		{s.NodeInbox("default", "hq", event.Node), &event, false},
+		{s.Heads("default", 3, event.Node), &event, false},
 	} {
 		topic, err := s.Parse(c.topic)
 		if err != nil {

@@ -55,12 +55,12 @@ func controls() map[string]controlMessage {
 			Public: []string{}, DB: "2de382958536", Direct: true, BatchSeconds: 300,
 		}, control.ParseBirth),
 		"sync-poll.json": controlCase(&control.Sync{
-			Fold: "wall", Ranges: []control.Range{}, Topics: record.ReadsBoth, Check: 7, Round: 120,
+			Fold: "wall", Ranges: []control.Range{}, Topics: "both", Check: 7, Round: 120,
 			Consumes:  &control.Scope{Parts: []int{0, 1, 2}},
 			Confirmed: []control.Confirmed{{Node: "edge-1", DB: "2de382958536", Epoch: 1767225600, Seqs: []int64{812, 0, 790}}},
 		}, control.ParseSync),
 		"sync-direct-ranges.json": controlCase(&control.Sync{
-			Fold: "wall", Part: 12, Topics: record.ReadsBoth,
+			Fold: "wall", Part: 12, Topics: "both",
 			Ranges: []control.Range{{Node: "edge-1", Run: "order-9", Branch: record.Branch1, From: 2, To: 5, DB: "2de382958536"}},
 		}, control.ParseSync),
 		"sync-announce.json":    controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{}, Announce: true}, control.ParseSync),
@@ -75,13 +75,13 @@ func controls() map[string]controlMessage {
 			{Run: "order-9", Branch: record.Branch2, Gen: 2, Epoch: 1767225600, Parent: record.Branch1, ForkLSN: 2, Live: true, EventLSN: 4, RequeueSeq: 811},
 		}}, control.ParseHeads),
 		"sync-span.json": controlCase(&control.Sync{Fold: "wall", After: []control.Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}},
-			Ranges: []control.Range{new(control.Sync).AnnounceOnly("default", 12).Ranges[0]}, Nodes: &control.NameSpan{From: "edge-1", Before: "edge-5"}, Paged: true}, control.ParseSync),
+			Ranges: []control.Range{placeholder("0")}, Nodes: &control.NameSpan{From: "edge-1", Before: "edge-5"}, Paged: true}, control.ParseSync),
 		"heads-more.json": controlCase(&control.Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 805, More: true, Runs: []control.Head{
 			{Run: "order-9", Branch: record.Branch1, Gen: 1, Epoch: 1767225600, Live: true, EventLSN: 5},
 		}}, control.ParseHeads),
-		"sync-topics.json": controlCase(&control.Sync{Fold: "wall", After: []control.Cursor{}, Ranges: []control.Range{}, Topics: record.ReadsBoth}, control.ParseSync),
-		"sync-check.json":  controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{}, Topics: record.ReadsBoth, Check: 0xffff}, control.ParseSync),
-		"sync-status.json": controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{new(control.Sync).AnnounceOnly("default", 0).Ranges[0]}, Topics: record.ReadsBoth, Probe: []string{"edge-2"},
+		"sync-topics.json": controlCase(&control.Sync{Fold: "wall", After: []control.Cursor{}, Ranges: []control.Range{}, Topics: "both"}, control.ParseSync),
+		"sync-check.json":  controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{}, Topics: "both", Check: 0xffff}, control.ParseSync),
+		"sync-status.json": controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{placeholder("0")}, Topics: "both", Probe: []string{"edge-2"},
 			Consumes:  &control.Scope{Parts: []int{0, 1, 2}},
 			Confirmed: []control.Confirmed{{Node: "edge-1", DB: record.DatabaseID("edge-1"), Epoch: 1767225600, Seqs: []int64{812, 0, control.Unchanged}}}}, control.ParseSync),
 		"heads-probed.json": controlCase(&control.Heads{Node: "edge-2", Epoch: 1767225600, After: 90, Seq: 90, Runs: []control.Head{}, Probe: true, DB: record.DatabaseID("edge-2")}, control.ParseHeads),
@@ -97,6 +97,11 @@ func controls() map[string]controlMessage {
 			{Tenant: "default", Run: record.NodeRun, Branch: record.Branch2, Ranges: [][2]int64{{1, 1}}, Outcome: record.Conflict},
 		}}, record.ParseReceipt),
 	}
+}
+
+// placeholder returns the range that earlier folds add to a request on a shared topic.
+func placeholder(run string) control.Range {
+	return control.Range{Node: "-", Run: run, Branch: "00000000000000000000000000", From: 1, To: 1}
 }
 
 type controlMessage struct {

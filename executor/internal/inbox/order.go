@@ -34,12 +34,17 @@ func (s stream) args(more ...any) []any {
 // receiveInOrder is receiveOne, unless the message is a command that must wait. It also releases the command's
 // successors.
 func receiveInOrder(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record.Outcome, error) {
+	if in.CopyOf != nil {
+		if arrived, err := hasArrived(ctx, tx, in.CopyOf); err != nil || arrived {
+			return record.Duplicate, err
+		}
+	}
 	if in.LSN == 0 {
 		return receiveOne(ctx, tx, in)
 	}
 
 	ref, o := record.CommandRef(in.From, in.LSN), in.Order
-	if o == nil { // requeued, or from an earlier version; another transmission of it may be waiting
+	if o == nil { // requeued, or committed by version 0.2.0 or earlier; another transmission of it may be waiting
 		n, _, err := tx.Exec(ctx, `UPDATE waiting_command SET ready = 1
 			WHERE node = ? AND tenant = ? AND ref = ? AND outcome IS NULL`,
 			in.FromNode, in.From.Tenant, ref)
@@ -77,6 +82,25 @@ func receiveInOrder(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (re
 		return outcome, err
 	}
 	return outcome, s.release(ctx, tx)
+}
+
+// hasArrived reports whether a command was received or is waiting.
+func hasArrived(ctx context.Context, tx *sqlite.Tx, c *ingress.Command) (bool, error) {
+	s, ref := stream{node: c.Node, tenant: c.Key.Tenant}, record.CommandRef(c.Key, c.LSN)
+	if waiting, err := s.holds(ctx, tx, ref); err != nil || waiting {
+		return waiting, err
+	}
+	return s.received(ctx, tx, ref)
+}
+
+// holds reports whether a command has a row in waiting_command.
+func (s stream) holds(ctx context.Context, tx *sqlite.Tx, ref string) (yes bool, err error) {
+	err = tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM waiting_command WHERE node = ? AND tenant = ? AND ref = ?)",
+		[]any{s.node, s.tenant, ref}, &yes)
+	if err != nil {
+		return false, fmt.Errorf("look up waiting command %s: %w", ref, err)
+	}
+	return yes, nil
 }
 
 // received reports whether the LSN of a command is recorded.
@@ -129,9 +153,7 @@ func (s stream) storeWaiting(ctx context.Context, tx *sqlite.Tx, in *ingress.Inb
 	if err != nil {
 		return fmt.Errorf("update waiting command %s: %w", ref, err)
 	}
-	n, _, err := tx.Exec(ctx, "UPDATE waiting_command SET named = ? WHERE node = ? AND tenant = ? AND ref = ?",
-		in.Named, s.node, s.tenant, ref)
-	if err != nil || n > 0 {
+	if stored, err := s.holds(ctx, tx, ref); err != nil || stored {
 		return err
 	}
 
@@ -150,9 +172,9 @@ func (s stream) storeWaiting(ctx context.Context, tx *sqlite.Tx, in *ingress.Inb
 			node, tenant, from_run, to_run, epoch, n, ref, after_ref, receipted_ref, receipt_epoch,
 			ready, named, input, occurred_us, expires_us
 		)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 1, ?, ?, ?)`,
 		s.args(o.Epoch, o.N, ref, o.After, o.Receipted, o.ReceiptEpoch,
-			missing == "", in.Named, sqlite.NullIfZero(row), in.Occurred, sqlite.NullIfZero(a.Expires))...)
+			missing == "", sqlite.NullIfZero(row), in.Occurred, sqlite.NullIfZero(a.Expires))...)
 	if err != nil {
 		return fmt.Errorf("store waiting command %s: %w", ref, err)
 	}

@@ -79,7 +79,6 @@ func TestWhichOfTwoDatabasesShips(t *testing.T) {
 		"older does not confirm its state":       {shipping, state(otherDB, "o", 4, 1, true), false, true, 5},
 		"older is live, but has never shipped":   {shipping, live(state(otherDB, "o", 4, 0, true)), false, false, 5},
 		"older has come and gone, never shipped": {shipping, state(otherDB, "o", 4, 0, false), false, false, 5},
-		"older is live, in an earlier version":   {shipping, live(state("", "o", 4, 0, true)), true, true, 5},
 		"newer is live, in a higher epoch":       {shipping, live(state(otherDB, "o", 9, 500, true)), false, false, 5},
 		"new with a slow clock, other is live":   {fresh, live(state(otherDB, "o", 9, 0, true)), true, true, 10},
 		"new with a slow clock, other is off":    {fresh, state(otherDB, "o", 9, 1, false), false, true, 10},

@@ -3,8 +3,7 @@
 // [Read] reads the node's retained state and asks live nodes to confirm it. [Self.Decide] compares the result with one
 // database. The relay does both before each session, and doctor does the same to explain why a node ships nothing.
 //
-//	read.go         reads the state and the progress topic
-//	probe.go        the message that tests the state topic and asks for a birth
-//	read_legacy.go  confirms the state of a 0.1.0 node
-//	decide.go       the rules; it does no I/O
+//	read.go    reads the state and the progress topic
+//	probe.go   the message that tests the state topic and asks for a birth
+//	decide.go  the rules; it does no I/O
 package presence

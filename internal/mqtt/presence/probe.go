@@ -7,7 +7,7 @@ import (
 	"postrider/internal/record/control"
 )
 
-// probePrefix starts every probe. A 0.1.0 node recognizes probes by it.
+// probePrefix starts every probe.
 const probePrefix = `{"probe":`
 
 // Probe is a message on the state topic that is not retained. Its echo proves that the topic works, and a node that is

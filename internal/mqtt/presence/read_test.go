@@ -2,13 +2,11 @@ package presence
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
-	"postrider/internal/record/control"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
@@ -144,38 +142,21 @@ func TestForbiddenStateTopic(t *testing.T) {
 	}
 }
 
-// A retained online state counts only if its node answers: a current version to the probe, an earlier one to a sync request.
+// A retained online state counts only if its node answers the probe.
 func TestRetainedOnlineNeedsConfirmation(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		db                        string
-		answers, acl, live, guess bool
-	}{
-		"live":                      {db: otherDB, answers: true, live: true},
-		"dead":                      {db: otherDB},
-		"released, live":            {answers: true, live: true},
-		"released, dead":            {},
-		"released, cannot be asked": {acl: true, live: true, guess: true},
-	} {
+	for name, live := range map[string]bool{"live": true, "dead": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f, other, first := mqtttest.NewFake(t), state(c.db, "o", 4, 1, true), true
+			f, other, first := mqtttest.NewFake(t), state(otherDB, "o", 4, 1, true), true
 			f.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
-				request, err := control.ParseSync([]byte(p.Payload))
-				switch {
-				case p.Topic == stateTopic && (first || c.answers && c.db != ""):
+				if p.Topic == stateTopic && (first || live) {
 					deliver(f, p, stateTopic, first, other.Append(nil))
 					first = false
-				case c.acl && strings.Contains(p.Topic, "/sync/"):
-					return mqtttest.AckAndDiscard
-				case err == nil && c.answers:
-					g := request.Ranges[0]
-					hole := control.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To}
-					deliver(f, p, record.Topics{}.Resend("default", request.Fold, g.Node, g.Run), false, hole.Append(nil))
 				}
 				return mqtttest.Ack
 			})
-			if r := read(t, query(f)); len(r.States) != 1 || r.States[0].Live != c.live || r.States[0].Assumed != c.guess {
+			if r := read(t, query(f)); len(r.States) != 1 || r.States[0].Live != live {
 				t.Errorf("%+v", r)
 			}
 		})

@@ -19,7 +19,8 @@ func TestLargestPollFitsIntoOneMessage(t *testing.T) {
 		m.Confirmed[0].Seqs = append(m.Confirmed[0].Seqs, math.MaxInt64)
 	}
 
-	want := m.OnlyFor(name, name, 0)
+	m.Ranges = []Range{}
+	want := &m
 	payload := want.Append(nil)
 	if got, err := ParseSync(payload); err != nil || len(payload) > record.MaxControlBytes || !reflect.DeepEqual(&got, want) {
 		t.Errorf("%s: %v", payload, err)

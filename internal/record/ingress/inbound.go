@@ -42,8 +42,9 @@ type Inbound struct {
 	From     record.BranchKey
 	LSN      int64 // 0 if the sender is not a node
 	Occurred int64 // time attribute of the command, in microseconds since 1970; see OtherID
-	// Named means that the command arrived on the named inbox topic, so its receipt uses the named topic too.
-	Named bool
+	// CopyOf is set if a node's command is a dead letter because of its legacy topic. Version 0.6.0 sends such a copy
+	// after the command when it is in doubt, so the inbox drops it if the command has arrived.
+	CopyOf *Command
 
 	Order *record.Order // nil unless the sending node ordered the command
 
@@ -62,6 +63,13 @@ type Inbound struct {
 	Match Match
 }
 
+// Command identifies a command of another node.
+type Command struct {
+	Node string
+	Key  record.BranchKey
+	LSN  int64
+}
+
 // Match names the counts to which an input adds, and the topic of its message.
 type Match struct {
 	Keys  []string
@@ -77,8 +85,7 @@ func (i *Inbound) nameRun(text string) {
 // Waiting identifies a received command that waits for a predecessor.
 type Waiting struct {
 	record.Position
-	Node  string // the sender
-	Named bool   // Inbound.Named of the command
+	Node string // the sender
 }
 
 // TypeRaw is the type of an input that was not a CloudEvent, and of an invalid message.

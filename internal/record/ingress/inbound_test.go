@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	nodeInbox  = "postrider/v1/acme/nodes/edge-1/inbox"
+	nodeInbox  = "postrider/v1/acme/nodes/edge-1/inbox/edge-1"
 	agentInbox = "postrider/v1/acme/agents/counter/inbox"
 )
 
@@ -311,7 +311,7 @@ func TestTopicsMatchRules(t *testing.T) {
 			t.Errorf("%q was routed to %v, want %s", topic, got, want)
 		}
 	}
-	if got, want := strings.Join(newIngress(t, "a=x", "a=y", "b=x").Filters(), " "), "postrider/v1/+/nodes/edge-1/inbox postrider/v1/+/nodes/edge-1/inbox/+ postrider/v1/+/agents/counter/inbox a b"; got != want {
+	if got, want := strings.Join(newIngress(t, "a=x", "a=y", "b=x").Filters(), " "), "postrider/v1/+/nodes/edge-1/inbox/+ postrider/v1/+/agents/counter/inbox a b"; got != want {
 		t.Errorf("filters %s", got)
 	}
 }
@@ -483,27 +483,24 @@ func TestRuleNamesTheRunAfterTheTopic(t *testing.T) {
 func TestNodeInboxChecksTheWriter(t *testing.T) {
 	t.Parallel()
 	r := command()
-	inbox, payload := record.Topics{}.NodeInbox("default", "edge-1"), string(r.AppendCloudEvent(nil))
+	const legacy = "postrider/v1/default/nodes/edge-1/inbox"
 	const external = `{"specversion":"1.0","id":"1","source":"/shop","type":"order","toagent":"counter"}`
+	payload := string(r.AppendCloudEvent(nil))
 	for _, c := range []struct {
 		topic, payload string
-		noLegacy       bool
 		fault          string
 		lsn            int64 // not 0 if a receipt is due
+		copyOf         *Command
 	}{
-		{inbox, payload, false, "", r.LSN},
-		{record.Named(inbox, r.Node), payload, false, "", r.LSN},
-		{record.Named(inbox, r.Node), payload, true, "", r.LSN},
-		{record.Named(inbox, "other"), payload, false, "names the writer other", 0},
-		{inbox, payload, true, record.ErrLegacyTopic.Error(), 0},
-		{record.Named(inbox, "shop"), external, true, "", 0},
-		{inbox, external, true, record.ErrLegacyTopic.Error(), 0},
+		{legacy + "/" + r.Node, payload, "", r.LSN, nil},
+		{legacy + "/other", payload, "names the writer other", 0, nil},
+		{legacy, payload, record.ErrLegacyTopic.Error(), 0, &Command{r.Node, r.Key, r.LSN}},
+		{legacy + "/shop", external, "", 0, nil},
+		{legacy, external, record.ErrLegacyTopic.Error(), 0, nil},
 	} {
-		in := newIngress(t)
-		in.Topics.NoLegacy = c.noLegacy
-		got := decodeOne(t, in, c.topic, c.payload)
-		if !strings.Contains(got.Fault, c.fault) || (got.Fault == "") != (c.fault == "") || got.LSN != c.lsn || got.Named != (c.lsn > 0 && c.topic != inbox) {
-			t.Errorf("%s, NoLegacy %t: fault %q, LSN %d, named %t", c.topic, c.noLegacy, got.Fault, got.LSN, got.Named)
+		got := decodeOne(t, newIngress(t), c.topic, c.payload)
+		if !strings.Contains(got.Fault, c.fault) || (got.Fault == "") != (c.fault == "") || got.LSN != c.lsn || !reflect.DeepEqual(got.CopyOf, c.copyOf) {
+			t.Errorf("%s: fault %q, LSN %d, copy of %+v", c.topic, got.Fault, got.LSN, got.CopyOf)
 		}
 	}
 }

@@ -202,12 +202,10 @@ func TestFoldNoticesWhatAStoppedNodeLost(t *testing.T) {
 		name, fold string
 		lost       bool
 		relay      bool // a separate process
-		legacyACL  bool
 	}{
 		{name: "lost", fold: "current", lost: true},
 		{name: "nothing lost", fold: "current"},
 		{name: "separate relay", fold: "current", lost: true, relay: true},
-		{name: "only legacy topics", fold: "current", lost: true, legacyACL: true},
 		{name: "released fold", fold: "released", lost: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -218,7 +216,7 @@ func TestFoldNoticesWhatAStoppedNodeLost(t *testing.T) {
 			link.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 				topic, _ := record.Topics{}.Parse(p.Topic())
 				event := topic.Kind == record.EventsTopic || topic.Kind == record.ResendTopic
-				if event && lose.Load() || c.legacyACL && topic.Writer != "" {
+				if event && lose.Load() {
 					return mqtttest.AckAndDrop
 				}
 				return mqtttest.Pass

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"postrider/internal/record"
-	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
@@ -16,14 +15,14 @@ const (
 	serveReceiver = "serve --node n2 --agent counter=go:counter --agent fast=go:counter --broker "
 )
 
-// The receiver is offline and has no retained state, so the sender cannot know its version. The sender stops before the
-// receiver returns, so no retry can help.
+// The receiver is offline and has no retained state, so a sender of 0.6.0 also sends a copy on the legacy topic, which
+// the receiver's session still has. The sender stops before the receiver returns, so no retry can help.
 func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
 	t.Parallel()
 	bothWays(t, func(t *testing.T, sender, receiver binary) {
 		receiver.dir = t.TempDir()
 		broker := startBroker(t)
-		receiver.start(serveReceiver + broker).stop()
+		lastRelease(t, receiver.dir).start(serveReceiver + broker).stop()
 		publish(t, broker, record.Topics{}.NodeState("n2"), true, "")
 
 		sending := sender.start(serveSender + broker)
@@ -34,24 +33,46 @@ func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
 		receiver.start(serveReceiver + broker)
 		receiver.awaitStep("durable", 1)
 		receiver.awaitStep("direct", 1)
-		receiver.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
+		publish(t, broker, record.Topics{}.NodeInbox("default", "n2", "test"), false, // arrives after the copies
+			`{"specversion":"1.0","id":"1","source":"/test","type":"t","toagent":"counter","torun":"last"}`)
+		receiver.awaitStep("last", 1)
+		if n := receiver.value(`SELECT count(*) FROM inbox`); n != "3" {
+			t.Errorf("the receiver has %s inputs and dead letters, want 3 inputs", n)
+		}
 	})
 }
 
-// The release's session has a command queued on the legacy topic when the node is upgraded and turns those topics off.
-func TestQueuedLegacyCommandBecomesADeadLetter(t *testing.T) {
+// A program follows the release's manual, and publishes to the legacy inbox. The upgraded node loses nothing silently.
+func TestCommandOnTheLegacyTopicBecomesADeadLetter(t *testing.T) {
 	t.Parallel()
 	receiver, broker := current(t, t.TempDir()), startBroker(t)
 	lastRelease(t, receiver.dir).start(serveReceiver + broker).stop()
-	publish(t, broker, record.Topics{}.NodeInbox("default", "n2"), false,
-		`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"r"}`)
+	send := func(level string) {
+		publish(t, broker, "postrider/v1/default/nodes/n2/inbox"+level, false,
+			`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"r"}`)
+	}
 
-	receiver.start(serveReceiver + broker + " --legacy-topics=false")
-	receiver.awaitSQL(`SELECT outcome = 'dead' FROM inbox`)
-	receiver.expect("inbox dead -o jsonl", "legacy topics are turned off")
+	send("") // queued
+	receiver.start(serveReceiver + broker + " --legacy-topics=false").stop()
+	receiver.start(serveReceiver + broker)
+	send("")
+	receiver.awaitSQL(`SELECT count(*) = 2 FROM inbox WHERE outcome = 'dead'`)
+	receiver.expect("inbox dead -o jsonl", "append /NAME")
+
+	send("/shop")
+	receiver.awaitStep("r", 1)
 }
 
-// A node answers each fold on the topics that this fold reads.
+func TestLegacyTopicsCannotBeTurnedOn(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"serve --agent a=go:counter", "relay", "fold"} {
+		got := current(t, t.TempDir()).try(strings.Fields(command + " --broker " + startBroker(t) + " --legacy-topics=true"))
+		if got.code != 2 || !strings.Contains(got.stderr, "upgrade all nodes and folds to 0.6.0 first") {
+			t.Errorf("%s: %+v", command, got)
+		}
+	}
+}
+
 func TestLateFoldsOfBothVersions(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)
@@ -71,21 +92,10 @@ func TestLateFoldsOfBothVersions(t *testing.T) {
 func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)
-	legacyOnly := mqtttest.NewProxy(t, broker)
-	legacyOnly.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-		if topic, err := (record.Topics{}).Parse(p.Topic()); err == nil && topic.Writer != "" {
-			return mqtttest.CutBefore
-		}
-		return mqtttest.Pass
-	})
 	old := lastRelease(t, dir)
 	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
 	doctor := "doctor --broker-timeout " + testkit.Timeout.String()
 	current(t, t.TempDir()).expect(doctor+" -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
-	out := current(t, dir).try(strings.Fields(doctor + " --broker " + legacyOnly.Addr())).stdout
-	if !strings.Contains(out, "it allows only the legacy topics") {
-		t.Errorf("doctor on a database of %s:\n%s", last.Version, out)
-	}
 	old.emit("r", "one")
 	old.verifyFold()
 	old.expect("fold verify -o json", `"malformed":0`)
@@ -109,7 +119,7 @@ func TestUpgradeRepeatsNoRetainedInput(t *testing.T) {
 
 	node := current(t, dir)
 	node.start(serve + " --broker-timeout " + testkit.Timeout.String()) // a reconnect before the SUBACK would subscribe again
-	publish(t, broker, record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
+	publish(t, broker, record.Topics{}.NodeInbox("default", "n2", "shop"), false,
 		`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`)
 	node.awaitStep("named", 1)
 	node.expect("runs show sensor -o json", `"state":{"n":1}`)

@@ -49,9 +49,8 @@ func TestPinTopics(t *testing.T) {
 }
 
 var (
-	// dependsOnTiming matches the legacy copies that a node sends while its ACL probe is in flight, and the messages of n2
-	// for which the test does not wait.
-	dependsOnTiming = regexp.MustCompile(`publishes \S+/(inbox|receipts) |^n2 publishes \S+/(progress|heads|resend)`)
+	// dependsOnTiming matches the messages of n2 for which the test does not wait.
+	dependsOnTiming = regexp.MustCompile(`^n2 publishes \S+/(progress|heads|resend)`)
 
 	// An access rule has a wildcard for the last level of a sync topic, which is a partition or names a node.
 	controlPartition = regexp.MustCompile(`/(sync|heads)/(\d+|to-\w+)`)

@@ -22,10 +22,7 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-const (
-	shippedACL = "../../../examples/mosquitto/acl"
-	legacyACL  = "testdata/legacy.acl"
-)
+const shippedACL = "../../../examples/mosquitto/acl"
 
 // With an unlimited queue, some builds of Mosquitto also disconnect a client after a denied publish.
 var queueLimits = map[string]string{"limited queue": "max_queued_messages 1000", "unlimited queue": "max_queued_messages 0"}
@@ -122,42 +119,35 @@ func (f *fleet) publishAs(user, topic string, payload []byte) {
 	testkit.Receive(f.t, "the PUBACK", c.Publish(topic, false, payload).Done())
 }
 
-// With default flags, a fleet works under an ACL that allows only the named topics, and under one that allows only the legacy ones.
-func TestFleetWorksUnderEitherACL(t *testing.T) {
+func TestFleetWorksUnderTheShippedACL(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ name, acl, flag, doctor string }{
-		{"shipped", shippedACL, "--legacy-topics=true", "ok"},
-		{"shipped without legacy topics", shippedACL, "--legacy-topics=false", "ok"},
-		{"legacy", legacyACL, "--legacy-topics=true", "warn"},
-	} {
-		for queue, limit := range queueLimits {
-			t.Run(c.name+", "+queue, func(t *testing.T) {
-				t.Parallel()
-				f := aclFleet(t, c.acl, limit)
-				sender, receiver, fold := f.aclMembers(c.flag)
-				receiver.start()
-				sender.start().post(3, "early")
-				sender.run("send", "fast", "f")
-				sender.run("send", "durable", "d")
-				receiver.awaitSteps("f", 1) // a best-effort command is not retried, so the sender must choose the right topic at once
-				receiver.awaitSteps("d", 1)
-				sender.awaitReceipts()
+	for queue, limit := range queueLimits {
+		t.Run(queue, func(t *testing.T) {
+			t.Parallel()
+			f := aclFleet(t, shippedACL, limit)
+			sender, receiver, fold := f.aclMembers()
+			receiver.start()
+			sender.start().post(3, "early")
+			sender.run("send", "fast", "f")
+			sender.run("send", "durable", "d")
+			receiver.awaitSteps("f", 1)
+			receiver.awaitSteps("d", 1)
+			sender.awaitReceipts()
 
-				fold.start().awaitHistory(sender, 4) // a late fold learns of these events only from heads
-				sender.post(2, "live")
-				fold.awaitHistory(sender, 7)
+			fold.start().awaitHistory(sender, 4) // a late fold learns of these events only from heads
+			sender.post(2, "live")
+			fold.awaitHistory(sender, 7)
 
-				checks, passed := receiver.doctor("--broker-user=c", c.flag)
-				if !passed || !strings.HasPrefix(checks["topics"], c.doctor) || !strings.HasPrefix(checks["sync"], "skip") {
-					t.Errorf("doctor passed: %t, checks: %q", passed, checks)
-				}
-				sender.run("send", "durable", "d") // arrives after the probes
-				receiver.awaitSteps("d", 2)
-				if n := receiver.sqlCount(`SELECT count(*) FROM inbox`); n != 3 {
-					t.Errorf("the receiver has %d inputs, want 3", n)
-				}
-			})
-		}
+			checks, passed := receiver.doctor("--broker-user=c")
+			if !passed || !strings.HasPrefix(checks["topics"], "ok") || !strings.HasPrefix(checks["sync"], "skip") {
+				t.Errorf("doctor passed: %t, checks: %q", passed, checks)
+			}
+			sender.run("send", "durable", "d") // arrives after the probes
+			receiver.awaitSteps("d", 2)
+			if n := receiver.sqlCount(`SELECT count(*) FROM inbox`); n != 3 {
+				t.Errorf("the receiver has %d inputs, want 3", n)
+			}
+		})
 	}
 }
 
@@ -193,10 +183,10 @@ func TestFleetWorksIfOnlyTheSyncWildcardIsAllowed(t *testing.T) {
 	}
 }
 
-// The sender cannot know the version of a receiver that is offline and has no retained state.
-func TestCommandForAnUnknownReceiverUnderEitherACL(t *testing.T) {
+// The receiver is offline and has no retained state.
+func TestCommandForAnUnknownReceiver(t *testing.T) {
 	t.Parallel()
-	for name, acl := range map[string]string{"shipped": shippedACL, "legacy": legacyACL, "none": ""} {
+	for name, acl := range map[string]string{"shipped": shippedACL, "none": ""} {
 		for queue, limit := range queueLimits {
 			t.Run(name+", "+queue, func(t *testing.T) {
 				t.Parallel()
@@ -253,12 +243,12 @@ func TestShippedACLStopsMessagesInAnotherName(t *testing.T) {
 		f.publishAs("b", topics.Events("default", node, "x"), event.AppendCloudEvent(nil))
 	}
 	for legacy, payload := range map[string][]byte{
-		topics.Heads("default", 0):       (&control.Heads{Node: "a", Epoch: 1 << 40, Seq: 1, DB: record.DatabaseID(clientID)}).Append(nil),
-		topics.Receipts("a"):             (&record.Receipt{From: "c", Items: []record.ReceiptItem{command}}).Append(nil),
-		topics.NodeInbox("default", "c"): order.AppendCloudEvent(nil),
+		"default/heads/0":       (&control.Heads{Node: "a", Epoch: 1 << 40, Seq: 1, DB: record.DatabaseID(clientID)}).Append(nil),
+		"nodes/a/receipts":      (&record.Receipt{From: "c", Items: []record.ReceiptItem{command}}).Append(nil),
+		"default/nodes/c/inbox": order.AppendCloudEvent(nil),
 	} {
 		for _, level := range []string{"", "/a", "/c", "/b"} { // the broker allows only the last
-			f.publishAs("b", legacy+level, payload)
+			f.publishAs("b", topics.Base()+legacy+level, payload)
 		}
 	}
 
@@ -284,20 +274,19 @@ func TestShippedACLStopsMessagesInAnotherName(t *testing.T) {
 func TestDoctorNamesDeniedTopics(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		acl, without string
-		want         []string
+		without string
+		want    []string
 	}{
-		"events and heads":        {shippedACL, "write .*/(events|heads)/", []string{"writing postrider/v1/default/events/+/a/+", "writing postrider/v1/default/heads/+/a"}},
-		"legacy events and heads": {legacyACL, "write .*/(events|heads)/", []string{"writing postrider/v1/default/events/+/a/+", "writing postrider/v1/default/heads/+"}},
-		"resend":                  {shippedACL, "write .*/resend/", []string{"writing postrider/v1/default/resend/+/+/a/+"}},
-		"writing commands":        {shippedACL, "write .*/inbox/", []string{"writing postrider/v1/default/nodes/a/inbox/a"}},
-		"reading commands":        {shippedACL, "read .*/inbox/", []string{"reading postrider/v1/default/nodes/a/inbox/a"}},
-		"reading receipts":        {shippedACL, "read .*/receipts/", []string{"reading postrider/v1/nodes/a/receipts/a"}},
+		"events and heads": {"write .*/(events|heads)/", []string{"writing postrider/v1/default/events/+/a/+", "writing postrider/v1/default/heads/+/a"}},
+		"resend":           {"write .*/resend/", []string{"writing postrider/v1/default/resend/+/+/a/+"}},
+		"writing commands": {"write .*/inbox/", []string{"writing postrider/v1/default/nodes/a/inbox/a"}},
+		"reading commands": {"read .*/inbox/", []string{"reading postrider/v1/default/nodes/a/inbox/a"}},
+		"reading receipts": {"read .*/receipts/", []string{"reading postrider/v1/nodes/a/receipts/a"}},
 	} {
 		for queue, limit := range queueLimits {
 			t.Run(name+", "+queue, func(t *testing.T) {
 				t.Parallel()
-				a, _, _ := aclFleet(t, aclWithout(t, c.acl, c.without), limit).aclMembers()
+				a, _, _ := aclFleet(t, aclWithout(t, shippedACL, c.without), limit).aclMembers()
 				checks, passed := a.doctor("--node=a", "--broker-user=a")
 				if want := "fail: the broker denies " + strings.Join(c.want, ", "); passed || checks["topics"] != want {
 					t.Errorf("doctor passed: %t, topics: %q, want %q", passed, checks["topics"], want)
@@ -358,8 +347,7 @@ func TestOpenBrokerSeesNeitherLegacyTopicsNorEventProbes(t *testing.T) {
 	for m := testkit.Receive(t, "a message", observer.C()); m.Topic != "end"; m = testkit.Receive(t, "a message", observer.C()) {
 		m.Ack()
 		topic, _ := record.Topics{}.Parse(m.Topic)
-		// A slow machine can make a node probe the legacy receipts topic.
-		if strings.Contains(m.Topic, "/probe/") || topic.Legacy() && !record.IsAccessProbe(m.Payload) {
+		if strings.Contains(m.Topic, "/probe/") || topic.Legacy() {
 			t.Errorf("message on %s: %s", m.Topic, bytes.TrimSpace(m.Payload))
 		}
 	}

@@ -82,7 +82,7 @@ func (r *loadedRun) give(ctx context.Context, id string, step int) error {
 		case r.device == nil:
 			api.post(r.name, id, "{}")
 		default:
-			r.device.publish(ctx, fmt.Sprintf("%s/v1/default/nodes/%s/inbox", r.node.name, r.nodeName), fmt.Sprintf(
+			r.device.publish(ctx, fmt.Sprintf("%s/v1/default/nodes/%s/inbox/shop", r.node.name, r.nodeName), fmt.Sprintf(
 				`{"specversion":"1.0","id":%q,"correlationid":%[1]q,"source":"/device","type":"message","toagent":"counter","torun":%q,"data":{}}`, id, r.name))
 		}
 		if !retry.Sleep(ctx, 200*time.Millisecond) {

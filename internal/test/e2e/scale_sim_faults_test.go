@@ -367,7 +367,7 @@ func (n *simNode) sendHeads(part int, after int64, hasCursor bool) {
 
 func (n *simNode) publishHeads(part int, h control.Heads) {
 	h.Node, h.DB, h.Epoch, h.Seq = n.name, n.db, simEpoch, n.shipSeq
-	n.sim.out.Publish(record.Named(record.Topics{}.Heads(record.DefaultTenant, part), n.name), false, h.Append(nil))
+	n.sim.out.Publish(record.Topics{}.Heads(record.DefaultTenant, part, n.name), false, h.Append(nil))
 }
 
 func (n *simNode) resend(fold string, g control.Range) {

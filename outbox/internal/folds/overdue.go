@@ -212,7 +212,7 @@ func pollRound(seconds int64) time.Duration {
 	return max((stated + time.Minute - 1).Truncate(time.Minute), time.Minute)
 }
 
-// notePoll measures a fold's round, which earlier versions and other consumers do not state. The round is the shortest
+// notePoll measures a fold's round, which other consumers do not state. The round is the shortest
 // of the recent pauses between its requests for heads, so that outages do not lengthen it.
 func (f *knownFold) notePoll(nowUS int64) {
 	first := f.polledUS == 0
