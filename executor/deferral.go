@@ -111,7 +111,8 @@ func (ds *deferrals) waiting() (n int) {
 func (e *Executor) deferNext(tx *sqlite.Tx, a *attempt) *deferral {
 	c, ds := a.claim, &e.deferrals
 	continues := a.plan.next == agent.Continue
-	if old := ds.latest(c.run); old != nil && (a.until != nil || !continues) {
+	keepsOld := continues && a.until == nil
+	if old := ds.latest(c.run); old != nil && !keepsOld {
 		tx.AfterCommit(func() { ds.remove(c.run, old) })
 	}
 	if a.until == nil || !continues {
@@ -150,7 +151,10 @@ func (e *Executor) beginDeferral(until context.Context, run int64, d *deferral) 
 func (e *Executor) watchDeferrals(ctx context.Context) {
 	for e.deferrals.changed.Wait(ctx) {
 		for _, err := range []error{e.wakeDeferred(ctx), e.interruptFenced(ctx)} {
-			if err != nil && retry.Sleep(ctx, e.o.Poll) && e.throttle.Allow("deferral") {
+			if err == nil {
+				continue
+			}
+			if retry.Sleep(ctx, e.o.Poll) && e.throttle.Allow("deferral") {
 				e.log.Error("cannot update the runs that wait for functions; will retry", "err", err)
 			}
 		}

@@ -114,9 +114,13 @@ func (e *Executor) startNewest(ctx, steps context.Context, name string, p *pool,
 	return sqlite.EachRow(ctx, e.store, "find the newest due run of agent "+name, newestQuery,
 		[]any{name, e.store.SteadyUS()}, func(rows *sql.Rows) error {
 			var run int64
-			if err := rows.Scan(&run); err != nil || e.timeouts.of(run) != nil {
+			if err := rows.Scan(&run); err != nil {
 				return err
 			}
+			if e.timeouts.of(run) != nil {
+				return nil
+			}
+
 			e.start(steps, &worker{run: run, pool: p, overtakes: true}, wg)
 			return sqlite.SkipRest
 		})

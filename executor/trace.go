@@ -26,7 +26,8 @@ func (e *Executor) settleTrace(ctx context.Context, c *claim) {
 	// A workflow is one piece of work, so an input without a trace continues that of the start. The latest trace would be
 	// wrong, because it may be that of another order which the workflow has received.
 	settled := c.cause.traceSettled || c.input != nil && c.input.Source == inbox.SourceCall
-	if !settled && !c.untracedStart && record.Traceparent(c.cause.trace) == "" && declared.Workflow {
+	lacksTrace := !settled && !c.untracedStart && record.Traceparent(c.cause.trace) == ""
+	if lacksTrace && declared.Workflow {
 		e.continueStartTrace(ctx, c)
 	}
 	c.cause.traceSettled = true
