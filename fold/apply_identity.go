@@ -100,8 +100,11 @@ func (b *batch) addForkRestores(ctx context.Context, tx *sqlite.Tx, node, branch
 // regroupAfter runs an insert whose first parameter is node, and regroups the node's epochs if it added a row.
 func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, insert string, args ...any) error {
 	n, _, err := tx.Exec(ctx, insert, append([]any{node}, args...)...)
-	if err != nil || n == 0 {
+	if err != nil {
 		return err
+	}
+	if n == 0 {
+		return nil
 	}
 
 	var name string
@@ -137,8 +140,11 @@ func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth)
 	if err := storeInventory(ctx, tx, node, m); err != nil {
 		return err
 	}
-	if err := storePublicURL(ctx, tx, node, m.URL); err != nil || m.DB == "" {
+	if err := storePublicURL(ctx, tx, node, m.URL); err != nil {
 		return err
+	}
+	if m.DB == "" {
+		return nil
 	}
 
 	if err := b.addEpoch(ctx, tx, node, m.DB, m.Epoch); err != nil {
@@ -226,7 +232,8 @@ func (f *Fold) countDatabases(ctx context.Context, first, last int64, gained fun
 			if databases > max(f.sharedNames[node], 1) {
 				gained(node, databases)
 			}
-			if f.sharedNames[node] = databases; databases == 1 {
+			f.sharedNames[node] = databases
+			if databases == 1 {
 				delete(f.sharedNames, node)
 			}
 			f.metrics.sharedNames.Set(float64(len(f.sharedNames)))

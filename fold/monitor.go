@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
@@ -141,7 +140,7 @@ func (m *monitor) observe(arrived []Arrived, result Result) {
 			}
 		case t.hole != nil:
 			m.seen.resent[t.topic.Node] = true
-		case t.topic.Kind == record.NodeStateTopic && t.topic.Node != "" && len(a.Payload) == 0:
+		case a.deletesState():
 			m.poller.stateDeleted(t.topic.Node)
 		}
 	}

@@ -140,7 +140,8 @@ func (o *completeness) examineQueued(
 		if r.seen != o.checks {
 			delete(o.runs, id)
 		} else if !isQueued[id] {
-			r.overdue, r.waited = false, 0
+			r.overdue = false
+			r.waited = 0
 		}
 	}
 	return nil
@@ -153,7 +154,8 @@ func (o *completeness) confirmQueued(ctx context.Context, tx *sql.Tx, queued []g
 	for _, d := range queued {
 		r := o.runs[d.run]
 		r.sinceConfirm++
-		if r.sinceConfirm < confirmAfter || r.overdue || hasMark[d.run] || examined == maxExamined {
+		due := r.sinceConfirm >= confirmAfter && !r.overdue && !hasMark[d.run]
+		if !due || examined == maxExamined {
 			continue
 		}
 
@@ -304,7 +306,8 @@ func (o *completeness) cursor(p nodeTenantPart) control.Cursor {
 
 // seqIn returns the position of a cursor in one epoch of a database.
 func seqIn(c control.Cursor, db string, epoch int64) int64 {
-	if c.Seq != control.Unchanged && (c.DB != db || c.Epoch != epoch) {
+	sameEpoch := c.DB == db && c.Epoch == epoch
+	if c.Seq != control.Unchanged && !sameEpoch {
 		return 0
 	}
 	return c.Seq

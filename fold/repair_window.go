@@ -120,7 +120,9 @@ func (n *nodeQueue) answer(a *control.Answered) (q request, ok bool) {
 // skipHole keeps a long range from being requested piece by piece where the node has deleted it.
 func (n *nodeQueue) skipHole(h *control.Hole) {
 	for i := range n.wanted {
-		if w := &n.wanted[i]; w.Branch == h.Branch && w.From >= h.From && w.From <= h.To {
+		w := &n.wanted[i]
+		startsInHole := h.From <= w.From && w.From <= h.To
+		if w.Branch == h.Branch && startsInHole {
 			w.From = min(h.To, w.To)
 		}
 	}
@@ -220,7 +222,8 @@ func (w *sharedWindow) add(q *request) {
 }
 
 func (w *sharedWindow) answer(number int64, tick int) {
-	w.answered, w.heardAt = max(w.answered, number), tick
+	w.answered = max(w.answered, number)
+	w.heardAt = tick
 	w.remove(func(c charge) bool { return c.number == number })
 }
 

@@ -23,7 +23,8 @@ import (
 func (r *runVisibility) keepExpired(ctx context.Context, tx *sqlite.Tx, listing *headsListing) (kept bool, err error) {
 	for _, b := range r.branches {
 		mayHaveExpired := b.owner == listing.owner && b.ulid <= listing.expired
-		if b.surviving || b.epoch >= b.latest || !mayHaveExpired || b.stored.undone == 0 {
+		mayBeDiscarded := !b.surviving && b.epoch < b.latest
+		if !mayBeDiscarded || !mayHaveExpired || b.stored.undone == 0 {
 			continue
 		}
 

@@ -30,7 +30,8 @@ type healthState struct {
 func (c *healthState) connected(missingFilters func() string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.up, c.missingFilters = true, missingFilters
+	c.up = true
+	c.missingFilters = missingFilters
 }
 
 // missingFilters explains which subscriptions a connection lacks. It returns "" once the broker has granted all.
@@ -54,7 +55,9 @@ func (c *healthState) disconnected(err error, progress bool, delay time.Duration
 		c.since = now
 	}
 
-	c.up, c.lastErr, c.next = false, err, now.Add(delay)
+	c.up = false
+	c.lastErr = err
+	c.next = now.Add(delay)
 }
 
 // Health reports the state of the subscriber. trouble is a one-line reason why no events can arrive, why the fold may
