@@ -49,8 +49,11 @@ func (o *Outbox) EndWait(ctx context.Context, w ingress.Waiting) error {
 func (o *Outbox) TakeReleased(ctx context.Context) (list []ingress.Inbound, outcomes []record.Outcome, err error) {
 	const released = "SELECT id FROM waiting_command WHERE outcome > '' LIMIT 256"
 	ids, err := sqlite.RowIDs(ctx, o.store, "find released commands", released)
-	if err != nil || len(ids) == 0 {
+	if err != nil {
 		return nil, nil, err
+	}
+	if len(ids) == 0 {
+		return nil, nil, nil
 	}
 
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {

@@ -83,7 +83,8 @@ func (o *Outbox) Heads(
 	ctx context.Context, tenant string, part int, after control.Cursor,
 ) (h *control.Heads, more bool, err error) {
 	h = &control.Heads{Node: o.node}
-	if h.DB, err = o.DB(ctx); err != nil {
+	h.DB, err = o.DB(ctx)
+	if err != nil {
 		return nil, false, err
 	}
 
@@ -100,8 +101,12 @@ func (o *Outbox) Heads(
 			h.After = after.Seq
 		}
 		if h.After == 0 {
-			if incomplete, err := hasUnlistedBranch(ctx, tx, tenant, part, h.Epoch); incomplete || err != nil {
+			incomplete, err := hasUnlistedBranch(ctx, tx, tenant, part, h.Epoch)
+			if err != nil {
 				return err
+			}
+			if incomplete {
+				return nil
 			}
 			// A consumer from before the restore must learn that its runs are gone, even if the tenant has none left.
 			reply = !known && after.DB == h.DB
@@ -121,7 +126,8 @@ func (o *Outbox) Heads(
 		reply = reply || len(page.seqs) > 0 || needsCursor || cursorLags
 
 		if len(page.seqs) > 0 {
-			if h.Runs, behind, err = readHeads(ctx, tx, tenant, part, page.seqs); err != nil {
+			h.Runs, behind, err = readHeads(ctx, tx, tenant, part, page.seqs)
+			if err != nil {
 				return err
 			}
 		}
@@ -138,7 +144,8 @@ func (o *Outbox) Heads(
 	}
 
 	for i, p := range behind {
-		if h.Runs[i].EventLSN, err = o.lastEvent(ctx, p.branch, p.upto); err != nil {
+		h.Runs[i].EventLSN, err = o.lastEvent(ctx, p.branch, p.upto)
+		if err != nil {
 			return nil, false, err
 		}
 	}
@@ -185,8 +192,11 @@ func hasUnlistedBranch(ctx context.Context, tx *sqlite.Snapshot, tenant string, 
 		WHERE b.tenant = ? AND b.shipped < b.exportable AND b.ship_seq = 0 AND b.epoch < ?`,
 		[]any{tenant, epoch}, func(rows *sql.Rows) error {
 			var run string
-			if err := rows.Scan(&run); err != nil || record.Partition(tenant, run) != part {
+			if err := rows.Scan(&run); err != nil {
 				return err
+			}
+			if record.Partition(tenant, run) != part {
+				return nil
 			}
 			found = true
 			return sqlite.SkipRest
@@ -219,8 +229,11 @@ func eachShipped(
 	var run string
 	return sqlite.EachRow(ctx, tx, "list shipped branches", shippedQuery, []any{tenant, after},
 		func(rows *sql.Rows) error {
-			if err := rows.Scan(&seq, &run); err != nil || visit(seq, record.Partition(tenant, run)) {
+			if err := rows.Scan(&seq, &run); err != nil {
 				return err
+			}
+			if visit(seq, record.Partition(tenant, run)) {
+				return nil
 			}
 			return sqlite.SkipRest
 		})

@@ -77,7 +77,8 @@ func (t *Tracker) updateWaits(ctx context.Context, s *shipState) error {
 	for _, f := range t.folds {
 		t.waits.adopt(f.Waits)
 		if !f.scanned {
-			t.waits.scanned, f.scanned = 0, true
+			t.waits.scanned = 0
+			f.scanned = true
 		}
 	}
 
@@ -102,7 +103,8 @@ func (t *Tracker) updateWaits(ctx context.Context, s *shipState) error {
 
 		// Whole minutes up to the timeout, so that neither a healthy node nor a long outage causes writes.
 		w := list[0]
-		if w.Waited = min(w.Waited.Truncate(time.Minute), timeout); w.Waited > 0 {
+		w.Waited = min(w.Waited.Truncate(time.Minute), timeout)
+		if w.Waited > 0 {
 			oldest = append(oldest, w)
 		}
 	}
@@ -111,7 +113,8 @@ func (t *Tracker) updateWaits(ctx context.Context, s *shipState) error {
 	for _, f := range t.folds {
 		own := slices.DeleteFunc(slices.Clone(oldest), func(w eventWait) bool { return !f.Consumes(w.Tenant, w.Part) })
 		if !slices.Equal(own, f.Waits) {
-			f.Waits, f.changed = own, true
+			f.Waits = own
+			f.changed = true
 		}
 	}
 	return nil
@@ -228,7 +231,8 @@ func (f *knownFold) notePoll(nowUS int64) {
 		timeout = 0
 	}
 	if len(f.pauses) > 1 && timeout != f.Timeout {
-		f.Timeout, f.changed = timeout, true
+		f.Timeout = timeout
+		f.changed = true
 	}
 }
 
