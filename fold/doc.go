@@ -1,6 +1,9 @@
 // Package fold is the consumer of Postrider's events. It reads events from an MQTT broker, stores each one exactly once
 // in a SQLite database, and derives the history of every run from the stored events.
 //
+// The API of this package is [Open], [Fold.Follow] and the queries, which docs/embedding.md lists. The rest, such as the
+// subscriber and the upkeep of the database, is no API and may change in any release.
+//
 // # Read first
 //
 //	Arrive               apply_message.go  parses a message
