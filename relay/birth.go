@@ -149,9 +149,13 @@ func NewBirth(
 
 // The constructors of the other parts tell the Birth what the node's state must say about them.
 
-func (b *Birth) attachRelay(batch time.Duration, m *setup.Monitor) { b.batch, b.monitor = batch, m }
-func (b *Birth) attachReceiver(inbound mqtt.Options)               { b.inbound = &inbound }
-func (b *Birth) attachDevice()                                     { b.hasDevice = true }
+func (b *Birth) attachRelay(batch time.Duration, m *setup.Monitor) {
+	b.batch = batch
+	b.monitor = m
+}
+
+func (b *Birth) attachReceiver(inbound mqtt.Options) { b.inbound = &inbound }
+func (b *Birth) attachDevice()                       { b.hasDevice = true }
 
 // start loads what the database knows about its name, and starts standby. The relay calls it when it has taken the lock.
 // b may be nil.
@@ -201,7 +205,8 @@ func (b *Birth) state(stored outbox.Standing, online bool) *control.Birth {
 	}
 	m.SetHold(b.batch)
 	if online {
-		m.Tenants, m.Public = stored.Tenants, b.public
+		m.Tenants = stored.Tenants
+		m.Public = b.public
 		m.Direct = b.inbound != nil
 	}
 	return m
@@ -230,7 +235,10 @@ func (b *Birth) publishState(
 func (b *Birth) retainState(ctx context.Context, conn Conn, online bool, last ...control.LastEvent) mqtt.Delivery {
 	b.retaining.Lock()
 	defer b.retaining.Unlock()
-	if !b.features.noRetain && !b.awaitQuota(ctx, &b.retainedAt) || len(b.yielded) > 0 {
+	if !b.features.noRetain && !b.awaitQuota(ctx, &b.retainedAt) {
+		return nil
+	}
+	if len(b.yielded) > 0 {
 		return nil
 	}
 
@@ -315,7 +323,8 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 			shipped := stored.ShipSeq != b.announcedSeq.Load()
 			newTenant := int64(len(stored.Tenants)) != b.announcedTenants.Load()
 			current = !shipped && !newTenant
-			if !newTenant && (!shipped || time.Since(announcedAt) < announceInterval) {
+			progressDue := shipped && time.Since(announcedAt) >= announceInterval
+			if !newTenant && !progressDue {
 				continue
 			}
 		}

@@ -174,14 +174,16 @@ func (b *Birth) setDisplaced(ctx context.Context, decision error, sawOtherCopy b
 	defer b.deciding.Unlock()
 
 	last := b.displaced.err()
-	if last != nil && !isNameInUse(last) && !sawOtherCopy {
+	wasOutdated := last != nil && !isNameInUse(last)
+	if wasOutdated && !sawOtherCopy {
 		decision = last
 	}
 	if decision == nil && len(b.yielded) > 0 { // the Receiver has newer evidence than this check
 		return
 	}
 
-	if decision == nil && isNameInUse(last) && b.hasDevice {
+	regainedName := decision == nil && isNameInUse(last)
+	if regainedName && b.hasDevice {
 		b.deviceTaken.Store(true)
 	}
 	if fmt.Sprint(decision) != fmt.Sprint(last) {

@@ -200,6 +200,8 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 	}
 	self := presence.Self{Birth: *b.state(stored, false)}
 	own := self.IsCopy(*other) && other.Instance == self.Instance
+	secondCopy := !own && self.IsCopy(*other) && other.Epoch == self.Epoch
+	isLive := other.Online && !retained
 
 	switch {
 	case isProbe:
@@ -207,9 +209,9 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 			b.contested.Store(true)
 		}
 		return nil
-	case own && other.Online, !own && self.IsCopy(*other) && other.Epoch == self.Epoch:
+	case own && other.Online, secondCopy:
 		return nil // of two copies in one epoch, the one that connects next finds the other's state
-	case other.Online && !retained && !own:
+	case isLive && !own:
 		live := presence.State{Birth: *other, Live: true}
 		if d := self.Decide(presence.Report{States: []presence.State{live}}); d.Err != nil {
 			b.yield(other, d)

@@ -145,7 +145,8 @@ func (b *Birth) negotiate(ctx context.Context, dial dialFunc) (Conn, error) {
 		}
 
 		_, refused := errors.AsType[*mqtt.RefusedError](err)
-		if failsAnyConnection(err) || !refused && !errors.Is(err, mqtt.ErrPeerClosed) {
+		turnedAway := refused || errors.Is(err, mqtt.ErrPeerClosed)
+		if failsAnyConnection(err) || !turnedAway {
 			return nil, err
 		}
 		first = cmp.Or(first, err)
@@ -160,7 +161,8 @@ func (b *Birth) attempt(ctx context.Context, dial dialFunc, f features) (Conn, e
 		return nil, err
 	}
 
-	b.features, b.will = f, nil
+	b.features = f
+	b.will = nil
 	if !f.noWill {
 		b.will = &mqtt.Will{Topic: b.topic, Payload: b.state(stored, false).Append(nil), Retain: !f.noRetain}
 	}

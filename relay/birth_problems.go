@@ -48,7 +48,9 @@ func (b *Birth) readStanding(ctx context.Context) (outbox.Standing, error) {
 
 	b.cache.mu.Lock()
 	defer b.cache.mu.Unlock()
-	if last := b.cache.stored; err == nil && (stored.Epoch != last.Epoch || stored.ShipSeq >= last.ShipSeq) {
+	last := b.cache.stored
+	overtaken := stored.Epoch == last.Epoch && stored.ShipSeq < last.ShipSeq
+	if err == nil && !overtaken {
 		b.cache.stored = stored
 	}
 	return stored, err
@@ -132,11 +134,18 @@ func (b *Birth) databaseFails() bool {
 // connectStandby publishes the cached state on a new connection with the publisher's client ID. It returns nil if the
 // name may belong to another database, because a database that cannot work must not displace one that does.
 func (b *Birth) connectStandby(ctx context.Context) (*mqtt.Client, error) {
-	if err := b.displaced.err(); err != nil || b.copy.Instance == "" || b.topicErr != nil || b.sharedID.Load() {
+	if err := b.displaced.err(); err != nil {
 		return nil, err
 	}
-	if err := b.checkSharedID(ctx); err != nil || b.sharedID.Load() {
+	canAnnounce := b.copy.Instance != "" && b.topicErr == nil
+	if !canAnnounce || b.sharedID.Load() {
+		return nil, nil
+	}
+	if err := b.checkSharedID(ctx); err != nil {
 		return nil, err
+	}
+	if b.sharedID.Load() {
+		return nil, nil
 	}
 
 	stored, _ := b.cache.get()
@@ -146,8 +155,11 @@ func (b *Birth) connectStandby(ctx context.Context) (*mqtt.Client, error) {
 		return nil, err
 	}
 	replaced := slices.ContainsFunc(report.States, func(s presence.State) bool { return !self.IsCopy(s.Birth) })
-	if err := self.Decide(report).Err; err != nil || replaced || len(report.Claims) > 0 {
+	if err := self.Decide(report).Err; err != nil {
 		return nil, err
+	}
+	if replaced || len(report.Claims) > 0 {
+		return nil, nil
 	}
 
 	o := b.publisherOptions()

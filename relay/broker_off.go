@@ -26,7 +26,8 @@ func (r *Relay) settle(ctx context.Context) (end sessionResult) {
 
 	poller := r.box.Poller(r.o.Poll)
 	for ctx.Err() == nil {
-		if end.err = r.settlePending(ctx, fence, settleLinger); end.err != nil {
+		end.err = r.settlePending(ctx, fence, settleLinger)
+		if end.err != nil {
 			break
 		}
 		end.progress = true
@@ -48,11 +49,15 @@ func (r *Relay) settlePending(ctx context.Context, fence int64, linger time.Dura
 	for {
 		r.health.supervisor.Beat()
 		dead, more, err := r.box.Settle(ctx, fence, linger)
-		if err == nil && dead > 0 && r.throttle.Allow("broker off") {
+		if err != nil {
+			return err
+		}
+
+		if dead > 0 && r.throttle.Allow("broker off") {
 			r.log.Warn("commands or messages have become dead letters, because the broker is off; see postrider outbox dead")
 		}
-		if err != nil || !more {
-			return err
+		if !more {
+			return nil
 		}
 	}
 }

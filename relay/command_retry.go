@@ -33,8 +33,12 @@ func (c *commandSender) retryLoop(ctx context.Context, out *sideChannel) error {
 		}
 
 		err := recovering(func() (err error) {
-			if delay, err = c.box.UntilUnreceipted(ctx); err != nil || delay > 0 {
+			delay, err = c.box.UntilUnreceipted(ctx)
+			if err != nil {
 				return err
+			}
+			if delay > 0 {
+				return nil
 			}
 			return c.retryDueCommands(ctx, out)
 		})()
@@ -53,8 +57,11 @@ func (c *commandSender) retryDueCommands(ctx context.Context, out *sideChannel) 
 			limit = 1
 		}
 		due, _, err := c.dueCommands(ctx, limit)
-		if err != nil || len(due) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(due) == 0 {
+			return nil
 		}
 
 		c.o.Receiver.awaitFirstSubscription(ctx)
@@ -75,8 +82,11 @@ func (c *commandSender) retryBurst(ctx context.Context, out *sideChannel, limit 
 	defer out.Unlock()
 
 	due, messages, err := c.dueCommands(ctx, limit)
-	if err != nil || len(due) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(due) == 0 {
+		return nil
 	}
 
 	// Record the attempt first. Otherwise a full disk would cause all commands to be resent on every poll.

@@ -53,7 +53,11 @@ func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound 
 		Metrics:    o.Metrics,
 	}, uplink.o.Birth)
 
-	o.Receiver, o.Birth, o.Forward, o.Folds, o.Batch = v, nil, nil, nil, 0
+	o.Receiver = v
+	o.Birth = nil
+	o.Forward = nil
+	o.Folds = nil
+	o.Batch = 0
 	o.Monitor = uplink.o.Monitor
 	publisher := newPublisher(uplink.box.DeviceQueue(), uplink.topics, dial, o, "device", setup.Device)
 	publisher.probation.useDeviceProbes(uplink.topics.DeviceProbe(uplink.box.Node()))

@@ -78,10 +78,13 @@ func (s *DeviceStatus) mayConnect() error {
 	}
 
 	birth := s.uplink.o.Birth
-	if _, _, err := birth.admits(); err != nil || !birth.sharesClientID() {
+	if _, _, err := birth.admits(); err != nil {
 		return err
 	}
-	return errStatusSharedID
+	if birth.sharesClientID() {
+		return errStatusSharedID
+	}
+	return nil
 }
 
 func (s *DeviceStatus) runSession(ctx context.Context, end *sessionResult) error {

@@ -73,7 +73,8 @@ func (c *relayHealth) ended(end sessionResult, localFault bool, delay time.Durat
 	defer c.mu.Unlock()
 
 	now := time.Now()
-	if c.lastErr == nil || end.progress || end.connected && len(end.unackedBranches) == 0 {
+	worked := end.progress || end.connected && len(end.unackedBranches) == 0
+	if c.lastErr == nil || worked {
 		c.since = now
 	}
 
@@ -100,8 +101,11 @@ func (r *Relay) CheckProgress() error {
 	r.health.mu.Lock()
 	err := r.health.checkProgress()
 	r.health.mu.Unlock()
-	if err != nil || r.o.Receiver == nil || r.o.BrokerOff {
+	if err != nil {
 		return err
+	}
+	if r.o.Receiver == nil || r.o.BrokerOff {
+		return nil
 	}
 
 	_, err = r.o.Receiver.Health()
@@ -127,12 +131,16 @@ func (r *Relay) Health() (trouble string, err error) {
 	if r.o.Birth.sharesClientID() {
 		return sharedIDMessage, nil
 	}
-	if r.health.shortSessions >= flappingThreshold && (s == nil || time.Since(s.connectedAt) <= stableSessionAge) {
+	stable := s != nil && time.Since(s.connectedAt) > stableSessionAge
+	if r.health.shortSessions >= flappingThreshold && !stable {
 		return flappingMessage, nil
 	}
 
-	if s != nil && (failed == nil || s.acked.Load() || s.inFlightBytes.Load() == 0) {
-		return "", nil
+	if s != nil {
+		awaitsFirstAck := !s.acked.Load() && s.inFlightBytes.Load() != 0
+		if failed == nil || !awaitsFirstAck {
+			return "", nil
+		}
 	}
 	if failed == nil && r.o.BrokerOff {
 		return "", nil

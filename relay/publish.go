@@ -14,8 +14,11 @@ import (
 func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 	for ctx.Err() == nil {
 		batch, err := s.drain(ctx, reader)
-		if err != nil || len(batch.items) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(batch.items) == 0 {
+			return nil
 		}
 
 		sent, err := s.publishBatch(ctx, batch)
@@ -91,7 +94,8 @@ func (s *session) publish(p *publication) {
 func (s *session) publishItem(p *publication) inFlightRecord {
 	it := &p.items[0]
 	f := newInFlightRecord(it)
-	f.size, f.alone = p.size, s.inFlightBytes.Add(p.size) == p.size
+	f.size = p.size
+	f.alone = s.inFlightBytes.Add(p.size) == p.size
 	f.forDevice = it.SkippedMessage() && s.r.device != nil
 
 	s.r.noteOutcome(&f.shipped, it, p.order.Position, p.expired, p.order.Superseded())

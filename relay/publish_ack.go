@@ -76,7 +76,8 @@ func (w *ackWaiter) measure(f *inFlightRecord) {
 		w.s.r.probation.kindAcked[f.kind] = true
 		w.s.window.acked(f, time.Now())
 		if f.alone && f.size > minWindowBytes { // on a slow link, such records never overlap
-			w.rate.sampleStart, w.rate.bytes = f.sentAt, 0
+			w.rate.sampleStart = f.sentAt
+			w.rate.bytes = 0
 		}
 	}
 
@@ -229,7 +230,8 @@ func (p *ackRate) acked(n int64) {
 			p.bytesPerSecond = sample
 		}
 		p.bytesPerSecond = 0.7*p.bytesPerSecond + 0.3*sample
-		p.sampleStart, p.bytes = now, 0
+		p.sampleStart = now
+		p.bytes = 0
 	}
 }
 
@@ -281,7 +283,8 @@ func (w *ackWaiter) accept(ctx context.Context, f *inFlightRecord) error {
 	}
 
 	if f.frameEnd != 0 && f.size > w.largestFrame {
-		w.largestFrame, f.unproven = f.size, true
+		w.largestFrame = f.size
+		f.unproven = true
 		w.unproven = unprovenFrame{records: []inFlightRecord{*f}, survived: time.After(survivalTime)}
 		return nil
 	}

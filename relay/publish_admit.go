@@ -19,7 +19,8 @@ func (s *session) admit(ctx context.Context, p *publication) (admitted bool, err
 	s.giveWay(p)
 	s.awaitReceiver(ctx, first)
 	s.r.health.publisher.Beat()
-	if p.order, err = s.awaitTopicOrder(ctx, first); err != nil {
+	p.order, err = s.awaitTopicOrder(ctx, first)
+	if err != nil {
 		return false, unlessStopping(ctx, err)
 	}
 	if !s.awaitWindow(ctx, len(p.items), p.size) {
@@ -30,8 +31,12 @@ func (s *session) admit(ctx context.Context, p *publication) (admitted bool, err
 	if err := s.checkSequence(first); err != nil {
 		return false, err
 	}
-	if rewound, err := s.watch.Rewound(ctx); rewound || err != nil {
+	rewound, err := s.watch.Rewound(ctx)
+	if err != nil {
 		return false, unlessStopping(ctx, err)
+	}
+	if rewound {
+		return false, nil
 	}
 
 	var expiryKnown bool // false if the clock was set after the read, or is not yet synchronized

@@ -111,7 +111,8 @@ func (b *fallback) acked(f *inFlightRecord) (refused *inFlightRecord) {
 
 	b.period = min(max(b.period, minFallback), maxFallback)
 	b.until = time.Now().Add(b.period)
-	b.refused, b.accepted = refused.size, 0
+	b.refused = refused.size
+	b.accepted = 0
 	return refused
 }
 
@@ -121,20 +122,26 @@ func (b *fallback) ended(first *inFlightRecord) {
 	defer b.mu.Unlock()
 
 	if b.suspect != nil && first != nil { // the event stays single, in case it is a poison record
-		b.suspect, b.current.branch, b.current.upTo = nil, first.shipped.Branch, first.shipped.LSN
+		b.suspect = nil
+		b.current.branch = first.shipped.Branch
+		b.current.upTo = first.shipped.LSN
 	}
 	if first == nil || first.frameEnd == 0 {
 		return
 	}
 
 	limit := failuresBeforeProbation
-	if b.accepted >= first.size || !first.unproven && similarOrLarger(b.accepted, first.size) {
+	sizeWasAccepted := b.accepted >= first.size || !first.unproven && similarOrLarger(b.accepted, first.size)
+	if sizeWasAccepted {
 		limit = failuresOfAcceptedSize
 	}
 	b.failed = first.size
-	if b.failures++; b.failures >= limit {
-		b.failures, b.suspect = 0, first
-		b.current.branch, b.current.upTo = first.shipped.Branch, first.frameEnd
+	b.failures++
+	if b.failures >= limit {
+		b.failures = 0
+		b.suspect = first
+		b.current.branch = first.shipped.Branch
+		b.current.upTo = first.frameEnd
 	}
 }
 
@@ -195,7 +202,8 @@ func (a resend) overlaps(b resend) bool {
 // expire forgets a watched frame that has arrived.
 func (d *drops) expire() {
 	if d.watched.size > 0 && time.Since(d.watched.sentAt) > watchTime {
-		d.watched, d.losses = inFlightRecord{}, 0
+		d.watched = inFlightRecord{}
+		d.losses = 0
 	}
 }
 
@@ -224,8 +232,10 @@ func (b *fallback) resent(events resend, delay time.Duration) (lost inFlightReco
 	if lost.size == 0 || !events.overlaps(resend{events.fold, lost.key.Branch, lost.shipped.LSN, lost.shipped.LSN}) {
 		return lost, false
 	}
-	d.watched, d.lastLoss = inFlightRecord{}, events
-	if d.losses++; d.losses < lossesBeforeFallback {
+	d.watched = inFlightRecord{}
+	d.lastLoss = events
+	d.losses++
+	if d.losses < lossesBeforeFallback {
 		return lost, false
 	}
 

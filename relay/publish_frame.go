@@ -72,7 +72,9 @@ func (d *outboundBatch) frame(events []int, maxBytes int64) error {
 
 	first, last := events[0], events[len(events)-1]
 	size := int64(len(d.messages[first].topic) + len(frame))
-	if maxBytes > 0 && size > maxBytes || size > maxFrameBytes && len(events) >= minSplitEvents {
+	exceedsLimit := maxBytes > 0 && size > maxBytes
+	worthSplitting := size > maxFrameBytes && len(events) >= minSplitEvents
+	if exceedsLimit || worthSplitting {
 		if err := d.frame(events[:len(events)/2], maxBytes); err != nil {
 			return err
 		}
@@ -114,14 +116,19 @@ func (s *session) publishFrame(items []outbox.Item, frame message, size int64) {
 	for i := range items {
 		it := &items[i]
 		f := newInFlightRecord(it)
-		f.sentAt, f.delivery, f.inFrame = sentAt, delivery, i > 0
+		f.sentAt = sentAt
+		f.delivery = delivery
+		f.inFrame = i > 0
 		if it.Withheld {
-			f.forDevice, f.delivery = s.r.device != nil, skippedDelivery{}
+			f.forDevice = s.r.device != nil
+			f.delivery = skippedDelivery{}
 		} else {
 			s.r.metrics.published.Inc()
 		}
 		if i == 0 {
-			f.size, f.alone, f.frameEnd = size, alone, items[len(items)-1].LSN
+			f.size = size
+			f.alone = alone
+			f.frameEnd = items[len(items)-1].LSN
 		}
 		s.inFlight <- f
 	}
@@ -135,7 +142,8 @@ func (s *session) publishAndFlush(ctx, stopping, acking context.Context, startGr
 
 	err := s.publishLoop(ctx, reader)
 	interrupted := err == nil || errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))
-	if s.r.o.Batch == 0 || stopping.Err() == nil || !interrupted {
+	stoppedCleanly := stopping.Err() != nil && interrupted
+	if s.r.o.Batch == 0 || !stoppedCleanly {
 		return err
 	}
 
@@ -167,8 +175,11 @@ func (s *session) flushBatches(ctx context.Context, reader *batchReader, startGr
 		}
 
 		sent, err := s.publishBatch(ctx, batch)
-		if err != nil || ctx.Err() != nil {
+		if err != nil {
 			return err
+		}
+		if ctx.Err() != nil {
+			return nil
 		}
 		reader.cursor.Return(batch.items[sent:])
 	}

@@ -112,8 +112,11 @@ func (s *session) runDueTrial(ctx context.Context, idle bool) (tried bool, delay
 	}
 
 	delay, err = s.r.box.UntilSuspect(ctx)
-	if err != nil || delay > 0 {
+	if err != nil {
 		return false, delay, err
+	}
+	if delay > 0 {
+		return false, delay, nil
 	}
 
 	tried, err = s.runTrial(ctx, idle)
@@ -130,8 +133,11 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 	defer s.outOfBand.Unlock()
 
 	it, err := s.r.box.Suspect(ctx, idle)
-	if it == nil || err != nil {
+	if err != nil {
 		return false, err
+	}
+	if it == nil {
+		return false, nil
 	}
 
 	s.r.health.waitingForAcks.Store(true)
@@ -151,14 +157,15 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 		return nil
 	}
 	order, err := s.awaitMessageOrder(ctx, it)
-	if err != nil && ctx.Err() == nil {
-		return err
+	if err != nil {
+		return unlessStopping(ctx, err)
 	}
-	if err != nil || p.ignored[id] && !retry.Sleep(ctx, quotaPeriod) {
+	if p.ignored[id] && !retry.Sleep(ctx, quotaPeriod) {
 		return nil
 	}
 
-	p.probing, p.probeNext = p.probeNext, false
+	p.probing = p.probeNext
+	p.probeNext = false
 	probe, err := s.sendTrialProbe(ctx)
 	if err != nil {
 		return err
@@ -169,8 +176,12 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 		}
 	}
 
-	if rewound, err := s.watch.Rewound(ctx); rewound || err != nil || ctx.Err() != nil {
+	rewound, err := s.watch.Rewound(ctx)
+	if err != nil {
 		return err
+	}
+	if rewound || ctx.Err() != nil {
+		return nil
 	}
 
 	expired, known := s.r.box.CheckExpiry(it)
@@ -298,11 +309,14 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 	backoff := retry.Backoff{Min: r.o.BackoffMin, Max: r.o.BackoffMax}
 	o := outbox.Trial{Cause: truncate(end.err.Error()), Pause: backoff.Limit(int(min(t.Deliveries, 16)))}
 
+	closedSoon := closed && t.connAge > end.age-t.connAge // sooner after the record than the connection had lasted before
 	switch {
 	case t.ignored:
-		o.Cause, o.Strike = causeIgnores, true
-	case closed && t.probed && t.connAge > end.age-t.connAge:
-		o.Cause, o.Strike = causeCloses, true
+		o.Cause = causeIgnores
+		o.Strike = true
+	case closedSoon && t.probed:
+		o.Cause = causeCloses
+		o.Strike = true
 	}
 
 	if o.Strike && !t.Requeued {
@@ -343,12 +357,17 @@ func (r *Relay) trackSuspect(ctx context.Context, end sessionResult) error {
 	}
 
 	if f.frameEnd != 0 { // see publish_fallback.go; the failure only makes the next session start with one message
-		p.branch, p.lsn, p.failures = 0, 0, 1
+		p.branch = 0
+		p.lsn = 0
+		p.failures = 1
 		return nil
 	}
 
-	if p.failures == 0 || f.shipped.Branch != p.branch || f.shipped.LSN != p.lsn {
-		p.branch, p.lsn, p.failures = f.shipped.Branch, f.shipped.LSN, 0
+	sameRecord := f.shipped.Branch == p.branch && f.shipped.LSN == p.lsn
+	if p.failures == 0 || !sameRecord {
+		p.branch = f.shipped.Branch
+		p.lsn = f.shipped.LSN
+		p.failures = 0
 	}
 	p.failures++
 	if p.failures < failuresBeforeProbation {

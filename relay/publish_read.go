@@ -84,7 +84,8 @@ func (s *session) newBatchReader() *batchReader {
 	}
 
 	poller := s.r.box.Poller(s.r.o.Poll)
-	poller.OnIdle, b.poll = s.r.health.publisher.Beat, poller.Wait
+	poller.OnIdle = s.r.health.publisher.Beat
+	b.poll = poller.Wait
 	return b
 }
 

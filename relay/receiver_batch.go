@@ -131,7 +131,8 @@ func (b *inboundBatch) describeWait(v *Receiver) {
 
 	for i, a := range b.arrivals {
 		b.inputs[i].CatchingUp = catchingUp
-		if !a.retained && (!a.unqueued || pauses > 0) {
+		mayHaveWaited := !a.unqueued || pauses > 0
+		if mayHaveWaited && !a.retained {
 			b.inputs[i].Gap = gap
 		}
 	}
@@ -200,7 +201,8 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, b, next *i
 // count counts the outcomes of a commit. The monitor stores the counts of the messages that needed none.
 func (v *Receiver) count(inputs []ingress.Inbound, outcomes []record.Outcome) {
 	for i, o := range outcomes {
-		if v.messages.WithLabelValues(string(o)).Inc(); o != record.Unawaited {
+		v.messages.WithLabelValues(string(o)).Inc()
+		if o != record.Unawaited {
 			continue
 		}
 		for _, key := range inputs[i].Match.Keys {

@@ -113,7 +113,8 @@ func (v *Receiver) decodeRetained(m mqtt.Message) []ingress.Inbound {
 
 // sessionCreated runs before the SUBSCRIBE, because the next connection finds the session present even if that fails.
 func (v *Receiver) sessionCreated(context.Context) error {
-	if (v.granted || v.stored.established) && v.throttle.Allow("session lost") {
+	hadSession := v.granted || v.stored.established
+	if hadSession && v.throttle.Allow("session lost") {
 		v.log.Warn("the broker lost the node's persistent session; inputs sent while it was disconnected are lost")
 	}
 	return nil

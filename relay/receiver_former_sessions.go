@@ -42,7 +42,8 @@ func (v *Receiver) formerSessions(ctx context.Context) (list []formerSession, er
 	for key, filters := range all {
 		host, name, device := parseSessionKey(key)
 		sameRole := device == (v.connection.Role == setup.Device)
-		if sameRole || !v.stored.isAt(host) || v.other != nil && slices.Contains(v.other.stored.keys, key) {
+		usedByOther := v.other != nil && slices.Contains(v.other.stored.keys, key)
+		if sameRole || usedByOther || !v.stored.isAt(host) {
 			continue
 		}
 		if !device && name != "" && name != v.other.o.Session {
@@ -70,7 +71,9 @@ func (v *Receiver) drainFormerSessions(ctx context.Context, conn *mqtt.Subscribe
 	for _, s := range list {
 		err := v.drainSession(ctx, s)
 		if err != nil {
-			if v.drainFailures++; v.drainFailures < maxDrainAttempts || ctx.Err() != nil || errors.Is(err, errStore) {
+			v.drainFailures++
+			localCause := ctx.Err() != nil || errors.Is(err, errStore)
+			if localCause || v.drainFailures < maxDrainAttempts {
 				return fmt.Errorf("empty the former session %s: %w", s.clientID, err)
 			}
 			v.log.Error("cannot take the inputs of a former session; they stay at the broker",
@@ -100,7 +103,8 @@ func (v *Receiver) drainSession(ctx context.Context, s formerSession) error {
 
 	var committing, committed atomic.Bool
 	former := v.inputsOnly(broker, ReceiverOptions{Logger: v.o.Logger})
-	former.messages, former.unmatched = v.messages, v.unmatched
+	former.messages = v.messages
+	former.unmatched = v.unmatched
 	former.caughtUp.Store(v.caughtUp.Load())
 	former.reception.connected(true) // the gap is unknown
 	former.receive = func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {

@@ -71,11 +71,16 @@ func (r *reception) connected(sessionPresent bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	r.turned, r.saved, r.bytesRead, r.pauses = r.sessions.Now(), setup.Instant{}, 0, 0
+	r.turned = r.sessions.Now()
+	r.saved = setup.Instant{}
+	r.bytesRead = 0
+	r.pauses = 0
 	if sessionPresent {
-		r.gapStart, r.gap = r.heard, max(r.sessions.Since(r.heard), 1)
+		r.gapStart = r.heard
+		r.gap = max(r.sessions.Since(r.heard), 1)
 	} else {
-		r.heard, r.gap = r.turned, 0
+		r.heard = r.turned
+		r.gap = 0
 	}
 }
 
@@ -102,7 +107,8 @@ func (r *reception) turn(bytesRead int64) {
 	if r.gap == 0 && bytesRead > r.bytesRead {
 		r.heard = r.turned // the bytes came after that
 	}
-	r.turned, r.bytesRead = r.sessions.Now(), bytesRead
+	r.turned = r.sessions.Now()
+	r.bytesRead = bytesRead
 }
 
 // current returns the gap for the messages that are stored now, and the number of pauses.
@@ -122,9 +128,12 @@ func (r *reception) awaitLive(ctx context.Context, awaitQueue func(context.Conte
 		}
 
 		r.update(func() {
-			if r.checkPause(); r.pauses == pauses {
+			r.checkPause()
+			if r.pauses == pauses {
 				now := r.sessions.Now()
-				r.gap, r.heard, r.turned = 0, now, now
+				r.gap = 0
+				r.heard = now
+				r.turned = now
 			}
 		})
 	}
@@ -148,8 +157,11 @@ func (r *reception) needsPing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	if r.maxAge == 0 || r.gap > 0 || r.pingedFor == r.heard ||
-		r.sessions.Since(r.heard) < max(r.maxAge/pingsPerMaxAge, minPingInterval) {
+	if r.maxAge == 0 || r.gap > 0 {
+		return false
+	}
+	pinged := r.pingedFor == r.heard
+	if pinged || r.sessions.Since(r.heard) < max(r.maxAge/pingsPerMaxAge, minPingInterval) {
 		return false
 	}
 	r.pingedFor = r.heard
@@ -171,7 +183,10 @@ func (v *Receiver) needsPing() bool { return !v.rulesMoved && v.reception.needsP
 
 // limitDelay is reception.limitDelay for a session of this receiver, or of the publisher that it waits for. v may be nil.
 func (v *Receiver) limitDelay(end sessionResult, delay time.Duration) time.Duration {
-	if v == nil || v.rulesMoved || v.conn.Load() != nil || end.age > 0 { // flapping connections keep their backoff
+	if v == nil || v.rulesMoved {
+		return delay
+	}
+	if v.conn.Load() != nil || end.age > 0 { // flapping connections keep their backoff
 		return delay
 	}
 	return v.reception.limitDelay(delay)
@@ -183,7 +198,11 @@ func (r *reception) save(local, ended bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	if r.maxAge == 0 || !ended && (r.gap > 0 || r.sessions.Since(r.saved) < r.maxAge/marksPerMaxAge) {
+	if r.maxAge == 0 {
+		return nil
+	}
+	due := ended || r.gap <= 0 && r.sessions.Since(r.saved) >= r.maxAge/marksPerMaxAge
+	if !due {
 		return nil
 	}
 

@@ -33,7 +33,10 @@ type receiverHealth struct {
 func (c *receiverHealth) setRunning(on bool) { c.update(func() { c.running = on }) }
 
 func (c *receiverHealth) connected(missingFilters func() string) {
-	c.update(func() { c.subscribed, c.missingFilters = true, missingFilters })
+	c.update(func() {
+		c.subscribed = true
+		c.missingFilters = missingFilters
+	})
 }
 
 // waiting records why the receiver is not allowed to connect.

@@ -69,7 +69,8 @@ func (s *storedSession) knownKeys(ctx context.Context) (known []string, err erro
 
 // load reads the session's record.
 func (s *storedSession) load(ctx context.Context) error {
-	s.record, s.established = setup.Session{}, false
+	s.record = setup.Session{}
+	s.established = false
 	return s.each(func(key string) error {
 		session, err := s.sessions.Read(ctx, key)
 		if err != nil {

@@ -89,8 +89,11 @@ func (r *repairer) announceHeadsLoop(ctx context.Context, _ *sideChannel) error 
 func (r *repairer) announceHeads(ctx context.Context) error {
 	since := r.headsSent.announced
 	stored, err := r.box.Standing(ctx)
-	if err != nil || stored.ShipSeq == since.Seq {
+	if err != nil {
 		return err
+	}
+	if stored.ShipSeq == since.Seq {
+		return nil
 	}
 
 	for _, tenant := range stored.Tenants {
@@ -113,7 +116,8 @@ func (r *repairer) announceHeads(ctx context.Context) error {
 		}
 	}
 
-	since.Epoch, since.Seq = stored.Epoch, stored.ShipSeq
+	since.Epoch = stored.Epoch
+	since.Seq = stored.ShipSeq
 	return nil
 }
 
@@ -234,8 +238,11 @@ func (r *repairer) eachHeadsPage(
 ) error {
 	for {
 		h, more, err := r.box.Heads(ctx, tenant, part, after)
-		if h == nil || err != nil {
+		if err != nil {
 			return err
+		}
+		if h == nil {
+			return nil
 		}
 
 		h.Partial = more

@@ -64,7 +64,10 @@ func (r *repairer) replyLoop(ctx context.Context, out *sideChannel) error {
 
 		out.yield(ctx)
 		err := recovering(func() error { return w.turn(ctx) })()
-		if err == nil || ctx.Err() != nil && out.open() {
+		if err == nil {
+			continue
+		}
+		if ctx.Err() != nil && out.open() {
 			continue
 		}
 

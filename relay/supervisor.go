@@ -46,7 +46,8 @@ func (l *relayLock) acquire(ctx context.Context) (err error) {
 		l.release()
 	}
 	if l.lock == nil {
-		if l.lock, err = r.box.Exclude(processID()); err != nil {
+		l.lock, err = r.box.Exclude(processID())
+		if err != nil {
 			return err
 		}
 	}
@@ -83,7 +84,8 @@ func (l *relayLock) release() {
 			l.r.log.Warn("lock could not be released", "err", err)
 		}
 	}
-	l.lock, l.stops = nil, nil
+	l.lock = nil
+	l.stops = nil
 }
 
 // supervise runs one session after another until ctx is done. An error of prepare takes the place of a session.
@@ -175,8 +177,11 @@ func (r *Relay) storeFailure(ctx context.Context, end sessionResult, delay time.
 	}
 
 	err := r.box.Failed(ctx, end.fence, end.unackedBranches, truncate(end.err.Error()), time.Now().Add(delay))
-	if err != nil || !end.connected {
+	if err != nil {
 		return err
+	}
+	if !end.connected {
+		return nil
 	}
 	return r.classifyFailure(ctx, end)
 }
@@ -197,8 +202,11 @@ func (r *Relay) routeMessages(ctx context.Context) error {
 
 	d := r.device
 	changed, err := r.box.Route(ctx, outbox.Routing{DeviceBroker: d != nil, SameBroker: d != nil && d.sameBroker})
-	if err != nil || !changed {
+	if err != nil {
 		return err
+	}
+	if !changed {
+		return nil
 	}
 
 	r.log.Info("pending messages now follow the configured brokers", "device_broker", d != nil)
