@@ -46,15 +46,14 @@ func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
 func TestCommandOnTheLegacyTopicBecomesADeadLetter(t *testing.T) {
 	t.Parallel()
 	receiver, broker := current(t, t.TempDir()), startBroker(t)
-	lastRelease(t, receiver.dir).start(serveReceiver + broker).stop()
+	lastRelease(t, receiver.dir).start(serveReceiver + broker + " --subscribe stale=counter").stop()
 	send := func(level string) {
 		publish(t, broker, "postrider/v1/default/nodes/n2/inbox"+level, false,
 			`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"r"}`)
 	}
 
 	send("") // queued
-	receiver.start(serveReceiver + broker + " --legacy-topics=false").stop()
-	receiver.start(serveReceiver + broker)
+	receiver.start(serveReceiver + broker + " --legacy-topics=false").awaitOutput("removed subscriptions")
 	send("")
 	receiver.awaitSQL(`SELECT count(*) = 2 FROM inbox WHERE outcome = 'dead'`)
 	receiver.expect("inbox dead -o jsonl", "append /NAME")
