@@ -7,6 +7,8 @@
 // The executor never waits for the broker. It commits each step's records to the outbox and calls [Relay.Notify], which
 // only wakes the relay. Broker and relay errors therefore never reach a run.
 //
+// This package is no API, and may change in any release; docs/embedding.md lists the packages that are.
+//
 // # Read first
 //
 // The path of a record, in reading order:
