@@ -212,13 +212,11 @@ groups:
           description: The fold {{ $labels.fold }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}.
           runbook: operating/troubleshooting.md#a-fold-is-behind
 
-      # A node without inputs has no backlog for PostriderRelayLag. Nodes before 0.4.0 do not count their subscriptions, so
-      # the last line assumes that those with a device broker have none.
+      # A node without inputs has no backlog for PostriderRelayLag.
       - alert: PostriderBrokerDown
         expr: |
           postrider_inbound_connected{link!="intermittent"} == 0
           unless postrider_inbound_subscriptions == 0
-          unless (postrider_device_inbound_connected unless postrider_inbound_subscriptions)
         for: 5m
         labels:
           severity: critical

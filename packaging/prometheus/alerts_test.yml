@@ -896,10 +896,6 @@ tests:
         values: 0x20
       - series: postrider_inbound_subscriptions{instance="edge:8420"}
         values: 0x20
-      - series: postrider_inbound_connected{instance="old-gateway:8420"}
-        values: 0x20
-      - series: postrider_device_inbound_connected{instance="old-gateway:8420"}
-        values: 1x20
       - series: postrider_inbound_connected{instance="ship:8420", link="intermittent"}
         values: 0x20
       - series: postrider_inbound_subscriptions{instance="ship:8420", link="intermittent"}
