@@ -125,6 +125,7 @@ func (c *Cleaner) thinDeadLetters(ctx context.Context, scan *deadScan, work bool
 
 	if err = c.deleteRepeats(ctx, repeats); sqlite.IsDamage(err) {
 		c.warnOfDamage(err)
+		scan.causes = nil // the first of a cause may lie next to the damage, and have no room for its count
 		return true, nil
 	}
 	return true, err
