@@ -54,7 +54,7 @@ func (x *execution) cancellationText() string {
 // stepOrAbort takes a step of a run that may abort. It returns the execution that has the step's effects.
 func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execution, context.Context, error) {
 	s, aborted := x.request, x.state.abortIndex() >= 0
-	refused := s.Attempt > 1 && errcode.OfAttempt(s.LastError) == errcode.RefusedReply
+	refused := s.Attempt > 1 && s.LastErrorCode == errcode.RefusedReply
 	a := abortion{leftover: x.state.leftover}
 
 	var err error

@@ -177,8 +177,9 @@ func (e *Executor) invoke(ctx context.Context, a *attempt) (_ agent.Effects, err
 		Cancelled:  c.cancelsAgent(),
 		Unattended: unattended,
 
-		OriginalName: c.originalName,
-		Traceparent:  record.Traceparent(c.cause.trace),
+		LastErrorCode: c.reportedErrorCode(),
+		OriginalName:  c.originalName,
+		Traceparent:   record.Traceparent(c.cause.trace),
 	}
 	if c.input != nil {
 		if s.Input, err = c.input.forAgent(); err != nil {

@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -11,6 +12,8 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 func TestEverySenderReachesADevicesRunByItsOwnName(t *testing.T) {
@@ -37,6 +40,15 @@ func TestEverySenderReachesADevicesRunByItsOwnName(t *testing.T) {
 	}
 }
 
+// upgradeAgain lets the upgrade to version 15 see the rows that a test has stored in the form of an earlier release.
+func (n *node) upgradeAgain() {
+	n.T.Helper()
+	n.Exec("PRAGMA user_version = 14")
+	store, err := sqlite.Open(context.Background(), n.store.Path(), sqlite.NodeSchema("", n.store.Path()), sqlite.Options{})
+	testkit.Must(n.T, err)
+	testkit.Must(n.T, store.Close())
+}
+
 func TestDeadLettersWithAnInvalidRunNameCanBeRequeued(t *testing.T) {
 	t.Parallel()
 	var seen []string
@@ -54,14 +66,17 @@ func TestDeadLettersWithAnInvalidRunNameCanBeRequeued(t *testing.T) {
 		{later, `ON`, ""},
 		{released, event, ""},
 		{released, event, "belongs to another input"},
-		{released, strings.Replace(event, "1.0", "0.3", 1), "specversion"},
-		{released + " (the first 65536 of 9000000 bytes are kept)", "1", "only the start of its payload was kept"},
+		{released, strings.Replace(event, "1.0", "0.3", 1), "is malformed"},
+		{released + " (the first 65536 of 9000000 bytes are kept)", "1", "bytes are kept"},
 		{"not a CloudEvent", "1", "not a CloudEvent"},
 	}
 	for _, c := range cases {
 		dead := ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche", Data: []byte(c.payload), Fault: c.reason}
 		n.Must(Receive(t.Context(), n.store, []ingress.Inbound{dead}))
 	}
+	n.upgradeAgain()
+	n.WantValue("SELECT count(*) FROM inbox WHERE outcome = 'dead'", strconv.Itoa(len(cases)))
+
 	handled, err := admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, "")
 	if err != nil || len(handled) != len(cases) {
 		t.Fatalf("requeued %+v: %v", handled, err)
@@ -70,6 +85,9 @@ func TestDeadLettersWithAnInvalidRunNameCanBeRequeued(t *testing.T) {
 		h := handled[i]
 		if (h.Refused == nil) != (c.refusal == "") || h.Refused != nil && !strings.Contains(h.Refused.Text, c.refusal) {
 			t.Errorf("dead letter %d: refusal %v, want %q", h.Row, h.Refused, c.refusal)
+		}
+		if c.refusal == "belongs to another input" { // it is valid, so the upgrade has decoded it
+			continue
 		}
 		if h.Refused != nil && n.Value("SELECT CAST(data AS TEXT) || run_name FROM inbox WHERE id = ?", h.Row) != c.payload {
 			t.Errorf("dead letter %d was refused, but changed", h.Row)

@@ -12,6 +12,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/query"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/secret"
@@ -24,6 +25,7 @@ type failure struct {
 	// or secrets from its command line.
 	reason string
 	detail string
+	code   string // see package errcode; "": none
 	// public is the description that is safe to publish.
 	public   string
 	status   failureStatus
@@ -44,6 +46,7 @@ func (e *Executor) failureOf(a *attempt, stepErr error) failure {
 	f := failure{
 		reason:   record.Truncate(cmp.Or(stepErr.Error(), "an error without a message"), 4096),
 		detail:   detailOf(stepErr),
+		code:     codeOf(stepErr),
 		public:   fmt.Sprintf("%d failed attempts", c.attempt),
 		attempts: c.attempt,
 	}
@@ -79,6 +82,34 @@ func (e *Executor) failureOf(a *attempt, stepErr error) failure {
 		f.cause = causeOf(c, stepErr)
 	}
 	return f
+}
+
+// codeOf returns the code that is stored with the error of an attempt, or "".
+func codeOf(stepErr error) string {
+	if errcode.IsRefusal(stepErr) {
+		return errcode.RefusedReply
+	}
+	if reported, ok := errors.AsType[*agent.Error](stepErr); ok {
+		return storedCodes[reported.Code]
+	}
+	return ""
+}
+
+var storedCodes = map[agent.Code]string{
+	agent.Busy:     errcode.Busy,
+	agent.Broken:   errcode.Broken,
+	agent.Terminal: errcode.Terminal,
+}
+
+// reportedErrorCode returns the agent.Step.LastErrorCode of c's step.
+func (c *claim) reportedErrorCode() string {
+	if c.lastError == "" {
+		return ""
+	}
+	if c.lastErrorCode == errcode.RefusedReply {
+		return errcode.RefusedReply
+	}
+	return errcode.OtherFailure
 }
 
 // publicReason returns the text that is published for an error that the agent has reported.
@@ -157,6 +188,7 @@ func (e *Executor) outageFailure(c *claim, stepErr error, delay time.Duration) f
 	return failure{
 		reason:   record.Truncate(stepErr.Error(), 4096),
 		detail:   detailOf(stepErr),
+		code:     codeOf(stepErr),
 		status:   thenRetry,
 		wakeUS:   e.store.SteadyUS() + delay.Microseconds(),
 		attempts: c.attempt - 1,
@@ -172,7 +204,7 @@ func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
 
 // failStep records a failed attempt. The run then waits for a retry, is paused, or continues without the input.
 func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
-	stored := runstate.Failure{Reason: f.reason, Detail: f.detail}
+	stored := runstate.Failure{Reason: f.reason, Code: f.code, Detail: f.detail}
 	err := runstate.Retry(ctx, tx, c.fence(), stored, f.attempts, f.wakeUS)
 	switch {
 	case err != nil || f.status == thenRetry:

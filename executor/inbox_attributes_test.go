@@ -161,8 +161,11 @@ func TestRequeuedMisnamedEventHasItsAttributes(t *testing.T) {
 	var log attributeLog
 	n := newNode(t, singleAgent(log.step), noBackoff)
 	n.Deliver(ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche",
-		Data:  []byte(`{"specversion":"1.0","id":"1","source":"/s","type":"hot","subject":"s","time":"now","n":1}`),
+		Data: []byte(`{"specversion":"1.0","id":"1","source":"/s","type":"hot","subject":"s","time":"now","n":1,
+			"expirytime":"2100-01-01T00:00:00Z"}`),
 		Fault: `run z-{1} of the topic "z-Küche" has a character other than A-Z, a-z, 0-9, _ and -`})
+	n.upgradeAgain()
+	n.WantValue("SELECT date(round((expires_us - steady_us + wall_us) / 1e6), 'unixepoch') FROM inbox, meta", "2100-01-01")
 	n.Must(admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""))
 	n.settle()
 	n.Want("attributes", log.seen, []string{`s now {"n":1}`})

@@ -22,7 +22,9 @@ func nodeWithTimer(t *testing.T) *node {
 }
 
 func (n *node) markDead(row int64) {
-	n.Write(func(ctx context.Context, tx *sqlite.Tx) error { return inbox.MarkDead(ctx, tx, row, "refused") })
+	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
+		return inbox.MarkDead(ctx, tx, row, errors.New("refused"))
+	})
 }
 
 func TestOnlyAPendingInputHasANextAttempt(t *testing.T) {

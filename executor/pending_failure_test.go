@@ -140,12 +140,12 @@ func TestRemovedRunLeavesNoWaits(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, workflowAndPeer(), noBackoff)
 	n.workflowSteps(declined + `,"undo":["` + strings.Repeat("x", 20_000) + `"]`)
-	n.wantCount(2, "setup WHERE process GLOB '* [0-9]*'")
+	n.wantCount(1, "postrider_wait WHERE failure IS NOT NULL AND waits IS NOT NULL")
 
 	run, live := n.RunID("r"), n.Number("SELECT live FROM run WHERE name = 'r'")
 
 	n.Write(func(ctx context.Context, tx *sqlite.Tx) error { return retention.DeleteRun(ctx, tx, run, live, 0) })
-	n.wantCount(0, "setup WHERE process GLOB '* [0-9]*'")
+	n.wantCount(0, "postrider_wait")
 }
 
 func TestRefusedAnswerIsPendingWhileItsAskIsOpen(t *testing.T) {
@@ -212,13 +212,13 @@ func TestListSaysWhatARunWaitsFor(t *testing.T) {
 	}
 
 	// Without its row, as after an upgrade, a large state is not read even if it is stored in a few bytes.
-	row := n.Value("SELECT CAST(report AS TEXT) FROM setup WHERE process = 'waits ' || ?", n.RunID("r3"))
-	n.Exec("DELETE FROM setup WHERE process GLOB 'waits *'")
+	row := n.Value("SELECT CAST(waits AS TEXT) FROM postrider_wait WHERE run = ?", n.RunID("r3"))
+	n.Exec("DELETE FROM postrider_wait")
 	if got := n.Show("r3").WaitsFor; got != "" {
 		t.Errorf("a large state was decoded for %q", got)
 	}
 
-	n.Exec("INSERT INTO setup VALUES ('waits ' || ?, '', CAST(? AS BLOB))", n.RunID("r3"), row)
+	n.Exec("INSERT INTO postrider_wait (run, waits) VALUES (?, CAST(? AS BLOB))", n.RunID("r3"), row)
 	n.Exec("DELETE FROM checkpoint WHERE branch = (SELECT live FROM run WHERE name = 'r3')")
 	page, err = query.FindRuns(t.Context(), n.store, query.RunFilter{Search: "r3", Limit: 1})
 	if err != nil || page.Runs[0].WaitsFor != cases[3].want {

@@ -458,3 +458,31 @@ func TestReplayStopsWithItsContext(t *testing.T) {
 		t.Errorf("report %+v, error %v", r, err)
 	}
 }
+
+func TestReplayRepeatsTheCodeOfTheLastError(t *testing.T) {
+	t.Parallel()
+	// The first attempt of a step has invalid effects, or an error with the same words.
+	var refusal string
+	f := func(_ context.Context, s agent.Step) (agent.Effects, error) {
+		switch {
+		case s.Attempt > 1:
+			refusal = s.LastError
+			return agent.Effects{State: fmt.Appendf(nil, "%q", s.LastErrorCode)}, nil
+		case s.Run == "refused":
+			return agent.Effects{Next: "nowhere"}, nil
+		}
+		return agent.Effects{}, errors.New(refusal)
+	}
+	n := newNode(t, singleAgent(f), noBackoff)
+	for _, c := range [][2]string{{"refused", `"refused_reply"`}, {"similar", `"other"`}} {
+		n.Send("a", c[0], "", "1")
+		n.settle()
+		if got := string(n.Show(c[0]).State); got != c[1] {
+			t.Errorf("run %s got the code %s, want %s", c[0], got, c[1])
+		}
+		n.Want("differences of "+c[0], differences(n.replay(c[0], f)), nil)
+	}
+
+	n.Exec("UPDATE checkpoint SET last_error_code = NULL") // as before version 15
+	n.Want("differences of an old step", differences(n.replay("refused", f)), nil)
+}

@@ -40,6 +40,7 @@ func (e *Executor) nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) 
 		return in, due, nil
 	}
 
-	c.attempt, c.lastError = 1, ""
+	c.attempt = 1
+	c.lastError, c.lastErrorCode = "", ""
 	return in, due, runstate.ForgetAttempts(ctx, tx, c.run)
 }

@@ -158,7 +158,7 @@ func (l *bareLoop) step(r *bareRun, now int64) {
 	}
 	r.checkpoint = l.exec(l.stmts[checkpoint], r.branch, r.step, r.checkpoint, "wait", r.input, r.lsn, r.lsn, r.bytes,
 		now, now, 1, nil, []byte(l.effects.State),
-		1000, nil, nil, nil, nil, 1000)
+		1000, nil, nil, nil, nil, nil, 1000)
 	l.exec(l.stmts[moveHead], r.branch, r.step, r.lsn, r.lsn, r.checkpoint, r.tail, r.bytes, r.tail-1, r.lsn-2)
 	l.next(r)
 	l.exec(l.stmts[claimNext], r.step+1, r.input, false, 0, now, r.id, r.branch, r.claim)

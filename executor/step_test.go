@@ -496,7 +496,8 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 			var id, parent, unused int64
 			var step string
 			testkit.Must(t, rows.Scan(&id, &parent, &unused, &step))
-			if q == inboxCounts && (strings.HasSuffix(step, "INDEX inbox_pending") || strings.HasSuffix(step, "INDEX inbox_dead")) {
+			_, index, _ := strings.Cut(step, "INDEX ")
+			if q == inboxCounts && slices.Contains([]string{"inbox_pending", "inbox_dead", "postrider_wait_failing"}, index) {
 				continue // these partial indexes hold only the counted rows
 			}
 			if strings.HasPrefix(q, history.WithBases) && (step == "SCAN b" || step == "SCAN base") {

@@ -48,7 +48,7 @@ var plainBug = regexp.MustCompile(`\b(Key|Index|Attribute|ZeroDivision)Error\b|'
 func (e *Executor) retryMayHelp(a *attempt, stepErr error) bool {
 	c := a.claim
 	_, awaitsCalls := errors.AsType[*unfinishedCallsError](stepErr)
-	refused := errcode.OfAttempt(stepErr.Error()) == errcode.RefusedReply
+	refused := errcode.IsRefusal(stepErr)
 	switch {
 	case !awaitsCalls && (refused || plainBug.MatchString(stepErr.Error())):
 		return false

@@ -14,7 +14,6 @@ import (
 	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
-	"postrider/internal/operator"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
 	"postrider/internal/units"
@@ -262,7 +261,7 @@ func (d *queueDrop) dropIfOld(ctx context.Context, tx *sqlite.Tx, row int64) (dr
 	}
 
 	d.dropped++
-	return true, inputstate.Drop(ctx, tx, row, cmp.Or(d.reason, byOperator))
+	return true, inputstate.Drop(ctx, tx, row, inputstate.Reason{Text: cmp.Or(d.reason, byOperator)})
 }
 
 // dropClaimed drops the input that the run retries or is paused at. Unlike Drop, it does not resume a paused run.
@@ -290,7 +289,6 @@ func (d *queueDrop) audit(ctx context.Context, tx *sqlite.Tx) (err error) {
 		return tx.Get(ctx, "SELECT last_insert_rowid()", nil, &d.auditRow)
 	}
 
-	detail = operator.Join(operator.Name(ctx), detail)
 	if _, _, err := tx.Exec(ctx, "UPDATE audit SET detail = ? WHERE id = ?", detail, d.auditRow); err != nil {
 		return fmt.Errorf("audit drop: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/executor/query"
+	"postrider/internal/errcode"
 	"postrider/internal/sqlite"
 )
 
@@ -83,6 +84,8 @@ type storedInput struct {
 	row, runID          int64 // runID 0: unassigned
 	state               string
 	reason              string // why the input is in that state
+	reasonCode          string
+	answered            bool // it is a dead question whose asker has been told so
 	dueUS               int64
 	runAgent, runStatus string
 }
@@ -119,6 +122,8 @@ func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (st
 			COALESCE(r.agent, ''),
 			COALESCE(r.status, ''),
 			COALESCE(i.reason, ''),
+			COALESCE(i.reason_code, ''),
+			i.answered IS 1,
 			`+inbox.StateSQL+`
 		FROM inbox i `+inbox.StateJoinsSQL+`
 		WHERE i.id = ?2 AND (?3 = '' OR i.tenant = ?3)`,
@@ -141,6 +146,8 @@ func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (st
 		&stored.runAgent,
 		&stored.runStatus,
 		&stored.reason,
+		&stored.reasonCode,
+		&stored.answered,
 		&stored.state,
 	)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -205,21 +212,13 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 		return h, stored.refuse("resume", "is not dead: run %s is paused at it", stored.Run)
 	case stored.state != query.InputDead:
 		return h, stored.refuse("", "is %s, not dead", stored.state)
-	case inbox.Answered(stored.reason):
+	case stored.answered:
 		return h, stored.refuse("drop", answeredQuestion)
 	}
 
-	const malformed = "is malformed and cannot be delivered to an agent: %s"
-	decoded, err := inbox.DecodeMisnamed(tx, stored.Arrival, stored.reason)
-	if err != nil {
-		return h, stored.refuse("drop", malformed, err)
-	}
-	if decoded != nil {
-		stored.Arrival = *decoded
-		h = stored.handled()
-	}
 	if err := stored.validate(); err != nil {
-		return h, stored.refuse("drop", malformed, cmp.Or(stored.reason, err.Error()))
+		return h, stored.refuse("drop", "is malformed and cannot be delivered to an agent: %s",
+			cmp.Or(stored.reason, err.Error()))
 	}
 
 	if err := stored.checkID(ctx, tx); err != nil {
@@ -227,12 +226,6 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 	}
 	if err := stored.checkRun(ctx, tx); err != nil {
 		return h, err
-	}
-
-	if decoded != nil {
-		if err := inbox.Replace(ctx, tx, row, stored.Arrival); err != nil {
-			return h, err
-		}
 	}
 
 	h.NoExpiry = stored.Expires != 0 && stored.Expires <= tx.SteadyUS
@@ -272,8 +265,7 @@ func (stored *storedInput) checkRun(ctx context.Context, tx *sqlite.Tx) error {
 		stored.runID = 0
 	case stored.runID == 0:
 		return stored.assign(ctx, tx)
-	case stored.runAgent != stored.Agent && strings.HasSuffix(stored.reason, inbox.FormerOwner) &&
-		!runstate.Ended(stored.runStatus):
+	case stored.runAgent != stored.Agent && stored.reasonCode == errcode.FormerOwner && !runstate.Ended(stored.runStatus):
 		return stored.readdress(ctx, tx)
 	case stored.runAgent != stored.Agent:
 		return stored.refuse("drop", "is for agent %s, but run %s belongs to agent %s",

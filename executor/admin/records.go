@@ -57,6 +57,7 @@ type storedRecord struct {
 	// dead is set for a dead letter that is not dropped. Its branch may not have moved past it yet.
 	dead      bool
 	requeued  bool
+	answered  bool   // it is a question whose asker has been told that it has failed
 	awaited   string // node whose receipt it waits for; "": none
 	lastError string
 }
@@ -80,6 +81,7 @@ func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (r
 				AND o.lsn = COALESCE(q.shipped, b.shipped) + 1 AND o.lsn <= b.exportable,
 			d.reason IS 'poison' AND d.dropped_us IS NULL,
 			d.requeued_us IS NOT NULL,
+			d.answered IS 1,
 			COALESCE(d.last_error, q.last_error, b.last_error, ''),
 			COALESCE((SELECT receiver FROM unreceipted u WHERE u.branch = o.branch AND u.lsn = o.lsn), '')
 		FROM outbox o
@@ -103,6 +105,7 @@ func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (r
 		&rec.onProbation,
 		&rec.dead,
 		&rec.requeued,
+		&rec.answered,
 		&rec.lastError,
 		&rec.awaited,
 	)
@@ -138,7 +141,7 @@ func requeueRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64,
 		return rec.refuse("drop", "cannot be requeued: a rewind abandoned it")
 	case rec.expired:
 		return rec.refuse("drop", "cannot be requeued: it has expired")
-	case inbox.Answered(rec.lastError):
+	case rec.answered:
 		return rec.refuse("drop", answeredQuestion)
 	case rec.requeued:
 		return rec.Handled, nil

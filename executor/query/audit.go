@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 
-	"postrider/internal/operator"
 	"postrider/internal/sqlite"
 )
 
@@ -28,16 +27,12 @@ func Audit(ctx context.Context, store *sqlite.Store, before int64, limit int) ([
 		before = math.MaxInt64
 	}
 
-	entries, err := sqlite.All(ctx, store, "read audit log", `SELECT id, at_us, action, subject, COALESCE(detail, '')
+	return sqlite.All(ctx, store, "read audit log", `SELECT
+			id, at_us, action, subject, COALESCE(detail, ''), COALESCE(operator, '')
 		FROM audit
 		WHERE id < ?
 		ORDER BY id DESC
 		LIMIT ?`,
 		[]any{before, max(limit, 0)},
-		func(e *AuditEntry) []any { return []any{&e.ID, &e.AtUS, &e.Action, &e.Subject, &e.Detail} })
-
-	for i, e := range entries {
-		entries[i].Operator, entries[i].Detail = operator.Split(e.Detail)
-	}
-	return entries, err
+		func(e *AuditEntry) []any { return []any{&e.ID, &e.AtUS, &e.Action, &e.Subject, &e.Detail, &e.Operator} })
 }

@@ -6,6 +6,7 @@ import (
 	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
+	"postrider/internal/errcode"
 	"postrider/internal/sqlite"
 )
 
@@ -16,7 +17,7 @@ const maxBlocked = 5
 // ?1 is steady time, ?2 limits the waiting runs that are examined for each agent, and ?3 the result.
 const blockedTimersSQL = `SELECT format('run %s/%s: a failed step holds up a due timer', r.tenant, r.name)
 	FROM (
-		SELECT id FROM main.run INDEXED BY run_stopped WHERE ` + runstate.PausedByFailureSQL + `
+		SELECT id FROM main.run INDEXED BY run_stopped WHERE status = 'paused'
 		UNION ALL
 		SELECT w.id
 		FROM agent a
@@ -26,14 +27,14 @@ const blockedTimersSQL = `SELECT format('run %s/%s: a failed step holds up a due
 			WHERE status IN ('ready', 'waiting') AND agent = a.name
 			ORDER BY wake_us LIMIT ?2
 		)
-		WHERE w.attempts > 0 OR w.last_error NOT LIKE 'agent says busy:%'
 		UNION ALL
-		SELECT id
-		FROM main.run INDEXED BY run_running
-		WHERE status = 'running' AND (attempts > 0 OR last_error NOT LIKE 'agent says busy:%')
-	) failing
-	CROSS JOIN main.run r ON r.id = failing.id
-	WHERE EXISTS (
+		SELECT id FROM main.run INDEXED BY run_running WHERE status = 'running'
+	) candidate
+	CROSS JOIN run r ON r.id = candidate.id
+	WHERE (
+		` + runstate.PausedByFailureSQL + `
+		OR status <> 'paused' AND (attempts > 0 OR last_error IS NOT NULL AND last_error_code IS NOT '` + errcode.Busy + `')
+	) AND EXISTS (
 		SELECT 1
 		FROM main.inbox i INDEXED BY inbox_pending
 		WHERE i.run = r.id AND i.due_us <= ?1 AND i.source IN ('timer', 'schedule') AND ` + inbox.PendingSQL + `

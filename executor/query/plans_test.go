@@ -110,7 +110,7 @@ func TestListsOfRunsSeek(t *testing.T) {
 func TestCountsScanNoTable(t *testing.T) {
 	t.Parallel()
 	store := testkit.NewStore(t, sqlite.Options{})
-	allowed := strings.Fields("ROW inputs scheduled claimed t tenants inbox_pending inbox_dead run_wake run_running run_unhosted branch_held call_unfinished sqlite_sequence")
+	allowed := strings.Fields("ROW inputs scheduled claimed t tenants inbox_pending inbox_dead run_wake run_running run_unhosted branch_held call_unfinished sqlite_sequence postrider_wait_failing")
 	for _, detail := range slices.Concat(queryPlan(t, store, loadSQL, 1, 2), queryPlan(t, store, stuckSQL), queryPlan(t, store, runCountsSQL)) {
 		if words := strings.Fields(detail); words[0] == "SCAN" && !slices.Contains(allowed, words[len(words)-1]) {
 			t.Error(detail)

@@ -9,6 +9,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
@@ -23,6 +24,9 @@ type Standing struct {
 
 	Approval, Uncertain string // the tool of the oldest call with that status; "": none
 	DeadStart           string // why the newest start became a dead letter or was dropped; "" if a start is pending
+
+	StartRefused   bool // DeadStart is a terminal error of the agent
+	ForceCancelled bool // the run has failed because it was cancelled without a step of its agent
 }
 
 // standingSQL selects the Standing of run r at steady time ?1.
@@ -34,7 +38,7 @@ const standingSQL = `SELECT
 			WHEN r.cancel_input IS NULL AND (SELECT hosted = 0 FROM agent WHERE name = r.agent)
 				AND (r.status = 'waiting' OR r.status = 'idle')
 				AND NOT EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0) THEN 'unhosted'
-			WHEN r.last_error LIKE 'agent says broken:%' AND r.cancel_input IS NULL THEN 'broken'
+			WHEN r.last_error_code = '` + errcode.Broken + `' AND r.cancel_input IS NULL THEN 'broken'
 			ELSE ''
 		END,
 		` + inbox.CancellingSQL + `,
@@ -44,15 +48,23 @@ const standingSQL = `SELECT
 			ORDER BY id LIMIT 1
 		), ''),
 		COALESCE((SELECT tool FROM call WHERE run = r.id AND finished = 0 AND status = 'uncertain' ORDER BY id LIMIT 1), ''),
-		COALESCE((
-			SELECT d.reason FROM inbox d INDEXED BY inbox_ended
-			WHERE d.run = r.id AND d.outcome IS NOT NULL AND d.outcome <> 'withdrawn' AND d.type = 'start'
-				AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = d.run AND i.type = 'start' AND ` + inbox.PendingSQL + `)
-			ORDER BY d.outcome DESC, d.id DESC LIMIT 1
-		), '')`
+		COALESCE((SELECT reason FROM inbox WHERE id = ` + deadStartSQL + `), ''),
+		(SELECT reason_code FROM inbox WHERE id = ` + deadStartSQL + `) IS '` + errcode.Terminal + `',
+		r.last_error_code IS '` + errcode.Cancelled + `'`
+
+// deadStartSQL is the row of Standing.DeadStart.
+const deadStartSQL = `(
+	SELECT d.id FROM main.inbox d INDEXED BY inbox_ended
+	WHERE d.run = r.id AND d.outcome IS NOT NULL AND d.outcome <> 'withdrawn' AND d.type = 'start'
+		AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = d.run AND i.type = 'start' AND ` + inbox.PendingSQL + `)
+	ORDER BY d.outcome DESC, d.id DESC LIMIT 1
+)`
 
 func (s *Standing) dest() []any {
-	return []any{&s.Row, &s.Live, &s.Stopped, &s.Cancelling, &s.Approval, &s.Uncertain, &s.DeadStart}
+	return []any{
+		&s.Row, &s.Live, &s.Stopped, &s.Cancelling, &s.Approval, &s.Uncertain, &s.DeadStart, &s.StartRefused,
+		&s.ForceCancelled,
+	}
 }
 
 // Ended reports whether the run is done or failed.

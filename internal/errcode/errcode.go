@@ -1,20 +1,27 @@
-// Package errcode has the failures that an SDK must tell apart, and the codes by which the node reports them. It also
-// words the errors about the size of a user's data.
-//
-// The SDKs of 0.3.0 and 0.4.0 match the words of these errors instead, so those must not change. TestPinnedWords.
+// Package errcode has the failures that a program must tell apart, and the codes by which the node stores and reports them.
+// A code comes from the type of an error, never from its words. The package also words the errors about the size of a
+// user's data.
 package errcode
 
-import (
-	"errors"
-	"regexp"
-)
+import "errors"
 
-// The codes.
+// The codes that the node reports.
 const (
 	UnusableResult = "unusable_result" // error_code of a call's result: the tool has acted, so do not retry the call
 	RefusedReply   = "refused_reply"   // last_error_code of a request: the node has refused the agent's reply
 	OtherFailure   = "other"           // last_error_code of any other failed attempt
 	NotStarted     = "not_started"     // code of an HTTP problem: the run may be cancellable after its first step
+)
+
+// The codes that the node only stores, in run.last_error_code and inbox.reason_code. Those columns also have RefusedReply.
+const (
+	Busy           = "busy"            // the agent has reported agent.Busy
+	Broken         = "broken"          // the agent has reported agent.Broken
+	Terminal       = "terminal"        // the agent has reported agent.Terminal
+	Loop           = "loop"            // the run is paused after too many steps without input
+	Cancelled      = "cancelled"       // the run was cancelled by force
+	FormerOwner    = "former_owner"    // the input's run belongs to an agent that is no longer hosted
+	UnneededAnswer = "unneeded_answer" // the input was dropped because its run no longer waits for it
 )
 
 // These errors start a text, as in fmt.Errorf("%w its result is too large", ErrToolRan).
@@ -49,14 +56,7 @@ func Of(err error) string {
 	return ""
 }
 
-// refusal matches only where the node's own words stand, because an agent's error may have the same ones.
-var refusal = regexp.MustCompile(`^agent \S+, step \S+( of \S+)?: (POST to \S+: )?(` +
-	ErrInvalidEffects.Error() + `|` + ErrInvalidReply.Error() + `): `)
-
-// OfAttempt returns the code for a step's failed attempt. It takes the error's text, because a run stores only that.
-func OfAttempt(lastError string) string {
-	if refusal.MatchString(lastError) {
-		return RefusedReply
-	}
-	return OtherFailure
+// IsRefusal reports whether a step has failed because the node has refused the agent's reply.
+func IsRefusal(err error) bool {
+	return errors.Is(err, ErrInvalidEffects) || errors.Is(err, ErrInvalidReply)
 }

@@ -136,7 +136,7 @@ func TestAbandonedRequestIsNotAnsweredLater(t *testing.T) {
 		if _, err := Request(f.t.Context(), f.store, "", false, time.Hour, func() error { return stopped }); !errors.Is(err, stopped) {
 			f.t.Errorf("without a node: %v", err)
 		}
-		if _, err := insert(f.t.Context(), f.store, "killed", time.Second); err != nil {
+		if _, err := insert(f.t.Context(), f.store, "killed", false, time.Second); err != nil {
 			f.t.Fatal(err)
 		}
 

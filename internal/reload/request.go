@@ -19,9 +19,6 @@ import (
 
 const pollInterval = 200 * time.Millisecond
 
-// forceMark precedes the stored reason of a forced reload. A reason itself has no control character.
-const forceMark = "forced\n"
-
 // Outcome is the result of a reload.
 type Outcome struct {
 	Agents []AgentOutcome `json:"agents"` // sorted by name
@@ -65,13 +62,8 @@ func Request(
 	expiry := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
 	defer expiry.Stop()
 
-	reason = operator.Join(operator.Name(ctx), reason)
-	if force {
-		reason = forceMark + reason
-	}
-
 	poller := store.Poller(pollInterval)
-	id, err := insert(ctx, store, reason, timeout)
+	id, err := insert(ctx, store, reason, force, timeout)
 	if err != nil {
 		return Outcome{}, cmp.Or(context.Cause(ctx), err)
 	}
@@ -94,14 +86,17 @@ func Request(
 }
 
 // insert stores a request, and deletes those that killed commands have left behind.
-func insert(ctx context.Context, store *sqlite.Store, reason string, timeout time.Duration) (id int64, err error) {
+func insert(
+	ctx context.Context, store *sqlite.Store, reason string, force bool, timeout time.Duration,
+) (id int64, err error) {
+	name := operator.Name(ctx) // a unit's context is not the caller's
 	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if _, _, err = tx.Exec(ctx, "DELETE FROM reload WHERE expires_us < ?", tx.SteadyUS); err != nil {
 			return err
 		}
 
-		_, id, err = tx.Exec(ctx, "INSERT INTO reload (reason, expires_us) VALUES (?, ?)",
-			reason, tx.SteadyUS+timeout.Microseconds())
+		_, id, err = tx.Exec(ctx, "INSERT INTO reload (reason, operator, forced, expires_us) VALUES (?, ?, ?, ?)",
+			reason, sqlite.NullIfZero(name), force, tx.SteadyUS+timeout.Microseconds())
 		return err
 	})
 	if err != nil {

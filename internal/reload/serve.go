@@ -86,10 +86,13 @@ func (s *server) warn(err error) {
 // answerNext answers the oldest open request, if there is one.
 func (s *server) answerNext(ctx context.Context) error {
 	var id int64
-	var reason string
-	err := s.store.Get(sqlite.Brief(ctx, s.store),
-		"SELECT id, reason FROM reload WHERE outcome IS NULL AND expires_us >= ? ORDER BY id LIMIT 1",
-		[]any{s.store.SteadyUS()}, &id, &reason)
+	var reason, name string
+	var force bool
+	err := s.store.Get(sqlite.Brief(ctx, s.store), `SELECT id, reason, COALESCE(operator, ''), forced IS 1
+		FROM reload
+		WHERE outcome IS NULL AND expires_us >= ?
+		ORDER BY id LIMIT 1`,
+		[]any{s.store.SteadyUS()}, &id, &reason, &name, &force)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
@@ -97,8 +100,6 @@ func (s *server) answerNext(ctx context.Context) error {
 		return fmt.Errorf("find a request: %w", err)
 	}
 
-	reason, force := strings.CutPrefix(reason, forceMark)
-	name, reason := operator.Split(reason)
 	if force {
 		reason = strings.TrimPrefix(reason+"; forced", "; ")
 	}
@@ -189,8 +190,7 @@ func (s *server) extendRequests(ctx context.Context) (forced bool) {
 		if err != nil {
 			return err
 		}
-		return tx.Get(ctx, "SELECT count(*) > 0 FROM reload"+open+" AND instr(reason, ?2) = 1",
-			[]any{tx.SteadyUS, forceMark}, &forced)
+		return tx.Get(ctx, "SELECT count(*) > 0 FROM reload"+open+" AND forced = 1", []any{tx.SteadyUS}, &forced)
 	})
 	if err != nil && ctx.Err() == nil {
 		s.warn(err)
@@ -239,8 +239,9 @@ func answer(ctx context.Context, tx *sqlite.Tx, id int64, reason string, outcome
 	if reason != "" {
 		detail = reason + "; " + detail
 	}
-	_, _, err = tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, 'reload', 'agents', ?)",
-		tx.NowUS, operator.Join(operator.Name(ctx), detail))
+	_, _, err = tx.Exec(ctx,
+		"INSERT INTO audit (at_us, action, subject, detail, operator) VALUES (?, 'reload', 'agents', ?, ?)",
+		tx.NowUS, detail, sqlite.NullIfZero(operator.Name(ctx)))
 	if err != nil {
 		return fmt.Errorf("audit reload: %w", err)
 	}

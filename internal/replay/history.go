@@ -191,7 +191,8 @@ type checkpoint struct {
 	nowDeltaUS                     sql.NullInt64
 	next                           agent.Next
 	unchanged, cancelled           bool
-	lastError, requestBranch, sent string
+	lastError, lastErrorCode       string
+	requestBranch, sent            string
 }
 
 var (
@@ -234,13 +235,18 @@ func (p *replayer) readStep(ctx context.Context, r *run, n int64) (s *step, err 
 var checkpointQuery = `SELECT
 		c.id, COALESCE(c.input, 0), c.lsn, COALESCE(c.attempt, 1), c.started_us, c.committed_us, c.now_delta_us,
 		c.next, c.codec = 0, c.cancelled IS 1, COALESCE(c.last_error, ''), COALESCE(c.request_branch, ''),
-		COALESCE(c.sent, ''), COALESCE(c.late_us, 0)
+		COALESCE(c.sent, ''), COALESCE(c.late_us, 0),
+		CASE
+			WHEN c.last_error IS NULL THEN ''
+			WHEN c.last_error_code IS NOT NULL THEN c.last_error_code
+			ELSE (SELECT iif(` + sqlite.OldRefusalSQL + `, 'refused_reply', 'other') FROM checkpoint WHERE id = c.id)
+		END
 	FROM ` + chain.Steps.At("?1", "?2")
 
 func readCheckpoint(ctx context.Context, tx *sqlite.Snapshot, r *run, n int64) (c checkpoint, err error) {
 	err = tx.QueryRowContext(ctx, checkpointQuery, r.branchOf(n).id, n).Scan(
 		&c.id, &c.input, &c.lsn, &c.attempt, &c.startedUS, &c.committedUS, &c.nowDeltaUS,
-		&c.next, &c.unchanged, &c.cancelled, &c.lastError, &c.requestBranch, &c.sent, &c.lateUS)
+		&c.next, &c.unchanged, &c.cancelled, &c.lastError, &c.requestBranch, &c.sent, &c.lateUS, &c.lastErrorCode)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = fmt.Errorf("%w: the checkpoint of step %d is missing", sqlite.ErrDamaged, n)
 	}
@@ -266,7 +272,8 @@ func (p *replayer) readRequest(
 		Cancelled: after.cancelled,
 		Replay:    agent.ReplayStep,
 
-		OriginalName: r.originalName,
+		OriginalName:  r.originalName,
+		LastErrorCode: after.lastErrorCode,
 	}}
 	if after.requestBranch != "" {
 		s.request.Branch = after.requestBranch

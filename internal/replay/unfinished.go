@@ -249,7 +249,7 @@ func (r *Runs) ReadAfter(ctx context.Context, s agent.Step, e agent.Effects) (*U
 func After(s agent.Step, e agent.Effects) *Unfinished {
 	u := &Unfinished{Step: s}
 	u.Step.Input, u.Step.Cancelled, u.Step.Unattended, u.Step.Replay = nil, false, false, agent.ReplayCheck
-	u.Step.Attempt, u.Step.LastError = 1, ""
+	u.Step.Attempt, u.Step.LastError, u.Step.LastErrorCode = 1, "", ""
 	u.apply(s, e)
 	return u
 }

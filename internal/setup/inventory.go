@@ -29,8 +29,8 @@ func InventoryOf(m *Monitor) control.Inventory {
 // CountDeadLetters returns the number of inputs and records that wait to be requeued or dropped.
 func CountDeadLetters(ctx context.Context, store *sqlite.Store) (n int64, err error) {
 	err = store.Get(ctx, `
-		SELECT (SELECT count(*) FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead')
-			+ (SELECT count(*) FROM dead INDEXED BY dead_letter WHERE reason = 'poison' AND dropped_us IS NULL)`,
+		SELECT (SELECT count(*) FROM main.inbox INDEXED BY inbox_dead WHERE outcome = 'dead')
+			+ (SELECT count(*) FROM main.dead INDEXED BY dead_letter WHERE reason = 'poison' AND dropped_us IS NULL)`,
 		nil, &n)
 	return n, err
 }

@@ -137,11 +137,12 @@ func TestSalvageKeepsEveryResponseOrFails(t *testing.T) {
 func TestSalvageLeavesOutADamagedSetup(t *testing.T) {
 	t.Parallel()
 	for table, row := range map[string]string{
-		"setup":      "(process, holder, report) SELECT i, '', zeroblob(200)",
-		"rule_count": "(rule, since_us, last_topic) SELECT i, 0, hex(zeroblob(100))",
+		"setup":          "(process, holder, report) SELECT i, '', zeroblob(200)",
+		"postrider_wait": "(run, waits) SELECT i, zeroblob(200)",
+		"rule_count":     "(rule, since_us, last_topic) SELECT i, 0, hex(zeroblob(100))",
 	} {
 		path := newPath(t)
-		oldFile(t, path, "node", 13, false)
+		oldFile(t, path, "node", 15, false)
 		withSQL(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200)
 			INSERT INTO `+table+" "+row+" FROM n")(t, path)
 		zeroLeaf(t, path, table)

@@ -59,6 +59,11 @@ func temporaryUpgrade(ctx context.Context, conn *sql.Conn, schema Schema, versio
 		maps.Copy(fill, f)
 	}
 
+	var patches []Patch
+	for v := version; v < schema.Version; v++ {
+		patches = append(patches, schema.Patches[v]...)
+	}
+
 	statements := []string{"PRAGMA temp_store = MEMORY"}
 	for _, o := range want {
 		exists := slices.ContainsFunc(existing, func(e schemaObject) bool { return e.kind == o.kind && e.name == o.name })
@@ -71,7 +76,7 @@ func temporaryUpgrade(ctx context.Context, conn *sql.Conn, schema Schema, versio
 			tokens := slices.DeleteFunc(sqlTokens(o.sql), func(token string) bool { return token == "AUTOINCREMENT" })
 			statements = append(statements, "CREATE TEMP "+strings.Join(tokens[1:], " "))
 		case o.kind == "table" && !slices.ContainsFunc(existing, o.equal) && !slices.ContainsFunc(existing, o.dropsForeignKeysOf):
-			view, err := upgradedView(ctx, conn, o, fill)
+			view, err := upgradedView(ctx, conn, o, fill, patches)
 			if err != nil {
 				return "", err
 			}
@@ -86,7 +91,7 @@ func temporaryUpgrade(ctx context.Context, conn *sql.Conn, schema Schema, versio
 }
 
 // upgradedView returns the statement for a view that shows the rows of a changed table as an upgrade would leave them.
-func upgradedView(ctx context.Context, conn *sql.Conn, table schemaObject, fill Fill) (string, error) {
+func upgradedView(ctx context.Context, conn *sql.Conn, table schemaObject, fill Fill, patches []Patch) (string, error) {
 	oldColumns, err := (&upgrader{conn: conn}).columns(ctx, table.name)
 	if err != nil {
 		return "", err
@@ -105,7 +110,11 @@ func upgradedView(ctx context.Context, conn *sql.Conn, table schemaObject, fill 
 		if slices.Contains(oldColumns, name) {
 			value = name
 		}
-		columns = append(columns, cmp.Or(fill[table.name+"."+name], value)+" AS "+name)
+		value = cmp.Or(fill[table.name+"."+name], value)
+		for _, p := range patches {
+			value = p.valueOf(table.name, name, value)
+		}
+		columns = append(columns, value+" AS "+name)
 		return err
 	})
 	return fmt.Sprintf("CREATE TEMP VIEW %s AS SELECT %s FROM main.%[1]s", table.quoted(), strings.Join(columns, ", ")), err

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/rawjson"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
@@ -20,7 +21,7 @@ import (
 const typeCancelAnswer = "reply.cancel"
 
 // unneededAnswer is the reason of a dropped answer that RestoreAnswers can make pending again.
-const unneededAnswer = "its run no longer waits for this answer"
+var unneededAnswer = inputstate.Reason{Text: "its run no longer waits for this answer", Code: errcode.UnneededAnswer}
 
 func (a *Arrival) isAnswer() bool {
 	if a.Type != ingress.TypeAnswer && a.Type != ingress.TypeFailedAnswer && a.Type != typeCancelAnswer {
@@ -109,11 +110,13 @@ func DropIfUnstarted(ctx context.Context, tx *sqlite.Tx, row int64, a Arrival) (
 	if a.Type != typeCancelAnswer || !a.isAnswer() {
 		return false, nil
 	}
-	return true, inputstate.Drop(ctx, tx, row, "the question has not started this run")
+	return true, inputstate.Drop(ctx, tx, row, inputstate.Reason{Text: "the question has not started this run"})
 }
 
 // insertDropped stores an input that no agent needs, so that it can be looked up and its ID counts.
-func insertDropped(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, reason string) (row int64, err error) {
+func insertDropped(
+	ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, reason inputstate.Reason,
+) (row int64, err error) {
 	if row, err = Insert(ctx, tx, run, a, ""); err != nil {
 		return 0, err
 	}
@@ -127,8 +130,8 @@ func insertDropped(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, rea
 // reopening. The caller makes the run ready.
 func RestoreAnswers(ctx context.Context, tx *sqlite.Tx, run int64) (restored int64, err error) {
 	rows, err := sqlite.RowIDs(ctx, tx, "list unneeded answers",
-		"SELECT id FROM inbox INDEXED BY inbox_ended WHERE run = ? AND outcome = 'dropped' AND reason = ?",
-		run, unneededAnswer)
+		"SELECT id FROM inbox INDEXED BY inbox_ended WHERE run = ? AND outcome = 'dropped' AND reason_code = ?",
+		run, unneededAnswer.Code)
 	if err != nil {
 		return 0, err
 	}

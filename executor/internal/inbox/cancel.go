@@ -12,6 +12,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
@@ -197,7 +198,7 @@ const (
 
 // receive stores the command and applies it. A repeat is applied again, because a rewind may have undone the first.
 func (c *childCancel) receive(ctx context.Context, tx *sqlite.Tx) (row int64, child childState, err error) {
-	if row, err = insertDropped(ctx, tx, 0, c.Arrival, appliedByNode); err != nil {
+	if row, err = insertDropped(ctx, tx, 0, c.Arrival, inputstate.Reason{Text: appliedByNode}); err != nil {
 		return 0, 0, err
 	}
 	child, err = c.apply(ctx, tx)
@@ -247,11 +248,11 @@ func (c *childCancel) apply(ctx context.Context, tx *sqlite.Tx) (childState, err
 func (c *childCancel) withdraw(ctx context.Context, tx *sqlite.Tx) error {
 	type input struct {
 		row, run int64
-		reason   string
+		answered bool
 	}
 
 	// A dead letter can outlast its entry in table seen.
-	list, err := sqlite.All(ctx, tx, "find a cancelled question", `SELECT id, COALESCE(run, 0), COALESCE(reason, '')
+	list, err := sqlite.All(ctx, tx, "find a cancelled question", `SELECT id, COALESCE(run, 0), answered IS 1
 		FROM inbox i
 		WHERE (`+PendingSQL+` OR outcome = 'dead') AND id IN (
 			SELECT input FROM seen WHERE tenant = ?1 AND run_name = ?2 AND input_id = ?3
@@ -259,16 +260,16 @@ func (c *childCancel) withdraw(ctx context.Context, tx *sqlite.Tx) error {
 			SELECT id FROM inbox INDEXED BY inbox_ended
 			WHERE run = (SELECT id FROM run WHERE tenant = ?1 AND name = ?2) AND outcome = 'dead' AND input_id = ?3
 		)`,
-		[]any{c.Tenant, c.Run, c.inputID(c.asker.ID)}, func(in *input) []any { return []any{&in.row, &in.run, &in.reason} })
+		[]any{c.Tenant, c.Run, c.inputID(c.asker.ID)}, func(in *input) []any { return []any{&in.row, &in.run, &in.answered} })
 	if err != nil {
 		return err
 	}
 
 	for _, in := range list {
-		if err := discard(ctx, tx, in.run, in.row, cancelledByAsker); err != nil {
+		if err := discard(ctx, tx, in.run, in.row, inputstate.Reason{Text: cancelledByAsker}); err != nil {
 			return err
 		}
-		if Answered(in.reason) {
+		if in.answered {
 			continue
 		}
 		if err := c.reportWithdrawn(ctx, tx); err != nil {
@@ -301,7 +302,7 @@ func (c *childCancel) reportWithdrawn(ctx context.Context, tx *sqlite.Tx) error 
 
 // dropIfCancelled stores a question as dropped if its cancellation has overtaken it, and then returns its row.
 func dropIfCancelled(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err error) {
-	q := openQuestion(tx, a, "")
+	q := openQuestion(tx, a)
 	if q == nil {
 		return 0, nil
 	}
@@ -313,7 +314,7 @@ func dropIfCancelled(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, 
 		return 0, err
 	}
 
-	if row, err = insertDropped(ctx, tx, 0, a, cancelledByAsker); err != nil {
+	if row, err = insertDropped(ctx, tx, 0, a, inputstate.Reason{Text: cancelledByAsker}); err != nil {
 		return 0, err
 	}
 	return row, q.fail(ctx, tx, cancelledByAsker)

@@ -20,7 +20,7 @@ func DeliverLocal(ctx context.Context, tx *sqlite.Tx, a Arrival) error {
 		reportDuplicate(tx, a)
 	}
 	if errors.Is(err, validate.ErrConflict) {
-		return InsertDeadLetter(ctx, tx, a, err.Error())
+		return InsertDeadLetter(ctx, tx, a, err)
 	}
 	return err
 }
@@ -37,7 +37,7 @@ func DeliverRouted(
 		return records, deadLetterIfRejected(ctx, tx, a, err)
 	}
 	if to.Local() && NodeAnswers(a.CommandID, a.Type) {
-		return records, InsertDeadLetter(ctx, tx, a, "agent "+a.Agent+" is not hosted here")
+		return records, InsertDeadLetter(ctx, tx, a, fmt.Errorf("agent %s is not hosted here", a.Agent))
 	}
 
 	if !to.Local() && !to.bestEffort && a.due(tx) <= tx.SteadyUS {
@@ -60,7 +60,7 @@ func DeliverRouted(
 // deadLetterIfRejected stores a as a dead letter if err rejects it. Otherwise it returns err.
 func deadLetterIfRejected(ctx context.Context, tx *sqlite.Tx, a Arrival, err error) error {
 	if isRejection(err) {
-		return InsertDeadLetter(ctx, tx, a, err.Error())
+		return InsertDeadLetter(ctx, tx, a, err)
 	}
 	return err
 }
@@ -73,7 +73,7 @@ func appendCommand(
 	fresh, err := isNew(ctx, tx, a)
 	switch {
 	case errors.Is(err, validate.ErrConflict):
-		return records, InsertDeadLetter(ctx, tx, a, err.Error())
+		return records, InsertDeadLetter(ctx, tx, a, err)
 	case err != nil:
 		return records, err
 	case !fresh:

@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/restored"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
 	"postrider/internal/secret"
@@ -158,7 +159,7 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 
 // InsertDeadLetter stores an undeliverable input, attached to its run if that exists. The sender need not retry; a
 // repeat with the same explicit ID and content changes nothing.
-func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason string) error {
+func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, cause error) error {
 	// The ID may belong to another input, so deduplicate the dead letter under a key that no sender can choose.
 	deadKey := a
 	deadKey.ID += "\x00" + hex.EncodeToString(a.Hash())
@@ -170,9 +171,14 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason stri
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
-	row, err := Insert(ctx, tx, run, a, reason)
+	row, err := Insert(ctx, tx, run, a, cause.Error())
 	if err != nil {
 		return err
+	}
+	if code := deadCode(cause); code != "" { // rare, so the statement that stores every input does without it
+		if err := inputstate.SetCode(ctx, tx, row, code); err != nil {
+			return err
+		}
 	}
 
 	if err := RememberID(ctx, tx, deadKey, row, ""); err != nil {
@@ -182,14 +188,22 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason stri
 }
 
 // MarkDead makes a dead letter of a pending input.
-func MarkDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
-	return Refuse(ctx, tx, row, runstate.Failure{Reason: reason}, reason, false)
+func MarkDead(ctx context.Context, tx *sqlite.Tx, row int64, cause error) error {
+	return Refuse(ctx, tx, row, runstate.Failure{Reason: cause.Error(), Code: deadCode(cause)}, cause.Error(), false)
+}
+
+// deadCode returns the code for the cause of a dead letter, or "".
+func deadCode(cause error) string {
+	if errors.Is(cause, errFormerOwner) {
+		return errcode.FormerOwner
+	}
+	return ""
 }
 
 // Refuse is MarkDead for an input that its agent has failed to handle. If it is a question, its asker sees public in place
 // of the reason. unattended describes the agent.
 func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, f runstate.Failure, public string, unattended bool) error {
-	d, err := inputstate.Refuse(ctx, tx, row, f.Reason, f.Detail)
+	d, err := inputstate.Refuse(ctx, tx, row, inputstate.Reason{Text: f.Reason, Code: f.Code}, f.Detail)
 	if err != nil || d == nil {
 		return err
 	}

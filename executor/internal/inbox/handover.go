@@ -180,16 +180,16 @@ func prepareHandOver(
 	case tx.Downtime().InputWaitUS(row, in.Expires) != 0:
 		return nil, nil, inputstate.Postpone(ctx, tx, row, time.Second, "")
 	case in.Expires != 0 && in.Expires <= tx.SteadyUS:
-		return nil, nil, MarkDead(ctx, tx, row, "expired before it was handed over")
+		return nil, nil, MarkDead(ctx, tx, row, errors.New("expired before it was handed over"))
 	case to.Local():
 		return nil, nil, assignToRun(ctx, tx, in)
 	case to.bestEffort != bestEffort:
 		return nil, nil, nil // the other transport handles it
 	case in.Hops >= MaxHops:
 		return nil, nil, MarkDead(ctx, tx, row,
-			fmt.Sprintf("was handed over %d times; the nodes' routes form a loop", in.Hops))
+			fmt.Errorf("was handed over %d times; the nodes' routes form a loop", in.Hops))
 	case len(to.dataToSend(in.Arrival)) > to.limit:
-		return nil, nil, MarkDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
+		return nil, nil, MarkDead(ctx, tx, row, tooLarge(in.Arrival, to))
 	}
 
 	sent := in.Arrival

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/restored"
@@ -34,11 +33,8 @@ import (
 // No table links parent and child workflows. The child's journal names its asker, so the link follows rewinds and
 // restores. An answer that nobody waits for is kept as dropped, because a rewind can make its run wait again.
 
-// answeredNote ends the reason of a dead letter that the node has answered.
+// answeredNote tells an operator that the node has answered a question.
 const answeredNote = "; its sender was told that it has failed"
-
-// Answered reports whether the reason of a dead letter, in the inbox or the outbox, says that the node has answered it.
-func Answered(reason string) bool { return strings.HasSuffix(reason, answeredNote) }
 
 // NodeAnswers reports whether the sender of a step's command gets an answer even if the receiving agent is unknown.
 func NodeAnswers(commandID, inputType string) bool {
@@ -49,8 +45,7 @@ func NodeAnswers(commandID, inputType string) bool {
 const questionSQL = `instr(i.attributes, '"` + ingress.QuestionPrefix + `')`
 
 // UnansweredSQL is true if dead letter i may be a question whose asker still waits at steady time ?1.
-const UnansweredSQL = "COALESCE(" + questionSQL + " AND COALESCE(i.expires_us > ?1, 1) AND i.reason NOT LIKE '%" +
-	answeredNote + "', 0)"
+const UnansweredSQL = "COALESCE(" + questionSQL + " AND COALESCE(i.expires_us > ?1, 1) AND i.answered IS NULL, 0)"
 
 // question is a command that is owed an answer. The answer inherits its cause, its creator and its RestoreMark.
 type question struct {
@@ -59,11 +54,11 @@ type question struct {
 	unattended bool
 }
 
-// openQuestion returns nil unless a is a question that has not expired. reason is that of its dead letter, if any.
-func openQuestion(tx *sqlite.Tx, a Arrival, reason string) *question {
+// openQuestion returns nil unless a is a question that has not expired.
+func openQuestion(tx *sqlite.Tx, a Arrival) *question {
 	attributes, _ := ingress.ParseAttributes(a.Attributes) // invalid attributes name no sender
 	expired := a.Expires != 0 && a.Expires <= tx.SteadyUS
-	if attributes.From == nil || !ingress.IsQuestion(attributes.From.ID) || expired || Answered(reason) {
+	if attributes.From == nil || !ingress.IsQuestion(attributes.From.ID) || expired {
 		return nil
 	}
 
@@ -77,18 +72,17 @@ func (q *question) waitsForOperator() bool { return q.Type != journal.Start && !
 func readQuestion(ctx context.Context, tx *sqlite.Tx, row int64) (*question, error) {
 	type stored struct {
 		Arrival
-		dueUS  int64
-		reason string
+		dueUS int64
 	}
 	rows, err := sqlite.All(ctx, tx, "read a question", `SELECT
 			tenant, run_name, agent, COALESCE(node, ''), input_id, type, data, attributes, COALESCE(correlation, ''),
-			COALESCE(trace, ''), COALESCE(expires_us, 0), COALESCE(replay_us, 0), due_us, COALESCE(reason, '')
+			COALESCE(trace, ''), COALESCE(expires_us, 0), COALESCE(replay_us, 0), due_us
 		FROM inbox i
-		WHERE id = ? AND `+questionSQL,
+		WHERE id = ? AND answered IS NULL AND `+questionSQL,
 		[]any{row}, func(s *stored) []any {
 			return []any{
 				&s.Tenant, &s.Run, &s.Agent, &s.Node, &s.ID, &s.Type, &s.Data, &s.Attributes, &s.Correlation,
-				&s.Trace, &s.Expires, &s.RestoreMark, &s.dueUS, &s.reason,
+				&s.Trace, &s.Expires, &s.RestoreMark, &s.dueUS,
 			}
 		})
 	if err != nil || len(rows) == 0 {
@@ -105,7 +99,7 @@ func readQuestion(ctx context.Context, tx *sqlite.Tx, row int64) (*question, err
 
 	restore, err := restored.Last(ctx, tx)
 	s.RestoreMark = restore.InputMark(row, s.dueUS, s.RestoreMark)
-	return openQuestion(tx, s.Arrival, s.reason), err
+	return openQuestion(tx, s.Arrival), err
 }
 
 // answerDead follows when an input has become a dead letter. why may be published.
@@ -115,7 +109,7 @@ func answerDead(ctx context.Context, tx *sqlite.Tx, row int64, why string, unatt
 		return err
 	}
 
-	if err := inputstate.Annotate(ctx, tx, row, answeredNote); err != nil {
+	if err := inputstate.MarkAnswered(ctx, tx, row, answeredNote); err != nil {
 		return err
 	}
 	return q.fail(ctx, tx, why)
@@ -127,13 +121,13 @@ func Drop(ctx context.Context, tx *sqlite.Tx, run, row int64, reason string) err
 	if err != nil {
 		return err
 	}
-	if err := discard(ctx, tx, run, row, reason); err != nil || q == nil {
+	if err := discard(ctx, tx, run, row, inputstate.Reason{Text: reason}); err != nil || q == nil {
 		return err
 	}
 	return q.fail(ctx, tx, "the question was dropped")
 }
 
-func discard(ctx context.Context, tx *sqlite.Tx, run, row int64, reason string) error {
+func discard(ctx context.Context, tx *sqlite.Tx, run, row int64, reason inputstate.Reason) error {
 	if err := inputstate.Drop(ctx, tx, row, reason); err != nil {
 		return err
 	}
@@ -220,7 +214,7 @@ func settleQueue(ctx context.Context, tx *sqlite.Tx, run int64, why string, all 
 		case in.isAnswer(), in.Type == journal.TypeMessage && q == nil:
 			err = discard(ctx, tx, run, in.row, unneededAnswer)
 		case q != nil && (all || !q.waitsForOperator()):
-			if err = discard(ctx, tx, run, in.row, why+answeredNote); err == nil {
+			if err = discard(ctx, tx, run, in.row, inputstate.Reason{Text: why + answeredNote}); err == nil {
 				err = q.fail(ctx, tx, why)
 			}
 		}
@@ -247,7 +241,8 @@ func RecordLost(ctx context.Context, tx *sqlite.Tx, id int64) error {
 		FROM outbox o
 		JOIN branch b ON b.id = o.branch
 		JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
-		WHERE o.id = ? AND o.kind = ? AND o.attributes IS NOT NULL AND o.lsn <= b.exportable AND o.withheld_us IS NULL`,
+		WHERE o.id = ? AND o.kind = ? AND o.attributes IS NOT NULL AND o.lsn <= b.exportable AND o.withheld_us IS NULL
+			AND d.answered IS NULL`,
 		[]any{id, int64(record.Command)}, func(s *stored) []any {
 			return []any{
 				&s.Tenant, &s.Run, &s.Agent, &s.Node, &s.ID, &s.Type, &s.Attributes, &s.Correlation,
@@ -259,12 +254,12 @@ func RecordLost(ctx context.Context, tx *sqlite.Tx, id int64) error {
 	}
 
 	s := rows[0]
-	q := openQuestion(tx, s.Arrival, s.lastError)
+	q := openQuestion(tx, s.Arrival)
 	if q == nil || q.waitsForOperator() && !s.dropped {
 		return nil
 	}
 
-	_, _, err = tx.Exec(ctx, "UPDATE dead SET last_error = ? WHERE branch = ? AND lsn = ?",
+	_, _, err = tx.Exec(ctx, "UPDATE dead SET answered = 1, last_error = ? WHERE branch = ? AND lsn = ?",
 		s.lastError+answeredNote, s.branch, s.lsn)
 	if err != nil {
 		return fmt.Errorf("mark record %d as answered: %w", id, err)

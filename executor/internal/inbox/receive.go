@@ -125,16 +125,16 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 	}
 	if in.Stale != "" {
 		if fresh, _ := isNew(ctx, tx, a); fresh { // accept reports a repeat or an error
-			return record.DeadInput, InsertDeadLetter(ctx, tx, a, in.Stale)
+			return record.DeadInput, InsertDeadLetter(ctx, tx, a, errors.New(in.Stale))
 		}
 	}
 
 	_, duplicate, err := accept(ctx, tx, a)
 	switch {
 	case errors.Is(err, validate.ErrConflict):
-		return record.Conflict, InsertDeadLetter(ctx, tx, a, err.Error())
+		return record.Conflict, InsertDeadLetter(ctx, tx, a, err)
 	case errors.Is(err, validate.ErrNotFound), errors.Is(err, validate.ErrInvalid):
-		return record.DeadInput, InsertDeadLetter(ctx, tx, a, err.Error())
+		return record.DeadInput, InsertDeadLetter(ctx, tx, a, err)
 	case err != nil:
 		return "", err
 	case duplicate:

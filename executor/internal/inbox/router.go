@@ -3,6 +3,7 @@ package inbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"postrider/executor/internal/inputstate"
@@ -60,9 +61,9 @@ func (r *Router) routeEach(ctx context.Context, tr transport, rows []int64) erro
 	for i := range rows {
 		err := handOver(ctx, r.store, tr, rows[i:i+1])
 		if sqlite.IsConstraint(err) {
-			reason := "cannot be routed: " + err.Error()
+			cause := fmt.Errorf("cannot be routed: %w", err)
 			err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-				return MarkDead(ctx, tx, rows[i], reason)
+				return MarkDead(ctx, tx, rows[i], cause)
 			})
 		}
 		if err != nil {
@@ -84,12 +85,12 @@ func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
 		if _, err := c.apply(ctx, tx); err != nil {
 			return err
 		}
-		return discard(ctx, tx, 0, in.row, appliedByNode)
+		return discard(ctx, tx, 0, in.row, inputstate.Reason{Text: appliedByNode})
 	}
 
 	run, err := OpenRun(ctx, tx, in.Arrival)
 	if errors.Is(err, validate.ErrConflict) {
-		return MarkDead(ctx, tx, in.row, err.Error())
+		return MarkDead(ctx, tx, in.row, err)
 	}
 	if err != nil {
 		return err

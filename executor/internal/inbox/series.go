@@ -117,7 +117,7 @@ func nextRunName(prefix, latest string, wallUS int64) string {
 func receiveStart(ctx context.Context, tx *sqlite.Tx, a Arrival, in *ingress.Inbound) (record.Outcome, error) {
 	if in.Stale != "" {
 		if fresh, _ := isNew(ctx, tx, seriesKey(a, in.Topic)); fresh { // StartRun reports a repeat or an error
-			return record.DeadInput, InsertDeadLetter(ctx, tx, a, in.Stale)
+			return record.DeadInput, InsertDeadLetter(ctx, tx, a, errors.New(in.Stale))
 		}
 	}
 	if fresh, err := isNew(ctx, tx, a); err == nil && !fresh { // the repeat of a dead letter
@@ -127,9 +127,9 @@ func receiveStart(ctx context.Context, tx *sqlite.Tx, a Arrival, in *ingress.Inb
 	_, outcome, err := StartRun(ctx, tx, a, in.Topic, in.Mode == ingress.ModeOverlap)
 	switch {
 	case errors.Is(err, validate.ErrConflict):
-		return record.Conflict, InsertDeadLetter(ctx, tx, a, err.Error())
+		return record.Conflict, InsertDeadLetter(ctx, tx, a, err)
 	case isRejection(err):
-		return record.DeadInput, InsertDeadLetter(ctx, tx, a, err.Error())
+		return record.DeadInput, InsertDeadLetter(ctx, tx, a, err)
 	}
 	return outcome, err
 }

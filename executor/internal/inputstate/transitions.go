@@ -49,13 +49,24 @@ func Cancel(ctx context.Context, tx *sqlite.Tx, which Selection, branch, step in
 // DeadLetter describes a refused input for the log.
 type DeadLetter struct{ Tenant, Run, Agent, Source string }
 
+// Reason says why an input is dead or dropped.
+type Reason struct {
+	Text string
+	Code string // see package errcode; "": none
+}
+
+// noMarks clears the columns that describe a dead letter beyond its Reason.
+const noMarks = "answered = NULL, repeats = NULL"
+
 // Refuse makes a dead letter of an input. It returns nil if the input was not pending.
-func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, reason, traceback string) (*DeadLetter, error) {
+func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, reason Reason, traceback string) (*DeadLetter, error) {
 	var d DeadLetter
-	err := tx.Get(ctx, `UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ?, error_detail = ?, next_us = NULL
+	err := tx.Get(ctx, `UPDATE inbox SET
+			ended_us = ?, outcome = 'dead', reason = ?, reason_code = ?, error_detail = ?, next_us = NULL
 		WHERE id = ? AND `+pending+`
 		RETURNING tenant, run_name, agent, source`,
-		[]any{tx.NowUS, reason, sqlite.NullIfZero(traceback), row}, &d.Tenant, &d.Run, &d.Agent, &d.Source)
+		[]any{tx.NowUS, reason.Text, sqlite.NullIfZero(reason.Code), sqlite.NullIfZero(traceback), row},
+		&d.Tenant, &d.Run, &d.Agent, &d.Source)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -65,9 +76,15 @@ func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, reason, traceback str
 	return &d, nil
 }
 
-// Annotate appends a note to the reason of a dead letter.
-func Annotate(ctx context.Context, tx *sqlite.Tx, row int64, note string) error {
-	return update(ctx, tx, "annotate input", "UPDATE inbox SET reason = reason || ?2 WHERE id = ?1", row, note)
+// SetCode sets the code of a dead letter's reason.
+func SetCode(ctx context.Context, tx *sqlite.Tx, row int64, code string) error {
+	return update(ctx, tx, "store the code of input", "UPDATE inbox SET reason_code = ?2 WHERE id = ?1", row, code)
+}
+
+// MarkAnswered records that the asker of a dead question has been told of its failure, and appends a note to its reason.
+func MarkAnswered(ctx context.Context, tx *sqlite.Tx, row int64, note string) error {
+	return update(ctx, tx, "mark the answer to input",
+		"UPDATE inbox SET answered = 1, reason = reason || ?2 WHERE id = ?1", row, note)
 }
 
 // Replace gives a pending input another ID and other data. It keeps its place in the order.
@@ -85,10 +102,11 @@ func HandOver(ctx context.Context, tx *sqlite.Tx, row int64, reason string) erro
 }
 
 // Drop discards a pending or dead input.
-func Drop(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
-	return update(ctx, tx, "drop input", `UPDATE inbox SET ended_us = ?2, outcome = 'dropped', reason = ?3, next_us = NULL
+func Drop(ctx context.Context, tx *sqlite.Tx, row int64, reason Reason) error {
+	return update(ctx, tx, "drop input", `UPDATE inbox SET
+			ended_us = ?2, outcome = 'dropped', reason = ?3, reason_code = ?4, `+noMarks+`, next_us = NULL
 		WHERE id = ?1 AND (outcome = 'dead' OR `+pending+`)`,
-		row, tx.NowUS, reason)
+		row, tx.NowUS, reason.Text, sqlite.NullIfZero(reason.Code))
 }
 
 // Requeue makes an input pending again, and returns its due time. It fails if the input is in the wrong state.
@@ -103,7 +121,7 @@ func Requeue(ctx context.Context, tx *sqlite.Tx, row int64, requested bool) (due
 
 	err = tx.Get(ctx, `UPDATE inbox SET
 			consumed_branch = NULL, consumed_step = NULL, cancelled_branch = NULL, cancelled_step = NULL,
-			ended_us = NULL, outcome = NULL, reason = NULL, `+noFailure+`, topic = '',
+			ended_us = NULL, outcome = NULL, reason = NULL, reason_code = NULL, `+noMarks+`, `+noFailure+`, topic = '',
 			due_us = iif(at_us IS NULL OR at_us <= ?4 AND due_us <= ?3, due_us, ?3 + at_us - ?4),
 			expires_us = iif(?2 AND expires_us <= ?3, NULL, expires_us)
 		WHERE id = ?1 AND NOT (`+pending+`) AND (outcome IS NULL OR outcome IN ('dead', 'dropped'))

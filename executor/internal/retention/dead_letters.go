@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"postrider/executor/internal/inbox"
@@ -14,18 +13,14 @@ import (
 )
 
 // Nobody comes to drop the dead letters of an unattended agent. For the disk budget, those between the first and the
-// newest of a cause are history. The reason of the first counts them, so the count shows wherever dead letters are listed.
+// newest of a cause are history. The first counts them in inbox.repeats.
 
-const (
-	// maxDeadCauses limits the causes that are told apart for one agent. Further ones count as one.
-	maxDeadCauses = 256
-	countPrefix   = "[+"
-	countSuffix   = " similar, deleted for --max-disk] "
-)
+// maxDeadCauses limits the causes that are told apart for one agent. Further ones count as one.
+const maxDeadCauses = 256
 
 // deadLetter is a row of table inbox.
 type deadLetter struct {
-	id, size                    int64
+	id, size, repeats           int64
 	tenant, agent, run, inputID string
 	reason                      string
 	// work is set for a timer, a command or the result of a call. No later report makes up for one of those.
@@ -54,6 +49,7 @@ const deadLettersQuery = `SELECT
 		192 + length(i.data) + COALESCE(length(i.error_detail), 0),
 		i.tenant, i.agent, i.run_name, i.input_id,
 		COALESCE(i.reason, ''),
+		COALESCE(i.repeats, 0),
 		NOT ` + inbox.DroppableSQL + `
 	FROM inbox i INDEXED BY inbox_dead
 	WHERE i.outcome = 'dead' AND (i.tenant, i.id) > (?2, ?3) AND +i.id <= ?4 AND NOT ` + inbox.UnansweredSQL + `
@@ -84,7 +80,7 @@ func (c *Cleaner) thinDeadLetters(ctx context.Context, scan *deadScan, work bool
 	letters, err := sqlite.All(ctx, c.store, "list dead letters", deadLettersQuery,
 		[]any{c.store.SteadyUS(), scan.tenant, scan.id, c.horizon().input, left.rows},
 		func(l *deadLetter) []any {
-			return []any{&l.id, &l.size, &l.tenant, &l.agent, &l.run, &l.inputID, &l.reason, &l.work}
+			return []any{&l.id, &l.size, &l.tenant, &l.agent, &l.run, &l.inputID, &l.reason, &l.repeats, &l.work}
 		})
 	if sqlite.IsDamage(err) { // the index alone leads past the page
 		c.warnOfDamage(err)
@@ -132,7 +128,7 @@ func (c *Cleaner) thinDeadLetters(ctx context.Context, scan *deadScan, work bool
 }
 
 func (c *Cleaner) causeOf(l *deadLetter) string {
-	_, reason := splitCount(l.reason)
+	reason := strings.TrimPrefix(l.reason, countNote(l.repeats))
 	return c.policy.Cause(strings.NewReplacer("run "+l.run, "run", "input "+l.inputID, "input").Replace(reason))
 }
 
@@ -195,28 +191,28 @@ func (c *Cleaner) deleteRepeats(ctx context.Context, repeats []repeat) error {
 
 // remove deletes the dead letter and counts it. It returns sql.ErrNoRows if an operator has requeued or dropped any of the three.
 func (r repeat) remove(ctx context.Context, tx *sqlite.Tx) error {
-	var own, first string
+	var inherited, count int64
+	var reason string
 	err := tx.Get(ctx, `DELETE FROM inbox
 		WHERE id = ?1 AND (SELECT count(*) FROM inbox WHERE id IN (?1, ?2, ?3) AND +outcome = 'dead') = 3
-		RETURNING COALESCE(reason, ''), (SELECT COALESCE(f.reason, '') FROM inbox f WHERE f.id = ?2)`,
-		[]any{r.id, r.first, r.newer}, &own, &first)
+		RETURNING COALESCE(repeats, 0)`,
+		[]any{r.id, r.first, r.newer}, &inherited)
+	if err != nil {
+		return err
+	}
+	err = tx.Get(ctx, "SELECT COALESCE(repeats, 0), COALESCE(reason, '') FROM inbox WHERE id = ?",
+		[]any{r.first}, &count, &reason)
 	if err != nil {
 		return err
 	}
 
-	inherited, _ := splitCount(own)
-	count, reason := splitCount(first)
-	_, _, err = tx.Exec(ctx, "UPDATE inbox SET reason = ? WHERE id = ?",
-		fmt.Sprint(countPrefix, count+inherited+1, countSuffix, reason), r.first)
+	total := count + inherited + 1
+	_, _, err = tx.Exec(ctx, "UPDATE inbox SET repeats = ?, reason = ? WHERE id = ?",
+		total, countNote(total)+strings.TrimPrefix(reason, countNote(count)), r.first)
 	return err
 }
 
-// splitCount separates the count of deleted dead letters from the rest of a reason.
-func splitCount(reason string) (count int64, rest string) {
-	number, rest, found := strings.Cut(reason, countSuffix)
-	count, err := strconv.ParseInt(strings.TrimPrefix(number, countPrefix), 10, 64)
-	if !found || err != nil {
-		return 0, reason
-	}
-	return count, rest
+// countNote starts the reason of a dead letter with repeats, so that every list shows their number.
+func countNote(repeats int64) string {
+	return fmt.Sprintf("[+%d similar, deleted for --max-disk] ", repeats)
 }

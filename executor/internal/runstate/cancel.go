@@ -7,6 +7,7 @@ import (
 	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inputstate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -33,17 +34,17 @@ func ForceCancel(ctx context.Context, tx *sqlite.Tx, run int64, reason string) e
 	}
 
 	r.step++
-	if err := r.fail(ctx, tx, reason); err != nil {
+	if err := r.fail(ctx, tx, Failure{Reason: reason, Code: errcode.Cancelled}); err != nil {
 		return err
 	}
 	return history.AppendUnchanged(ctx, tx, r.head.Branch, string(agent.Fail))
 }
 
-func (r *row) fail(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	if err := r.emit(ctx, tx, record.TypeRunFailed, reason); err != nil {
+func (r *row) fail(ctx context.Context, tx *sqlite.Tx, f Failure) error {
+	if err := r.emit(ctx, tx, record.TypeRunFailed, f.Reason); err != nil {
 		return err
 	}
-	return r.reset(ctx, tx, notEnded, Failed, reason)
+	return r.reset(ctx, tx, notEnded, Failed, f)
 }
 
 // endCancellation follows when the run's cancellation has been consumed or withdrawn.
@@ -68,7 +69,7 @@ func (r *row) setRequests(ctx context.Context, tx *sqlite.Tx, operatorPause stri
 		if cancelInput != 0 {
 			reason = "the run was cancelled again"
 		}
-		if err := inputstate.Drop(ctx, tx, r.cancelInput, reason); err != nil {
+		if err := inputstate.Drop(ctx, tx, r.cancelInput, inputstate.Reason{Text: reason}); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/inputstate"
+	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
@@ -22,7 +23,18 @@ func Pause(ctx context.Context, tx *sqlite.Tx, run int64, reason string, cause C
 	}
 
 	r.cause = cmp.Or(cause, r.cause)
-	return r.pause(ctx, tx, reason)
+	return r.pause(ctx, tx, Failure{Reason: reason})
+}
+
+// PauseLoop is Pause for a run that has just committed too many steps in a row without input.
+func PauseLoop(ctx context.Context, tx *sqlite.Tx, run int64, reason string, cause Cause) error {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+
+	r.cause = cmp.Or(cause, r.cause)
+	return r.pause(ctx, tx, Failure{Reason: reason, Code: errcode.Loop})
 }
 
 // PauseByOperator is a Pause that also suspends the run's calls, and that only Resume ends.
@@ -45,7 +57,7 @@ func PauseByOperator(ctx context.Context, tx *sqlite.Tx, run int64, reason strin
 			return fmt.Errorf("find why run %d is paused: %w", run, err)
 		}
 	}
-	return r.pause(ctx, tx, reason)
+	return r.pause(ctx, tx, Failure{Reason: reason})
 }
 
 // PauseAfterCancellation is PauseByOperator for a run with a pending cancellation. The run pauses after that step.
@@ -71,19 +83,20 @@ func ReapplyOperatorPause(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	if err != nil || r.operatorPause == "" || r.status == Paused || r.cancelInput != 0 {
 		return err
 	}
-	return r.pause(ctx, tx, r.operatorPause)
+	return r.pause(ctx, tx, Failure{Reason: r.operatorPause})
 }
 
-func (r *row) pause(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	if err := r.emit(ctx, tx, record.TypeRunPaused, reason); err != nil || r.status == Paused {
+func (r *row) pause(ctx context.Context, tx *sqlite.Tx, f Failure) error {
+	if err := r.emit(ctx, tx, record.TypeRunPaused, f.Reason); err != nil || r.status == Paused {
 		return err
 	}
 
 	err := updateOne(ctx, tx, "pause run", `UPDATE run SET
 			status = 'paused', wake_us = NULL, claim = claim + 1, `+noClaimUnlessFailed+`,
-			last_error = COALESCE(last_error, ?), updated_us = ?
+			last_error = COALESCE(last_error, ?), last_error_code = iif(last_error IS NULL, ?, last_error_code),
+			updated_us = ?
 		WHERE id = ? AND `+notEnded,
-		reason, tx.NowUS, r.id)
+		f.Reason, sqlite.NullIfZero(f.Code), tx.NowUS, r.id)
 	if err != nil {
 		return err
 	}
@@ -107,7 +120,7 @@ func Resume(ctx context.Context, tx *sqlite.Tx, run int64, reason string) (lsn i
 	if err := r.emit(ctx, tx, record.TypeRunResumed, reason); err != nil {
 		return 0, err
 	}
-	if err := r.reset(ctx, tx, "status IN ('paused', 'done', 'failed') OR hold IS NOT NULL", Ready, ""); err != nil {
+	if err := r.reset(ctx, tx, "status IN ('paused', 'done', 'failed') OR hold IS NOT NULL", Ready, Failure{}); err != nil {
 		return 0, err
 	}
 
@@ -120,11 +133,8 @@ func Resume(ctx context.Context, tx *sqlite.Tx, run int64, reason string) (lsn i
 	return lsn, r.setRequests(ctx, tx, "", r.cancelInput)
 }
 
-// LoopReason follows the number of steps in the reason for pausing a run that keeps continuing.
-const LoopReason = " steps in a row without input"
-
 // PausedByFailureSQL is true of a run that a failed step or a loop has paused.
-const PausedByFailureSQL = "status = 'paused' AND (attempts > 0 OR last_error = continues || '" + LoopReason + "')"
+const PausedByFailureSQL = "status = 'paused' AND (attempts > 0 OR last_error_code = '" + errcode.Loop + "')"
 
 // ResumeFailing resumes the runs of an agent that only a failure has paused, and returns their number.
 func ResumeFailing(ctx context.Context, tx *sqlite.Tx, agent, reason string) (int, error) {
@@ -151,7 +161,7 @@ func (r *row) makeReady(ctx context.Context, tx *sqlite.Tx, reason string) error
 			return err
 		}
 	}
-	return r.reset(ctx, tx, notEnded, Ready, "")
+	return r.reset(ctx, tx, notEnded, Ready, Failure{})
 }
 
 // Rewind gives a run the status Ready, Done or Failed on its new branch, and reports whether a paused run continues.
@@ -161,7 +171,7 @@ func Rewind(ctx context.Context, tx *sqlite.Tx, run int64, status string) (resum
 		return false, err
 	}
 
-	if err := r.reset(ctx, tx, "TRUE", status, ""); err != nil {
+	if err := r.reset(ctx, tx, "TRUE", status, Failure{}); err != nil {
 		return false, err
 	}
 	if status == Ready {

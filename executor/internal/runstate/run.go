@@ -32,7 +32,7 @@ const (
 	notEnded = "status NOT IN ('done', 'failed')"
 
 	noClaim   = "claim_step = NULL, claim_input = NULL"
-	noFailure = "attempts = 0, last_error = NULL, error_detail = NULL"
+	noFailure = "attempts = 0, last_error = NULL, last_error_code = NULL, error_detail = NULL"
 
 	// An interrupted run remembers its step and input only as the owners of its error.
 	noClaimUnlessFailed = `claim_step = iif(last_error IS NULL, NULL, claim_step),
@@ -112,16 +112,16 @@ func (r *row) emitData(ctx context.Context, tx *sqlite.Tx, eventType string, dat
 
 // reset discards the run's current step with its failed attempts, and sets a new status, if the guard holds. The step's
 // input starts from its first attempt, if it is still pending.
-func (r *row) reset(ctx context.Context, tx *sqlite.Tx, guard, status, lastError string) error {
+func (r *row) reset(ctx context.Context, tx *sqlite.Tx, guard, status string, f Failure) error {
 	if err := inputstate.ResetAttempts(ctx, tx, r.id); err != nil {
 		return err
 	}
 
 	err := updateOne(ctx, tx, "reset run", `UPDATE run SET
 			status = ?1, wake_us = iif(?1 = 'ready', ?2, NULL), claim = claim + 1, `+noClaim+`,
-			attempts = 0, continues = 0, last_error = ?3, error_detail = NULL, updated_us = ?4
+			attempts = 0, continues = 0, last_error = ?3, last_error_code = ?6, error_detail = NULL, updated_us = ?4
 		WHERE id = ?5 AND (`+guard+`)`,
-		status, tx.SteadyUS, sqlite.NullIfZero(lastError), tx.NowUS, r.id)
+		status, tx.SteadyUS, sqlite.NullIfZero(f.Reason), tx.NowUS, r.id, sqlite.NullIfZero(f.Code))
 	if err != nil {
 		return err
 	}

@@ -63,9 +63,10 @@ const pendingInput = "consumed_branch IS NULL AND cancelled_branch IS NULL AND e
 // has NUL bytes. A dead letter may have those anyway, and a requeue validates it.
 func deleteZeroed(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) error {
 	for table, statement := range map[string]string{
-		"inbox": "DELETE FROM inbox WHERE outcome IS NULL AND instr(data, x'00') OR instr(CAST(attributes AS BLOB), x'00')",
-		"call":  "DELETE FROM call WHERE instr(args, x'00') OR instr(result, x'00')",
-		"setup": "DELETE FROM setup WHERE instr(report, x'00')",
+		"inbox":          "DELETE FROM inbox WHERE outcome IS NULL AND instr(data, x'00') OR instr(CAST(attributes AS BLOB), x'00')",
+		"call":           "DELETE FROM call WHERE instr(args, x'00') OR instr(result, x'00')",
+		"setup":          "DELETE FROM setup WHERE instr(report, x'00')",
+		"postrider_wait": "DELETE FROM postrider_wait WHERE instr(CAST(failure AS BLOB), x'00') OR instr(waits, x'00')",
 	} {
 		deleted, _, err := tx.Exec(ctx, statement)
 		if err != nil {

@@ -4,8 +4,8 @@
 // A failure is pending if a workflow's state declares one, or if the workflow has refused the answer to an ask that is
 // still open. Its start and its end are events of the run, except that the end of the run implies the latter.
 //
-// A run has up to two rows in table setup, named "failure ID" and "waits ID". They are written in the transaction that
-// changes the run's state. The next step repairs a row that was lost, except that of a refused answer.
+// A run's row in table postrider_wait is written in the transaction that changes its state. The next step repairs a row that
+// was lost, except for a refused answer.
 //
 // Its tests are in package executor.
 package waits
@@ -13,6 +13,7 @@ package waits
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,26 +31,25 @@ const LargeState = 16 << 10
 const maxText = 1024 // bytes, as in the reason of an event
 
 const (
-	// FailingRunsSQL follows FROM, and selects the runs r that have a pending failure. Release 0.5.0 can use the same
-	// file, and leaves the rows of the runs that it ends.
-	FailingRunsSQL = `setup f CROSS JOIN run r
-		ON f.process > 'failure ' AND f.process < 'failure!' AND r.id = CAST(substr(f.process, 9) AS INTEGER)
-			AND +r.status NOT IN ('done', 'failed')`
+	// FailingRunsSQL follows FROM, and selects the runs r that have a pending failure. A row outlasts a run that has ended
+	// after its agent ceased to be a workflow.
+	FailingRunsSQL = `postrider_wait f CROSS JOIN run r
+		ON f.failure IS NOT NULL AND r.id = f.run AND +r.status NOT IN ('done', 'failed')`
 
 	// FailureSQL is the pending failure of run r, or ''.
-	FailureSQL = "COALESCE((SELECT CAST(report AS TEXT) ->> 'Text' FROM setup WHERE process = 'failure ' || r.id), '')"
+	FailureSQL = "COALESCE((SELECT failure FROM postrider_wait WHERE run = r.id), '')"
 
 	// LargeSQL is the journal.Waits of run r as JSON, or NULL unless its state is large.
-	LargeSQL = "(SELECT report FROM setup WHERE process = 'waits ' || r.id)"
+	LargeSQL = "(SELECT waits FROM postrider_wait WHERE run = r.id)"
 
-	// DeleteSQL deletes the rows of run ?1.
-	DeleteSQL = "DELETE FROM setup WHERE process IN ('failure ' || ?1, 'waits ' || ?1)"
+	// DeleteSQL deletes the row of run ?1.
+	DeleteSQL = "DELETE FROM postrider_wait WHERE run = ?1"
 )
 
-// failure is the report in a row.
+// failure is a pending failure.
 type failure struct {
 	Text    string // may quote a user's data, so it stays on the node
-	Summary string // is published; "" if the SDK gives none
+	Summary string // is published, but not stored; "" if the SDK gives none
 	Ask     string // the ID of the ask whose answer was refused; "": the state declares the failure
 }
 
@@ -161,8 +161,11 @@ func findRefusal(ctx context.Context, tx *sqlite.Tx, run int64, asks []journal.L
 	if len(asks) == 0 {
 		return failure{}, nil
 	}
-	if slices.ContainsFunc(asks, func(ask journal.Leftover) bool { return ask.ID == known.Ask }) {
-		return known, nil
+	for _, ask := range asks {
+		if ask.ID == known.Ask {
+			known.Summary = refusal(ask, "").Summary
+			return known, nil
+		}
 	}
 
 	dead, err := sqlite.Column[string](ctx, tx, "list refused answers", `SELECT attributes ->> 'reply_to' AS ask
@@ -179,46 +182,42 @@ func findRefusal(ctx context.Context, tx *sqlite.Tx, run int64, asks []journal.L
 }
 
 func readFailure(ctx context.Context, tx *sqlite.Tx, run int64) (f failure, err error) {
-	var report string
-	const query = "SELECT COALESCE((SELECT CAST(report AS TEXT) FROM setup WHERE process = 'failure ' || ?), '')"
-	if err := tx.Get(ctx, query, []any{run}, &report); err != nil {
+	const query = "SELECT COALESCE(failure, ''), COALESCE(ask, '') FROM postrider_wait WHERE run = ?"
+	if err := tx.Get(ctx, query, []any{run}, &f.Text, &f.Ask); err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return f, fmt.Errorf("read the pending failure of run %d: %w", run, err)
-	}
-
-	if report != "" && json.Unmarshal([]byte(report), &f) != nil {
-		f.Text = report // the row is damaged, so it must differ from any failure, and from none
 	}
 	return f, nil
 }
 
 func storeFailure(ctx context.Context, tx *sqlite.Tx, run int64, f failure) (Change, error) {
 	if f.Text == "" {
-		return Change{Type: record.TypeFailureCleared}, store(ctx, tx, "failure", run, nil)
+		const clearFailure = "UPDATE postrider_wait SET failure = NULL, ask = NULL WHERE run = ? AND failure IS NOT NULL"
+		return Change{Type: record.TypeFailureCleared}, store(ctx, tx, clearFailure, run)
 	}
+
 	reason := cmp.Or(f.Summary, "a part of the workflow has failed")
-	return Change{Type: record.TypeFailurePending, Reason: reason, Text: f.Text}, store(ctx, tx, "failure", run, f)
+	err := store(ctx, tx, `INSERT INTO postrider_wait (run, failure, ask) VALUES (?1, ?2, ?3)
+		ON CONFLICT DO UPDATE SET failure = ?2, ask = ?3`,
+		run, f.Text, sqlite.NullIfZero(f.Ask))
+	return Change{Type: record.TypeFailurePending, Reason: reason, Text: f.Text}, err
 }
 
+// storeWaits writes no page if the waits are unchanged.
 func storeWaits(ctx context.Context, tx *sqlite.Tx, run int64, w journal.Waits, stateSize int) error {
 	if stateSize <= LargeState || w.Waiting == nil {
-		return store(ctx, tx, "waits", run, nil)
+		return store(ctx, tx, "UPDATE postrider_wait SET waits = NULL WHERE run = ? AND waits IS NOT NULL", run)
 	}
-	return store(ctx, tx, "waits", run, journal.Waits{Waiting: w.Waiting})
+
+	encoded, _ := json.Marshal(journal.Waits{Waiting: w.Waiting}) // it has only strings
+	return store(ctx, tx, `INSERT INTO postrider_wait (run, waits) VALUES (?1, ?2)
+		ON CONFLICT DO UPDATE SET waits = ?2 WHERE waits IS NOT ?2`,
+		run, encoded)
 }
 
-// store writes a run's row of one kind, or deletes it if report is nil.
-func store(ctx context.Context, tx *sqlite.Tx, kind string, run int64, report any) (err error) {
-	name := fmt.Sprintf("%s %d", kind, run)
-	if report == nil {
-		_, _, err = tx.Exec(ctx, "DELETE FROM setup WHERE process = ?", name)
-	} else {
-		encoded, _ := json.Marshal(report) // it has only strings
-		_, _, err = tx.Exec(ctx, `INSERT INTO setup (process, holder, report) VALUES (?1, '', ?2)
-			ON CONFLICT DO UPDATE SET report = ?2 WHERE report <> ?2`,
-			name, encoded)
-	}
-	if err != nil {
-		return fmt.Errorf("store the %s of run %d: %w", kind, run, err)
+// store runs a statement whose first parameter is the run.
+func store(ctx context.Context, tx *sqlite.Tx, statement string, run int64, args ...any) error {
+	if _, _, err := tx.Exec(ctx, statement, append([]any{run}, args...)...); err != nil {
+		return fmt.Errorf("store the waits of run %d: %w", run, err)
 	}
 	return nil
 }

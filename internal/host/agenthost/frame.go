@@ -1,6 +1,7 @@
 package agenthost
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -39,7 +40,7 @@ func appendFrame(b []byte, s agent.Step, payloads bool) []byte {
 		b = append(b, `,"unattended":true`...)
 	}
 	if s.LastError != "" {
-		b = appendString(append(b, `,"last_error_code":`...), errcode.OfAttempt(s.LastError))
+		b = appendString(append(b, `,"last_error_code":`...), cmp.Or(s.LastErrorCode, errcode.OtherFailure))
 	}
 	b = appendRaw(append(b, `,"state":`...), s.State)
 	b = appendInput(append(b, `,"input":`...), s.Input, payloads)

@@ -117,3 +117,9 @@ func restHint(applies bool, number string) string {
 	}
 	return "; use {" + number + "...} for the levels that # matches"
 }
+
+// Decode converts one message that is not retained, without checking that its topic matches the rule.
+func (r Rule) Decode(topic string, payload []byte) Inbound {
+	m := inboundMessage{topic: topic, payload: payload, size: len(payload)}
+	return m.ruleInput(r)
+}

@@ -28,6 +28,10 @@ var newExports = map[string]string{
 
 	"node.Options.Validate": "A program checks new options before it stops the node that has the database and the ports.",
 
+	"agent.Step.LastErrorCode": "An agent in Go learns that the node has refused its effects, as one in another language does.",
+
+	"query.Standing: StartRefused ForceCancelled": "A program that waits for a workflow says why it has not run, or has failed.",
+
 	"agent.Effects.CancelUnstarted": "An agent withdraws some of its calls, and those that may have acted keep their retries.",
 
 	"admin.SkipUndo":            "A program with its own page for operators gives up an undo that keeps failing.",

@@ -269,7 +269,7 @@ var arrows = map[string][]string{
 	"internal/charset":            {},
 	"internal/secret":             {},
 	"internal/setup":              {"internal/glob", "internal/record", "internal/record/control", "internal/sqlite"},
-	"internal/sqlite":             {},
+	"internal/sqlite":             {"internal/record/ingress"}, // an upgrade decodes dead letters of 0.1.0
 	"internal/sqlite/chain":       {},
 	"internal/sqlite/idempotency": {"internal/sqlite"},
 	"internal/systemd":            {},

@@ -75,9 +75,9 @@ func TestOnlyInputstateWritesTheInbox(t *testing.T) {
 	t.Parallel()
 	const inbox, retention = "executor/internal/inbox/", "executor/internal/retention/"
 	checkWriters(t, "inbox", "executor/internal/inputstate", map[string]string{
-		// An input's content is stored on arrival, or on requeue if version 0.1.0 has left it undecoded.
+		// An input's content is stored on arrival, or by the upgrade if version 0.1.0 has left it undecoded.
 		inbox + "enqueue.go": "INTO",
-		inbox + "misnamed_legacy.go": "run_name input_id type source correlation causation trace expires_us data " +
+		"internal/sqlite/node_15.go": "run_name input_id type source correlation causation trace expires_us data " +
 			"attributes original_name",
 
 		// The position in the queue is no state.
@@ -88,7 +88,7 @@ func TestOnlyInputstateWritesTheInbox(t *testing.T) {
 		inbox + "order_release.go":          "DELETE",                         // a released command arrives anew
 		inbox + "skip.go":                   "DELETE UPDATE",                  // the newer input inherits waited_us
 		retention + "inputs.go":             "DELETE",                         // ended inputs
-		retention + "dead_letters.go":       "DELETE reason",                  // the first one counts its deleted repeats
+		retention + "dead_letters.go":       "DELETE reason repeats",          // the first one counts its deleted repeats
 		retention + "sweep.go":              "DELETE ended_us outcome reason", // withdrawn defers the deletion
 		"executor/admin/rewind_inbox.go":    "DELETE",                         // inputs of abandoned steps
 		"executor/internal/salvage/work.go": "DELETE",                         // inputs with zeroed data
