@@ -71,7 +71,7 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 	}
 
 	a.leftover = x.leftover()
-	items, current := slices.Clone(x.undo), x.undoing
+	items, current := slices.Clone(x.undo.items), x.undo.current
 	isTurn := s.Input == nil && x.ofKind("turn") != nil
 	err = x.guard(ctx, func() { x.step(refused && isTurn) })
 	if x.idle {
@@ -95,13 +95,13 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 }
 
 // keep takes the undos and unknown outcomes of a failed step, and the effects that leave nothing to wait for. items
-// and current are x.undo and x.undoing before that step.
+// and current are those of x.undo before that step.
 func (a *abortion) keep(x *execution, items []*undoItem, current *undoItem, refused bool) {
-	keepsEffects := !refused && !x.compensating && x.excessOfEffects() == nil
-	items = slices.DeleteFunc(append(items, x.registered...), func(u *undoItem) bool { return u.sent && keepsEffects })
-	a.Undo, a.handled = storedUndos(items, current), len(x.registered) > 0
-	a.addedBytes = sizeOfUndos(x.registered)
-	a.NotUndone = a.NotUndone || x.sawUncertain
+	keepsEffects := !refused && x.stop.phase != phaseCompensating && x.excessOfEffects() == nil
+	items = slices.DeleteFunc(append(items, x.undo.registered...), func(u *undoItem) bool { return u.sent && keepsEffects })
+	a.Undo, a.handled = storedUndos(items, current), len(x.undo.registered) > 0
+	a.addedBytes = sizeOfUndos(x.undo.registered)
+	a.NotUndone = a.NotUndone || x.undo.sawUncertain
 	if !keepsEffects {
 		return
 	}
@@ -168,7 +168,7 @@ func (x *execution) abort(a abortion, singly bool) {
 	x.skipInAbort(e)
 	x.append(e, "/abort")
 
-	if in != nil && !starts && x.outcome == nil {
+	if in != nil && !starts && x.stop.outcome == nil {
 		if following := x.readInput(false); following != nil {
 			x.append(x.withoutData(following, a.handled), "")
 		}

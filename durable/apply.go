@@ -189,10 +189,9 @@ func (x *execution) append(e *entry, salt string) {
 
 // apply ends the operations that an entry concerns, and lets the branches continue.
 func (x *execution) apply(e *entry, live bool) {
-	x.entry, x.position, x.live, x.refusals = e, 0, live, 0
-	x.growth = growth{}
+	x.replayCursor = replayCursor{entry: e, live: live}
 	x.prepare(e, live)
-	x.incomplete = x.incomplete || e.NotUndone
+	x.undo.incomplete = x.undo.incomplete || e.NotUndone
 
 	switch op := x.byID(e.Op); {
 	case e.Kind == journal.Start:
@@ -274,7 +273,7 @@ func (x *execution) deliverResult(op *operation, e *entry) {
 	}
 
 	if op.Kind == "call" || op.Kind == "ask" {
-		x.acted = append(x.acted, op.ID)
+		x.undo.acted = append(x.undo.acted, op.ID)
 	}
 	op.entry = e
 	x.finish(op, nil)

@@ -134,7 +134,7 @@ func (x *execution) follow(ctx context.Context, e entry) (*conduct, error) {
 	if err := x.guard(ctx, func() { x.apply(&e, true) }); err != nil {
 		return nil, err
 	}
-	return &conduct{e.Ops, x.out, x.leftover().Undo, string(x.state.Progress), string(x.restart)}, nil
+	return &conduct{e.Ops, x.out, x.leftover().Undo, string(x.state.Progress), string(x.stop.restart)}, nil
 }
 
 func (x *execution) describeCapture(step int64) string {

@@ -43,7 +43,7 @@ func (w *Workflow) Cleanup(f func() error) error {
 	err := f()
 	_, restarts := errors.AsType[*restartError](err)
 	if !restarts && kindOf(err) != ErrCancelled { //nolint:errorlint // a sentinel
-		x.cleanupErr = cmp.Or(x.cleanupErr, err)
+		x.stop.cleanupErr = cmp.Or(x.stop.cleanupErr, err)
 	}
 	return err
 }
@@ -73,8 +73,8 @@ func (x *execution) leave(b *branch, k *block) {
 		return
 	}
 
-	if x.stopped != nil {
-		x.stop(x.stopped, x.stoppedByError)
+	if x.stop.hasBegun() {
+		x.stopWaits(x.stop.phase, x.stop.err)
 	}
 	x.withdrawCancelled()
 }
@@ -85,7 +85,7 @@ func (op *operation) isCleanup() bool { return op.block.level() > 0 }
 func (x *execution) refusalOf(b *branch) error {
 	switch level := b.block.level(); {
 	case level == 0:
-		return cmp.Or(x.stopped, b.cancelled)
+		return cmp.Or(x.stop.err, b.cancelled)
 	case level <= b.cancelledAt:
 		return b.cancelled
 	}
@@ -93,11 +93,11 @@ func (x *execution) refusalOf(b *branch) error {
 }
 
 // finalError returns the error with which the run fails. Nothing may hide an unknown outcome.
-func (x *execution) finalError(err error) error {
-	if x.cleanupErr == nil || errors.Is(err, x.cleanupErr) || errors.Is(err, ErrUncertain) {
+func (s *stopState) finalError(err error) error {
+	if s.cleanupErr == nil || errors.Is(err, s.cleanupErr) || errors.Is(err, ErrUncertain) {
 		return err
 	}
-	return x.cleanupErr
+	return s.cleanupErr
 }
 
 // hold is the run's latest hold on a device.
@@ -107,19 +107,20 @@ type hold struct {
 	block   *block
 }
 
-func (x *execution) noteHold(release agent.Command, lock bool) {
-	x.holds = slices.DeleteFunc(x.holds, func(h hold) bool { return h.release.Run == release.Run })
-	x.holds = append(x.holds, hold{release, lock, x.running.Load().block})
+// noteHold replaces any earlier hold on the same device.
+func (l *undoList) noteHold(h hold) {
+	l.holds = slices.DeleteFunc(l.holds, func(earlier hold) bool { return earlier.release.Run == h.release.Run })
+	l.holds = append(l.holds, h)
 }
 
 // releaseHolds ends the holds of a run that fails. The undo list releases them again, together with the locks. Each release
 // is a question, so that cleanup can wait until the device has been commanded.
 func (x *execution) releaseHolds() {
-	if !x.stoppedByError {
+	if x.stop.phase < phaseUnwinding {
 		return
 	}
 
-	x.holds = slices.DeleteFunc(x.holds, func(h hold) bool {
+	x.undo.holds = slices.DeleteFunc(x.undo.holds, func(h hold) bool {
 		op := &operation{opened: opened{Kind: journal.OpRelease, Name: h.release.Run, Compensation: true}}
 		if !x.decide(op.String(), !h.lock && h.block.level() == 0) {
 			return false

@@ -35,7 +35,7 @@ type content struct {
 
 // prepare makes the reading of an entry's data follow the record. Unless isChecked is set, the data may be from a release that
 // has accepted a padded array or a rounded number.
-func (x *execution) prepare(e *entry, isChecked bool) {
+func (c *replayCursor) prepare(e *entry, isChecked bool) {
 	e.waived = 0
 	if !e.ExactNames {
 		e.waived |= value.ExactNames
@@ -45,9 +45,9 @@ func (x *execution) prepare(e *entry, isChecked bool) {
 	}
 
 	e.wereIgnored = func(digest uint32) bool {
-		isKnown := slices.Contains(x.entry.Ignored, digest)
-		if x.live && !isKnown {
-			x.entry.Ignored = append(x.entry.Ignored, digest)
+		isKnown := slices.Contains(c.entry.Ignored, digest)
+		if c.live && !isKnown {
+			c.entry.Ignored = append(c.entry.Ignored, digest)
 		}
 		return isKnown
 	}

@@ -47,7 +47,7 @@ func (f *Future[T]) Wait() (T, error) {
 	x.await(f.Done)
 
 	f.b.waited = true
-	if !x.markSeen(f.b) {
+	if !x.inputs.markSeen(f.b) {
 		var zero T
 		return zero, newError(ErrCancelled, "the branch was cancelled")
 	}
@@ -57,7 +57,7 @@ func (f *Future[T]) Wait() (T, error) {
 // Done reports whether the branch has returned.
 func (f *Future[T]) Done() bool {
 	if t := f.b.take; f.b.done && t != nil && !t.returned {
-		f.w.x.markSeen(f.b)
+		f.w.x.inputs.markSeen(f.b)
 	}
 	return f.b.done
 }
@@ -133,7 +133,7 @@ const maxErrorText = 500
 // pendingFailure describes an error that the code has not seen: All keeps it back, or no Wait has taken it yet. Only the
 // summary is published.
 func (x *execution) pendingFailure() (text, summary string) {
-	if x.stopped != nil {
+	if x.stop.hasBegun() {
 		return "", ""
 	}
 

@@ -93,9 +93,9 @@ func (x *execution) checkUndo(u *undoItem) {
 	x.growState(u.size())
 	switch {
 	case !x.live:
-	case len(x.registered) >= record.MaxWorkflowRecords:
+	case len(x.undo.registered) >= record.MaxWorkflowRecords:
 		x.check(fmt.Errorf("the step registers more than %d undos; look for a loop that never waits", record.MaxWorkflowRecords))
-	case sizeOfUndos(x.undo)+u.size() > maxUndoBytes:
+	case sizeOfUndos(x.undo.items)+u.size() > maxUndoBytes:
 		x.check(fmt.Errorf("the undo list has more than %d bytes %s", maxUndoBytes, errcode.Fixed.Advice()))
 	}
 }

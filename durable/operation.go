@@ -73,7 +73,7 @@ func (x *execution) open(op *operation, details ...string) bool {
 		return false
 	}
 
-	if x.stopped != nil && !op.Compensation {
+	if x.stop.hasBegun() && !op.Compensation {
 		x.record(journal.OpCleanup)
 	}
 	words := slices.DeleteFunc(append([]string{b.latest}, details...), func(word string) bool { return word == "" })
@@ -99,8 +99,8 @@ func (x *execution) reportNotCalled(op *operation) {
 
 func (x *execution) wait(op *operation) error {
 	x.await(func() bool { return op.done })
-	if op.err != nil && op.err == x.stopped { //nolint:errorlint // a cancelled branch gets another ErrCancelled
-		x.interrupted = op.err
+	if op.err != nil && op.err == x.stop.err { //nolint:errorlint // a cancelled branch gets another ErrCancelled
+		x.stop.interruption = op.err
 	}
 	return op.err
 }
@@ -141,7 +141,7 @@ func (x *execution) setTimer(op *operation, d time.Duration, topic string) {
 
 func (x *execution) finish(op *operation, err error) {
 	op.done, op.err = true, err
-	x.sawUncertain = x.sawUncertain || errors.Is(err, ErrUncertain)
+	x.undo.sawUncertain = x.undo.sawUncertain || errors.Is(err, ErrUncertain)
 	x.ops = slices.DeleteFunc(x.ops, func(other *operation) bool { return other == op })
 	if op.Timer {
 		x.cancelCommand(op.ID)

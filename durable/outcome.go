@@ -38,12 +38,12 @@ func (x *execution) end(result any, err error) {
 
 	restart, restarts := errors.AsType[*restartError](err)
 	switch {
-	case x.cleanupErr != nil:
-		err = x.finalError(err)
-	case restarts && x.stopped != nil:
-		err = x.stopped
-	case x.interrupted != nil && (err == nil || kindOf(err) != ErrUncertain): //nolint:errorlint // a sentinel
-		err = x.interrupted // the code may have ignored the error, but has not done its work
+	case x.stop.cleanupErr != nil:
+		err = x.stop.finalError(err)
+	case restarts && x.stop.hasBegun():
+		err = x.stop.err
+	case x.stop.interruption != nil && (err == nil || kindOf(err) != ErrUncertain): //nolint:errorlint // a sentinel
+		err = x.stop.interruption // the code may have ignored the error, but has not done its work
 	case restarts:
 		x.startAgain(restart.data)
 		return
@@ -59,14 +59,14 @@ func (x *execution) end(result any, err error) {
 
 func (x *execution) startAgain(data json.RawMessage) {
 	x.record("restart")
-	x.stop(newError(ErrCancelled, "the workflow restarts"), false)
+	x.stopWaits(phaseReturning, newError(ErrCancelled, "the workflow restarts"))
 
 	x.drain()
-	if err := x.finalError(x.cancelled); err != nil {
+	if err := x.stop.finalError(x.stop.cancellation); err != nil {
 		x.compensate(err, "", nil)
 	} else {
 		x.reportUnread(true)
-		x.restart = data
+		x.stop.restart = data
 	}
 }
 
@@ -77,17 +77,17 @@ func (x *execution) succeed(result any) {
 	}
 
 	x.record("return")
-	x.stop(newError(ErrCancelled, "the workflow has ended"), false)
+	x.stopWaits(phaseReturning, newError(ErrCancelled, "the workflow has ended"))
 	x.drain()
-	if x.cleanupErr != nil { // of a branch that the end has cancelled
+	if x.stop.cleanupErr != nil { // of a branch that the end has cancelled
 		x.record("fail")
-		x.compensate(x.cleanupErr, "", nil)
+		x.compensate(x.stop.cleanupErr, "", nil)
 		return
 	}
 
 	x.answer(typeAnswer, encoded)
 	x.conclude(agent.Event{Type: "workflow.done", Data: encoded})
-	x.result, x.outcome = agent.Done, value.MustEncode(map[string]any{"result": encoded})
+	x.stop.result, x.stop.outcome = agent.Done, value.MustEncode(map[string]any{"result": encoded})
 }
 
 // fail ends the run after its undo list. cause is empty except after an abort.
@@ -105,15 +105,15 @@ func (x *execution) fail(err error, cause string) {
 
 	// A Failure would tell the parent that it may start another child.
 	switch {
-	case x.incomplete || errors.Is(kind, ErrUncertain) || x.sawUncertain && !isDeclared:
+	case x.undo.incomplete || errors.Is(kind, ErrUncertain) || x.undo.sawUncertain && !isDeclared:
 		answer.Failure = failure{Class: []string{classUncertain}}
 	case errors.Is(kind, ErrTimeout):
 		answer.Failure.Code = []byte(`"timeout"`)
 	}
 
 	x.answer(typeFailedAnswer, value.MustEncode(answer))
-	x.result, x.outcome = agent.Fail, value.MustEncode(event)
-	x.conclude(agent.Event{Type: journal.TypeFailed, Data: x.outcome})
+	x.stop.result, x.stop.outcome = agent.Fail, value.MustEncode(event)
+	x.conclude(agent.Event{Type: journal.TypeFailed, Data: x.stop.outcome})
 }
 
 func (x *execution) answer(typ string, data json.RawMessage) {

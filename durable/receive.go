@@ -16,6 +16,18 @@ import (
 
 const maxUnread = 1000
 
+// mailbox has the inputs that the code has not seen.
+type mailbox struct {
+	// unread has the inputs that a wait can take, oldest first.
+	unread []*entry
+
+	// takes has the inputs in the results of futures that no code has seen.
+	takes []*take
+
+	// hasReturned means that an input is unread again, and has not been offered to the open waits since.
+	hasReturned bool
+}
+
 // Receive returns the data of the oldest unread input of a type, or waits for one. A run keeps each input until it is
 // received. An input that is not a valid T becomes a dead letter or is skipped with an event, and the wait continues.
 func Receive[T any](w *Workflow, typ string, timeout time.Duration) (data T, err error) {
@@ -78,7 +90,7 @@ func timed(timeout time.Duration) string {
 // takeUnread skips invalid inputs, because it is too late to make them dead letters.
 func (x *execution) takeUnread(op *operation) bool {
 	x.returnCancelled()
-	for _, e := range slices.Clone(x.unread) {
+	for _, e := range slices.Clone(x.inputs.unread) {
 		taken, err := x.offer(e, op)
 		if taken {
 			return true
@@ -86,7 +98,7 @@ func (x *execution) takeUnread(op *operation) bool {
 
 		if skip := fmt.Sprint("skip ", e.Step); x.decide(skip, err != nil) {
 			x.record(skip)
-			x.markRead(e)
+			x.inputs.markRead(e)
 			reason := shorten(fmt.Sprint("invalid input: ", err))
 			x.emit("workflow.input_rejected", map[string]string{"type": e.Type, "error": reason})
 		} else if err != nil {
@@ -97,11 +109,11 @@ func (x *execution) takeUnread(op *operation) bool {
 }
 
 func (x *execution) deliverInput(e *entry) {
-	x.unread = append(x.unread, e)
+	x.inputs.unread = append(x.inputs.unread, e)
 	switch taken, err := x.offer(e, x.receiversOf(e)...); {
 	case err != nil:
 		x.reject(err)
-	case !taken && x.live && len(x.unread) > maxUnread:
+	case !taken && x.live && len(x.inputs.unread) > maxUnread:
 		x.report(refusal("the workflow has %d unread inputs", maxUnread))
 	}
 }
@@ -131,7 +143,7 @@ func (x *execution) offer(e *entry, ops ...*operation) (taken bool, err error) {
 	taker.taken = e.Type
 	taker.entry = e
 	x.record(take)
-	x.markRead(e)
+	x.inputs.markRead(e)
 	x.finish(taker, nil)
 	return true, nil
 }
@@ -160,13 +172,13 @@ func firstTaker(e *entry, ops []*operation, isNew bool) (_ *operation, refusals 
 	return nil, refusals
 }
 
-func (x *execution) markRead(e *entry) {
-	x.unread = slices.DeleteFunc(x.unread, func(other *entry) bool { return other == e })
+func (m *mailbox) markRead(e *entry) {
+	m.unread = slices.DeleteFunc(m.unread, func(other *entry) bool { return other == e })
 }
 
-func (x *execution) countUnread() map[string]int {
+func (m *mailbox) countUnread() map[string]int {
 	counts := map[string]int{}
-	for _, e := range x.unread {
+	for _, e := range m.unread {
 		counts[e.Type]++
 	}
 	return counts

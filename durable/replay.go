@@ -9,20 +9,41 @@ import (
 	"postrider/agent"
 )
 
+// replayCursor is an execution's place in the journal. An entry is either replayed or live. In a replay, the code's operations
+// must match the recorded ones, and have no effect. In a live entry, they are recorded and carried out.
+//
+// Each entry gets a new cursor.
+type replayCursor struct {
+	// entry is the journal entry that is being applied. It is nil before the first.
+	entry *entry
+
+	// position is the index of the next operation in entry.Ops.
+	position int
+
+	// live means that the replay is over, so effects count.
+	live bool
+
+	// refusals counts the entry's operations that have ended without a wait.
+	refusals int
+
+	// growth is what the entry has added, for the limits of a step.
+	growth growth
+}
+
 // expected returns the entry's next recorded operation, or "".
-func (x *execution) expected() string {
-	if x.position < len(x.entry.Ops) {
-		return x.entry.Ops[x.position]
+func (c *replayCursor) expected() string {
+	if c.position < len(c.entry.Ops) {
+		return c.entry.Ops[c.position]
 	}
 	return ""
 }
 
 // decide reports whether the runtime adds an operation of its own. A replay follows the entry, whose rules may be older.
-func (x *execution) decide(op string, wanted bool) bool {
-	if x.live {
+func (c *replayCursor) decide(op string, wanted bool) bool {
+	if c.live {
 		return wanted
 	}
-	return x.expected() == op
+	return c.expected() == op
 }
 
 // record adds an operation to the entry or compares it with the recorded one, and returns its ID.
@@ -43,29 +64,29 @@ func (x *execution) recordEffect(op string, effect func() json.RawMessage) strin
 	return id
 }
 
-func (x *execution) nextID() string { return x.entry.Tag + "." + strconv.Itoa(x.position) }
+func (c *replayCursor) nextID() string { return c.entry.Tag + "." + strconv.Itoa(c.position) }
 
-func (x *execution) mismatch(where, action string) *agent.Error {
+func (c *replayCursor) mismatch(where, action string) *agent.Error {
 	recorded := "nothing more"
-	if op := x.expected(); op != "" {
+	if op := c.expected(); op != "" {
 		recorded = strconv.Quote(op)
 	}
 	return bug("the code does not match the run's journal: %s now %s, but step %d recorded %s; "+
 		"restore the old code, guard the change with Changed, or remove what varies between replays, then resume the run",
-		where, action, x.entry.Step, recorded)
+		where, action, c.entry.Step, recorded)
 }
 
 // maxShownEffect limits the bytes of the effect that a mismatch reports.
 const maxShownEffect = 1 << 20
 
 // otherOperation is mismatch for an operation. The node compares its effect, which may be nil, with the stored one.
-func (x *execution) otherOperation(where, op string, effect func() json.RawMessage) *agent.Error {
-	err := x.mismatch(where, "does "+strconv.Quote(op))
+func (c *replayCursor) otherOperation(where, op string, effect func() json.RawMessage) *agent.Error {
+	err := c.mismatch(where, "does "+strconv.Quote(op))
 	if effect == nil {
 		return err
 	}
 
-	err.Mismatch = &agent.Mismatch{ID: x.nextID(), Operation: op}
+	err.Mismatch = &agent.Mismatch{ID: c.nextID(), Operation: op}
 	if encoded := effect(); len(encoded) <= maxShownEffect {
 		err.Mismatch.Effect = encoded
 	}
@@ -78,4 +99,4 @@ func argumentsEffect(args json.RawMessage) func() json.RawMessage {
 }
 
 // isNew reports whether the current entry has opened op, so that the node knows nothing of it.
-func (x *execution) isNew(op *operation) bool { return strings.HasPrefix(op.ID, x.entry.Tag) }
+func (c *replayCursor) isNew(op *operation) bool { return strings.HasPrefix(op.ID, c.entry.Tag) }

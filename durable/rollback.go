@@ -81,36 +81,36 @@ func (x *execution) rollBack(root *scope) error {
 	}
 
 	// A replay tests this too, because the entry's next operation may be the rollback of another branch.
-	hasWork := slices.ContainsFunc(x.undo, isDue) || root.failed && slices.ContainsFunc(x.branches, isRunning)
-	if !hasWork || x.failing || x.closed.Load() || !x.decide(journal.OpRollback, true) {
+	hasWork := slices.ContainsFunc(x.undo.items, isDue) || root.failed && slices.ContainsFunc(x.branches, isRunning)
+	if !hasWork || x.stop.phase >= phaseFailing || x.closed.Load() || !x.decide(journal.OpRollback, true) {
 		return nil
 	}
 	x.record(journal.OpRollback)
 
 	x.cancelBranches(slices.DeleteFunc(slices.Clone(x.branches), func(b *branch) bool { return !isRunning(b) })...)
-	x.await(func() bool { return x.undoing == nil && !slices.ContainsFunc(x.branches, isRunning) })
+	x.await(func() bool { return x.undo.current == nil && !slices.ContainsFunc(x.branches, isRunning) })
 
 	var incomplete error
 	latest := self.latest // it names the operation that has failed
-	for _, u := range slices.Backward(slices.Clone(x.undo)) {
+	for _, u := range slices.Backward(slices.Clone(x.undo.items)) {
 		if isDue(u) && !x.settle(u, nil) {
 			incomplete = newError(ErrUncertain, "the undo %s has not succeeded, so an action may remain", u.Name)
 		}
 	}
 	self.latest = latest
 
-	if incomplete != nil && x.stopped == nil {
+	if incomplete != nil && !x.stop.hasBegun() {
 		x.record("fail")
 		x.withdrawUnstarted()
-		x.stop(incomplete, true)
-		x.interrupted = incomplete
+		x.stopWaits(phaseUnwinding, incomplete)
+		x.stop.interruption = incomplete
 	}
 	return incomplete
 }
 
 // markRollback precedes each operation of an undo. Before the workflow has failed, the node cannot otherwise recognize one.
 func (x *execution) markRollback() {
-	if x.undoing != nil && !x.compensating {
+	if x.undo.current != nil && x.stop.phase != phaseCompensating {
 		x.record(journal.OpUndo)
 	}
 }

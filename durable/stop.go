@@ -2,6 +2,7 @@ package durable
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -21,17 +22,102 @@ const (
 	childDeadline = 5 * time.Minute
 )
 
+// phase says how far a run has come toward its end. It never decreases in an execution. An abort takes a new one.
+//
+//	                  running
+//	                     │
+//	    ┌────────────────┼─────────────────────┐
+//	    │ the function   │ a cancellation, or  │ the function fails,
+//	    │ returns, or    │ a rollback gives    │ or an abort
+//	    │ restarts       │ up an undo          │ replaces it
+//	    ▼                ▼                     ▼
+//	returning ─(1)─▶ unwinding ────(2)────▶ failing ──(3)──▶ compensating
+//	    │  │             │                     ▲                  │
+//	    │  └─────────────│─────────(4)─────────┘                  │ the undo list is empty
+//	    ▼                ▼ (5)                                    ▼
+//	DONE or RESTART     DONE                                    FAILED
+//
+//	(1) A cancellation arrives while calls, children or branches remain.
+//	(2) The function fails, restarts or has ignored the stop, or a function of Cleanup has failed.
+//	(3) The calls, children and other branches have ended.
+//	(4) A function of Cleanup has failed in a branch that the return has cancelled.
+//	(5) The function has succeeded before any wait has returned the stop's error.
+//
+// The words in capitals are not phases: stopState.outcome and stopState.restart record them. A run that is cancelled
+// before its start has no function, and goes from unwinding straight to FAILED.
+type phase int
+
+const (
+	// phaseRunning is the only phase in which the code can open operations outside Cleanup.
+	phaseRunning phase = iota
+
+	// phaseReturning waits for the remaining calls and branches of a function that has returned. Holds stay.
+	phaseReturning
+
+	// phaseUnwinding lets the function return after the run has been stopped by an error. From this phase on, children
+	// are cancelled and waited for, and cleanup first releases the holds.
+	phaseUnwinding
+
+	// phaseFailing waits for the remaining calls, children and branches. No rollback begins, because the whole undo list
+	// will be performed.
+	phaseFailing
+
+	// phaseCompensating performs the undo list. A cancellation changes nothing now.
+	phaseCompensating
+)
+
+// stopState says how far a run has come toward its end, and why.
+type stopState struct {
+	// phase changes only through moveTo.
+	phase phase
+
+	// err is the error of the first stop, which new operations return. It is nil exactly in phaseRunning.
+	err error
+
+	// cancellation is set if the run has been cancelled, even if an earlier stop has set err.
+	cancellation error
+
+	// interruption is set once the code has been told of the stop. A function that returns after that fails.
+	interruption error
+
+	// cleanupErr is the first error of a function of Cleanup. It can be set in any phase.
+	cleanupErr error
+
+	// outcome is the JSON of the run's result or failure, once the run has ended.
+	outcome json.RawMessage
+
+	// result is agent.Done or agent.Fail. It is set together with outcome.
+	result agent.Next
+
+	// restart is the data of the next start, once the run is ready to restart.
+	restart json.RawMessage
+}
+
+// moveTo enters a phase, unless the run is already past it. Only the first error counts.
+func (s *stopState) moveTo(to phase, err error) {
+	s.phase = max(s.phase, to)
+	s.err = cmp.Or(s.err, err)
+}
+
+func (s *stopState) hasBegun() bool { return s.phase > phaseRunning }
+
+// appliesTo reports whether the run has stopped, and op has no Cleanup to protect it.
+func (s *stopState) appliesTo(op *operation) bool { return s.hasBegun() && !op.isCleanup() }
+
+// isComplete reports whether the run has ended, or is ready to restart.
+func (s *stopState) isComplete() bool { return s.outcome != nil || s.restart != nil }
+
 func cancellation(reason *string) error {
 	return newError(ErrCancelled, "%s", strings.TrimSuffix("cancelled: "+*cmp.Or(reason, new("")), ": "))
 }
 
 func (x *execution) cancel(e *entry) {
-	if x.compensating {
+	if x.stop.phase == phaseCompensating {
 		return
 	}
 
-	x.cancelled = cmp.Or(x.cancelled, cancellation(e.Reason))
-	x.stop(x.cancelled, true)
+	x.stop.cancellation = cmp.Or(x.stop.cancellation, cancellation(e.Reason))
+	x.stopWaits(phaseUnwinding, x.stop.cancellation)
 	for _, op := range x.ops {
 		if op.Kind == "call" && !op.Compensation && !op.isCleanup() && x.live {
 			x.out.CancelCalls = append(x.out.CancelCalls, op.ID)
@@ -43,16 +129,17 @@ func (x *execution) cancel(e *entry) {
 		if x.restarted != nil {
 			x.start.Asker = x.restarted.Asker
 		}
-		x.fail(x.cancelled, "")
+		x.fail(x.stop.cancellation, "")
 	}
 }
 
-// stop ends all waits, and refuses new operations. Calls and children stay open, because they may be acting. An undo
-// continues, and so does cleanup. That delays the undo list, so the holds end now.
-func (x *execution) stop(err error, cancelChildren bool) {
-	x.stopped = cmp.Or(x.stopped, err)
+// stopWaits enters a phase, ends all waits, and refuses new operations. Calls and children stay open, because they may be
+// acting. An undo continues, and so does cleanup. That delays the undo list, so the holds end now.
+func (x *execution) stopWaits(to phase, err error) {
+	x.stop.moveTo(to, err)
+
+	cancelChildren := to >= phaseUnwinding
 	if cancelChildren {
-		x.stoppedByError = true
 		x.ops, x.timedOut = append(x.ops, x.timedOut...), nil
 	}
 
@@ -68,7 +155,7 @@ func (x *execution) stop(err error, cancelChildren bool) {
 			if x.isNew(op) && !op.Detach {
 				x.reportNotCalled(op)
 			}
-			x.finish(op, x.stopped)
+			x.finish(op, x.stop.err)
 		}
 	}
 
@@ -77,7 +164,7 @@ func (x *execution) stop(err error, cancelChildren bool) {
 	}
 }
 
-// cancelBranches is stop for some branches and those that they have started.
+// cancelBranches is stopWaits for some branches and those that they have started.
 func (x *execution) cancelBranches(roots ...*branch) {
 	err := newError(ErrCancelled, "the branch was cancelled")
 	for _, b := range x.branches {
@@ -90,7 +177,7 @@ func (x *execution) cancelBranches(roots ...*branch) {
 	}
 
 	x.withdrawCancelled()
-	if x.stopped != nil {
+	if x.stop.hasBegun() {
 		return
 	}
 
@@ -107,8 +194,7 @@ func (x *execution) cancelBranches(roots ...*branch) {
 // withdrawCancelled withdraws the operations of the cancelled branches, unless the stop has already dealt with them.
 func (x *execution) withdrawCancelled() {
 	for _, op := range slices.Clone(x.ops) {
-		isStopped := x.stopped != nil && !op.isCleanup()
-		if op.withdrawn || op.Cancelling || op.Compensation || isStopped {
+		if op.withdrawn || op.Cancelling || op.Compensation || x.stop.appliesTo(op) {
 			continue
 		}
 		if err := x.refusalOf(op.branch); err != nil {
@@ -143,8 +229,8 @@ func (x *execution) cancelChild(op *operation) {
 	x.cancelCommand(askPrefix + op.ID)
 
 	reason := "its parent no longer waits for it"
-	if x.stopped != nil {
-		reason = record.Truncate("its parent has stopped ("+x.stopped.Error()+")", 200)
+	if x.stop.hasBegun() {
+		reason = record.Truncate("its parent has stopped ("+x.stop.err.Error()+")", 200)
 	}
 	x.command(agent.Command{
 		Agent: op.Child.Agent, Run: op.Child.Run, Type: typeCancelChild, ID: "cancel:" + op.ID,
@@ -169,8 +255,7 @@ func (x *execution) endChild(op *operation, e *entry) {
 	}
 
 	err := errorOf(op.String(), e)
-	isStopped := x.stopped != nil && !op.isCleanup()
-	if isStopped || kindOf(err) != ErrUncertain { //nolint:errorlint // a sentinel
+	if x.stop.appliesTo(op) || kindOf(err) != ErrUncertain { //nolint:errorlint // a sentinel
 		err = cmp.Or(x.refusalOf(op.branch), err)
 	}
 	x.finish(op, err)

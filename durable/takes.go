@@ -48,28 +48,28 @@ func (x *execution) keepTake(s *scope, result any) {
 
 	t.scope = s
 	t.isResult = isEqual && !isEmpty && t.entry.Kind == kindInput
-	x.takes = append(x.takes, t)
+	x.inputs.takes = append(x.inputs.takes, t)
 }
 
 // markSeen notes that the code has the result of b. It returns false if another wait has taken the input in it since.
-func (x *execution) markSeen(b *branch) bool {
+func (m *mailbox) markSeen(b *branch) bool {
 	t := b.take
 	if t == nil {
 		return true
 	}
 
-	if t.returned && !slices.Contains(x.unread, t.entry) {
+	if t.returned && !slices.Contains(m.unread, t.entry) {
 		return false
 	}
-	x.takes = slices.DeleteFunc(x.takes, func(other *take) bool { return other.entry == t.entry })
-	x.markRead(t.entry)
+	m.takes = slices.DeleteFunc(m.takes, func(other *take) bool { return other.entry == t.entry })
+	m.markRead(t.entry)
 	b.take = nil
 	return true
 }
 
 // returnCancelled gives back the inputs of the cancelled futures. Cancel does not, because Wait often follows it.
 func (x *execution) returnCancelled() {
-	for _, t := range slices.Clone(x.takes) {
+	for _, t := range slices.Clone(x.inputs.takes) {
 		if t.decided || !t.isResult || !t.scope.isCancelled() {
 			continue
 		}
@@ -77,27 +77,27 @@ func (x *execution) returnCancelled() {
 		t.decided = true
 		if unread := fmt.Sprint(journal.OpUnread, " ", t.entry.Step); x.decide(unread, true) {
 			x.record(unread)
-			x.giveBack(t)
+			x.inputs.giveBack(t)
 		}
 	}
 }
 
-func (x *execution) giveBack(t *take) {
+func (m *mailbox) giveBack(t *take) {
 	t.returned = true
-	x.hasReturned = true
-	x.takes = slices.DeleteFunc(x.takes, func(other *take) bool { return other == t })
-	x.unread = append(x.unread, t.entry)
-	slices.SortStableFunc(x.unread, func(a, b *entry) int { return cmp.Compare(a.Step, b.Step) })
+	m.hasReturned = true
+	m.takes = slices.DeleteFunc(m.takes, func(other *take) bool { return other == t })
+	m.unread = append(m.unread, t.entry)
+	slices.SortStableFunc(m.unread, func(a, b *entry) int { return cmp.Compare(a.Step, b.Step) })
 }
 
 // offerReturned is called when all branches wait. It reports whether some may continue.
 func (x *execution) offerReturned() bool {
 	x.returnCancelled()
-	if !x.hasReturned {
+	if !x.inputs.hasReturned {
 		return false
 	}
 
-	x.hasReturned = false
+	x.inputs.hasReturned = false
 	for _, op := range slices.Clone(x.ops) {
 		if op.cases != nil {
 			x.takeUnread(op)
@@ -133,15 +133,15 @@ func (x *execution) receiversOf(e *entry) []*operation {
 // reportUnread follows the end of the workflow's function and its branches. A restart keeps the inputs.
 func (x *execution) reportUnread(restarts bool) {
 	counts := map[string]int{}
-	for _, t := range slices.Clone(x.takes) {
+	for _, t := range slices.Clone(x.inputs.takes) {
 		if t.isResult {
-			x.giveBack(t)
+			x.inputs.giveBack(t)
 		} else {
 			counts[t.name]++
 		}
 	}
 
-	for typ, count := range x.countUnread() {
+	for typ, count := range x.inputs.countUnread() {
 		if !restarts {
 			counts[typ] += count
 		}

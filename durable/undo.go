@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -47,12 +48,65 @@ func (e UndoEffects) Publish(m Message) Undo { return e.w.register(e.w.publishEf
 // Send registers a command, which is sent as by [Effects.Send] when its turn comes.
 func (e UndoEffects) Send(c Command) Undo { return e.w.register(e.w.sendEffect(c).asUndo()) }
 
+// undoList has the actions that a failure must reverse, and what is known of those that it cannot.
+type undoList struct {
+	// items has the undos that have not had their turn, or are having it, oldest first.
+	items []*undoItem
+
+	// current is the item whose turn it is, or nil.
+	current *undoItem
+
+	// registered has the items that this step has added.
+	registered []*undoItem
+
+	// acted has the IDs of the calls and asks that have succeeded, and that no undo has followed.
+	acted []string
+
+	// holds has the holds on devices that cleanup may have to release before the items do.
+	holds []hold
+
+	// incomplete means that an action may remain: an undo has been given up or skipped, or an abort has missed one.
+	incomplete bool
+
+	// sawUncertain means that an operation has ended with ErrUncertain. The code may have dealt with that, so a parent
+	// is told of it only after a plain error or an abort.
+	sawUncertain bool
+}
+
+// popAction removes the latest of acted and returns it, or "" if there is none.
+func (l *undoList) popAction() string {
+	last := len(l.acted) - 1
+	if last < 0 {
+		return ""
+	}
+
+	id := l.acted[last]
+	l.acted = l.acted[:last]
+	return id
+}
+
+// contains reports whether an item has that effect.
+func (l *undoList) contains(effect json.RawMessage) bool {
+	return slices.ContainsFunc(l.items, func(u *undoItem) bool { return bytes.Equal(u.Effect, effect) })
+}
+
+// endTurn takes u off the list.
+func (l *undoList) endTurn(u *undoItem) {
+	l.current = nil
+	l.items = slices.DeleteFunc(l.items, func(other *undoItem) bool { return other == u })
+}
+
+// leftover returns the list as an abort needs it.
+func (l *undoList) leftover() leftover {
+	return leftover{Undo: storedUndos(l.items, l.current), NotUndone: l.incomplete || l.sawUncertain}
+}
+
 // undoItem is an undo with what only the running code knows of it.
 type undoItem struct {
 	undo
 	scope *scope // nil: only the end of the workflow performs it
 
-	// A withdrawn item stays in execution.undo, because the journal may show that older code has performed it.
+	// A withdrawn item stays on the list, because the journal may show that older code has performed it.
 	withdrawn bool
 
 	sent bool // it is a message or a command, and has been performed
@@ -61,8 +115,8 @@ type undoItem struct {
 // register adds an item. After a restore, the node needs to know which action an unattended workflow's item follows.
 func (w *Workflow) register(u undo) Undo {
 	x := w.enter()
-	if last := len(x.acted) - 1; x.request.Unattended && last >= 0 {
-		u.After, x.acted = x.acted[last], x.acted[:last]
+	if x.request.Unattended {
+		u.After = x.undo.popAction()
 	}
 
 	item := &undoItem{undo: u, scope: x.running.Load().scope}
@@ -72,8 +126,8 @@ func (w *Workflow) register(u undo) Undo {
 
 func (x *execution) addUndo(item *undoItem) {
 	x.checkUndo(item)
-	if x.undo = append(x.undo, item); x.live {
-		x.registered = append(x.registered, item)
+	if x.undo.items = append(x.undo.items, item); x.live {
+		x.undo.registered = append(x.undo.registered, item)
 	}
 }
 
@@ -93,15 +147,16 @@ func storedUndos(items []*undoItem, current *undoItem) (list []undo) {
 // compensate stops the workflow, performs the list and fails the run. started is the call of the latest item, if that was
 // already in flight.
 func (x *execution) compensate(err error, cause string, started *operation) {
-	x.failing = true
 	x.withdrawUnstarted()
-	x.stop(newError(ErrCancelled, "the workflow has failed"), true)
+	x.stopWaits(phaseFailing, newError(ErrCancelled, "the workflow has failed"))
 	x.drain()
 
-	for x.compensating = true; len(x.undo) > 0; started = nil {
-		x.settle(x.undo[len(x.undo)-1], started)
+	x.stop.moveTo(phaseCompensating, x.stop.err)
+	for len(x.undo.items) > 0 {
+		x.settle(x.undo.items[len(x.undo.items)-1], started)
+		started = nil
 	}
-	x.fail(x.finalError(err), cause)
+	x.fail(x.stop.finalError(err), cause)
 }
 
 // withdrawUnstarted withdraws the calls of earlier steps that have not started, except that of an undo.
@@ -112,7 +167,7 @@ func (x *execution) withdrawUnstarted() {
 			calls = append(calls, op.ID)
 		}
 	}
-	if !x.live || x.cancelled != nil || calls == nil {
+	if !x.live || x.stop.cancellation != nil || calls == nil {
 		return
 	}
 
@@ -125,11 +180,9 @@ func (x *execution) withdrawUnstarted() {
 
 // settle performs an item and takes it off the list. It returns false if an unattended workflow has given the item up.
 func (x *execution) settle(u *undoItem, started *operation) (ok bool) {
-	x.undoing = u
+	x.undo.current = u
 	ok = x.performUntilDecided(u, started)
-	x.undoing = nil
-
-	x.undo = slices.DeleteFunc(x.undo, func(other *undoItem) bool { return other == u })
+	x.undo.endTurn(u)
 	return ok
 }
 
@@ -151,13 +204,13 @@ func (x *execution) performUntilDecided(u *undoItem, started *operation) (ok boo
 				status = agent.CallUncertain
 			}
 			x.emit(journal.TypeUndoFailed, map[string]string{"operation": u.Name, "status": string(status)})
-			x.incomplete = true
+			x.undo.incomplete = true
 			return false
 		}
 
 		if skipped := x.awaitStep("resume", u.undo); skipped != nil {
 			x.emit(journal.TypeUndoSkipped, map[string]string{"operation": u.Name})
-			x.incomplete = true
+			x.undo.incomplete = true
 			return true
 		}
 	}
@@ -166,7 +219,7 @@ func (x *execution) performUntilDecided(u *undoItem, started *operation) (ok boo
 // pausesAt reports whether the run waits for an operator after an item has failed.
 func (x *execution) pausesAt(u *undoItem) bool {
 	resume, ops := "resume "+u.Name, x.entry.Ops
-	if x.live || x.compensating {
+	if x.live || x.stop.phase == phaseCompensating {
 		return x.decide(resume, !x.request.Unattended)
 	}
 	return x.position+1 < len(ops) && ops[x.position] == journal.OpUndo && ops[x.position+1] == resume
@@ -231,7 +284,7 @@ func (x *execution) checksumOf(u undo) string {
 
 // leftover returns what must be finished if the code is given up.
 func (x *execution) leftover() leftover {
-	left := leftover{Undo: storedUndos(x.undo, x.undoing), NotUndone: x.incomplete || x.sawUncertain}
+	left := x.undo.leftover()
 	for _, op := range x.ops {
 		if op.Timer || op.Kind == "call" || op.Kind == "ask" {
 			left.Open = append(left.Open, op.opened)
@@ -247,7 +300,7 @@ func (x *execution) leftover() leftover {
 func (x *execution) finishLeftover(b *branch) {
 	abort := x.start
 	for _, u := range abort.Undo {
-		x.undo = append(x.undo, &undoItem{undo: u})
+		x.undo.items = append(x.undo.items, &undoItem{undo: u})
 	}
 
 	var started *operation
