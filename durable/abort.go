@@ -53,7 +53,8 @@ func (x *execution) cancellationText() string {
 
 // stepOrAbort takes a step of a run that may abort. It returns the execution that has the step's effects.
 func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execution, context.Context, error) {
-	s, aborted := x.request, x.state.abortIndex() >= 0
+	s := x.request
+	aborted := x.state.abortIndex() >= 0
 	refused := s.Attempt > 1 && s.LastErrorCode == errcode.RefusedReply
 	a := abortion{leftover: x.state.leftover}
 
@@ -64,9 +65,10 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 	} else {
 		err = x.guard(ctx, x.replay)
 	}
-	if err != nil && aborted {
-		return nil, nil, err
-	} else if err != nil {
+	if err != nil {
+		if aborted {
+			return nil, nil, err
+		}
 		return h.abort(ctx, x, a, err, refused)
 	}
 
@@ -81,11 +83,13 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 	// An attended run without an undo list has any cleanup in its code, which a person can still fix.
 	mustAbort := !isTurn && (s.Unattended || len(a.Undo) > 0)
 	var until context.Context
-	if err == nil && refused && mustAbort {
-		err = bug("the node has refused the effects of a step")
-		x.close()
-	} else if err == nil {
-		until, err = h.advanceJobs(x, mustAbort)
+	if err == nil {
+		if refused && mustAbort {
+			err = bug("the node has refused the effects of a step")
+			x.close()
+		} else {
+			until, err = h.advanceJobs(x, mustAbort)
+		}
 	}
 
 	if err != nil && mustAbort {
@@ -99,7 +103,8 @@ func (h *hostedWorkflow) stepOrAbort(ctx context.Context, x *execution) (*execut
 func (a *abortion) keep(x *execution, items []*undoItem, current *undoItem, refused bool) {
 	keepsEffects := !refused && x.stop.phase != phaseCompensating && x.excessOfEffects() == nil
 	items = slices.DeleteFunc(append(items, x.undo.registered...), func(u *undoItem) bool { return u.sent && keepsEffects })
-	a.Undo, a.handled = storedUndos(items, current), len(x.undo.registered) > 0
+	a.Undo = storedUndos(items, current)
+	a.handled = len(x.undo.registered) > 0
 	a.addedBytes = sizeOfUndos(x.undo.registered)
 	a.NotUndone = a.NotUndone || x.undo.sawUncertain
 	if !keepsEffects {
@@ -116,7 +121,8 @@ func (a *abortion) keep(x *execution, items []*undoItem, current *undoItem, refu
 func (h *hostedWorkflow) abort(
 	ctx context.Context, failed *execution, a abortion, cause error, singly bool,
 ) (*execution, context.Context, error) {
-	if a.problem, _ = errors.AsType[*agent.Error](cause); a.problem == nil || a.problem.Code != agent.Pause {
+	a.problem, _ = errors.AsType[*agent.Error](cause)
+	if a.problem == nil || a.problem.Code != agent.Pause {
 		return nil, nil, cause
 	}
 
@@ -125,7 +131,8 @@ func (h *hostedWorkflow) abort(
 		return nil, nil, err
 	}
 
-	if x.silent = failed.silent; !x.silent {
+	x.silent = failed.silent
+	if !x.silent {
 		h.log.Warn("workflow cannot continue; its undo list is performed", "tenant", x.request.Tenant, "run", x.request.Run,
 			"agent", x.request.Agent, "err", a.problem.Message, "stack", secret.Private{Summary: "omitted", Text: a.problem.Detail})
 	}
@@ -146,7 +153,8 @@ func (x *execution) abort(a abortion, singly bool) {
 	firstLine, _, _ := strings.Cut(a.problem.Detail, "\n")
 	e.Exception = record.Shorten(firstLine, maxErrorText)
 	if text := x.cancellationText(); text != "" {
-		e.Cause, e.Error = ErrCancelled.Error(), text
+		e.Cause = ErrCancelled.Error()
+		e.Error = text
 	}
 
 	in, start := x.request.Input, x.storedStart()
@@ -160,7 +168,9 @@ func (x *execution) abort(a abortion, singly bool) {
 	if len(x.request.State)+a.addedBytes > delta.MaxSize/2 {
 		x.state.replaceEntries(nil) // the earlier steps still have them
 	}
-	x.out, x.live, x.state.Next = a.sent, true, nil
+	x.out = a.sent
+	x.live = true
+	x.state.Next = nil
 	x.emit(journal.TypeAborted, map[string]string{"reason": reason})
 	if len(x.state.Unread) > 0 { // a replay begins at the abort, and so forgets them
 		x.emit("workflow.unread", x.state.Unread)
@@ -168,7 +178,8 @@ func (x *execution) abort(a abortion, singly bool) {
 	x.skipInAbort(e)
 	x.append(e, "/abort")
 
-	if in != nil && !starts && x.stop.outcome == nil {
+	hasFurtherInput := in != nil && !starts
+	if hasFurtherInput && x.stop.outcome == nil {
 		if following := x.readInput(false); following != nil {
 			x.append(x.withoutData(following, a.handled), "")
 		}
@@ -178,7 +189,8 @@ func (x *execution) abort(a abortion, singly bool) {
 // skipInAbort applies an operator's skip to the list of an abort, which would otherwise begin with the skipped item.
 func (x *execution) skipInAbort(e *entry) {
 	in, last := x.request.Input, len(e.Undo)-1
-	if in == nil || in.Type != journal.TypeSkipUndo || last < 0 {
+	isSkip := in != nil && in.Type == journal.TypeSkipUndo
+	if !isSkip || last < 0 {
 		return
 	}
 
@@ -187,7 +199,8 @@ func (x *execution) skipInAbort(e *entry) {
 		return
 	}
 
-	e.Undo, e.NotUndone = e.Undo[:last], true
+	e.Undo = e.Undo[:last]
+	e.NotUndone = true
 	if !slices.ContainsFunc(x.out.Events, func(kept agent.Event) bool { return kept.Type == journal.TypeUndoSkipped }) {
 		x.emit(journal.TypeUndoSkipped, map[string]string{"operation": name})
 	}
@@ -206,7 +219,8 @@ func (x *execution) storedStart() (start *entry) {
 // withoutData prepares an entry that no code will see, and so cannot answer with an undo.
 func (x *execution) withoutData(e *entry, handled bool) *entry {
 	acted := e.Status == journal.OK || e.Status == string(agent.CallUncertain)
-	if op := x.byID(e.Op); op != nil && acted && !op.Compensation && !handled {
+	lacksUndo := acted && !handled
+	if op := x.byID(e.Op); lacksUndo && op != nil && !op.Compensation {
 		e.NotUndone = true
 		x.emit(journal.TypeNotUndone, map[string]string{"operation": op.String()})
 	}

@@ -38,11 +38,7 @@ func (x *execution) readInput(refused bool) *entry {
 		x.state.Next = nil
 		return &entry{Kind: journal.Cancel, Reason: new(reasonOf(in))}
 	case in.Type == journal.TypeTimer:
-		id := strings.Trim(string(in.Data), `"`)
-		if op := x.byID(id); op != nil && op.Timer || id == journal.ChildrenTimer {
-			return &entry{Kind: kindTimer, Op: id}
-		}
-		return nil // it has lost a race with its cancellation
+		return x.readTimer(in)
 	case in.Type == agent.TypeCallResult || in.ReplyTo != "":
 		return x.readResult(in)
 	case rawjson.Depth(in.Data) > maxDepth:
@@ -61,12 +57,15 @@ func (x *execution) readNext(refused bool) *entry {
 	next := x.state.Next
 	x.state.Next = nil
 
-	switch op := cmp.Or(x.ofKind("resume"), x.ofKind("turn")); {
-	case op != nil && refused:
-		return &entry{Kind: kindResult, Op: op.ID, Status: string(agent.CallError), Error: "the node has refused it"}
-	case op != nil:
+	if op := cmp.Or(x.ofKind("resume"), x.ofKind("turn")); op != nil {
+		if refused {
+			return &entry{Kind: kindResult, Op: op.ID, Status: string(agent.CallError), Error: "the node has refused it"}
+		}
 		return &entry{Kind: kindResult, Op: op.ID, Status: journal.OK}
-	case next != nil && next.Kind == kindResult && x.byID(next.Op) == nil: // an input has ended the wait meanwhile
+	}
+
+	isResult := next != nil && next.Kind == kindResult
+	if isResult && x.byID(next.Op) == nil { // an input has ended the wait meanwhile
 		return nil
 	}
 	return next
@@ -75,10 +74,25 @@ func (x *execution) readNext(refused bool) *entry {
 // readSkip ignores a skip unless the run has paused at its undo. No other sender's input reaches a run in that state.
 func (x *execution) readSkip(in *agent.Input) *entry {
 	var skip journal.SkipUndo
-	if op := x.ofKind("resume"); op != nil && json.Unmarshal(in.Data, &skip) == nil && skip.Op == op.ID {
-		return &entry{Kind: kindResult, Op: op.ID, Status: journal.Skipped}
+	if err := json.Unmarshal(in.Data, &skip); err != nil {
+		return nil
 	}
-	return nil
+
+	op := x.ofKind("resume")
+	if op == nil || op.ID != skip.Op {
+		return nil
+	}
+	return &entry{Kind: kindResult, Op: op.ID, Status: journal.Skipped}
+}
+
+func (x *execution) readTimer(in *agent.Input) *entry {
+	id := strings.Trim(string(in.Data), `"`)
+	op := x.byID(id)
+	isAwaited := op != nil && op.Timer
+	if isAwaited || id == journal.ChildrenTimer {
+		return &entry{Kind: kindTimer, Op: id}
+	}
+	return nil // it has lost a race with its cancellation
 }
 
 func (x *execution) readResult(in *agent.Input) *entry {
@@ -124,10 +138,13 @@ func resultOf(in *agent.Input) *entry {
 		if json.Unmarshal(in.Data, &a) != nil && a.Error == "" {
 			_ = json.Unmarshal(in.Data, &a.Error)
 		}
-		e.Status, e.Error, e.Failure = string(agent.CallError), a.Error, a.Failure
+		e.Status = string(agent.CallError)
+		e.Error = a.Error
+		e.Failure = a.Failure
 	case typeCancelledAnswer:
 		var a struct{ Confirmed bool }
-		if _ = json.Unmarshal(in.Data, &a); a.Confirmed {
+		_ = json.Unmarshal(in.Data, &a)
+		if a.Confirmed {
 			e.Status = string(agent.CallCancelled)
 		} else {
 			e.Status = statusUnconfirmed
@@ -180,7 +197,9 @@ func errorOf(op string, e *entry) error {
 
 // append applies a new entry. A rewind gives the step another ID, so the ID of an operation is never reused.
 func (x *execution) append(e *entry, salt string) {
-	e.Step, e.Tag, e.Now = x.request.Number, value.Hash([]byte(x.request.ID()+salt), 10), x.request.Now
+	e.Step = x.request.Number
+	e.Tag = value.Hash([]byte(x.request.ID()+salt), 10)
+	e.Now = x.request.Now
 	e.ExactNames = value.HasCaseVariants(e.Data)
 	e.Comparable = e.Kind == kindResult && e.Status != journal.OK
 	x.state.entries = append(x.state.entries, e)
@@ -219,7 +238,8 @@ func (x *execution) apply(e *entry, live bool) {
 		x.deliverResult(op, e)
 	}
 
-	if x.advance(); x.duringPanic != "" { // the panic has been recovered, or it would have been reported
+	x.advance()
+	if x.duringPanic != "" { // the panic has been recovered, or it would have been reported
 		x.report(bug("%s waits during a panic; return an error, and wait after the deferred function", x.duringPanic))
 	}
 	if !live && x.expected() != "" {
@@ -272,7 +292,7 @@ func (x *execution) deliverResult(op *operation, e *entry) {
 		}
 	}
 
-	if op.Kind == "call" || op.Kind == "ask" {
+	if op.acts() {
 		x.undo.acted = append(x.undo.acted, op.ID)
 	}
 	op.entry = e
@@ -282,7 +302,8 @@ func (x *execution) deliverResult(op *operation, e *entry) {
 // rejectResult makes a handler's answer a dead letter if a pause would also stop a timeout or another wait.
 func (x *execution) rejectResult(op *operation, err error) {
 	mayBeRequeued := op.Kind == "ask" && !x.request.Unattended && !strings.HasSuffix(op.Name, " "+journal.Start)
-	if mayBeRequeued && (op.Timer || len(x.ops) > 1) {
+	hasOtherWait := op.Timer || len(x.ops) > 1
+	if mayBeRequeued && hasOtherWait {
 		x.reject(err)
 	}
 	x.report(bug("%s: the result of %s does not have its declared type: %v; change the type, then resume the run",

@@ -97,8 +97,10 @@ func (x *execution) lostAssignment(ctx context.Context, later []*entry) string {
 		return ""
 	}
 
-	x.silent, replayed.silent = true, true
-	if replayed, _, err = x.host.take(ctx, replayed); err != nil {
+	x.silent = true
+	replayed.silent = true
+	replayed, _, err = x.host.take(ctx, replayed)
+	if err != nil {
 		return ""
 	}
 	defer replayed.close()
@@ -129,7 +131,8 @@ type conduct struct {
 
 // follow applies a copy of a recorded entry as if it were new.
 func (x *execution) follow(ctx context.Context, e entry) (*conduct, error) {
-	e.Ops, x.out = nil, agent.Effects{}
+	e.Ops = nil
+	x.out = agent.Effects{}
 	x.state.entries = append(x.state.entries, &e)
 	if err := x.guard(ctx, func() { x.apply(&e, true) }); err != nil {
 		return nil, err

@@ -94,7 +94,10 @@ func (x *execution) refusalOf(b *branch) error {
 
 // finalError returns the error with which the run fails. Nothing may hide an unknown outcome.
 func (s *stopState) finalError(err error) error {
-	if s.cleanupErr == nil || errors.Is(err, s.cleanupErr) || errors.Is(err, ErrUncertain) {
+	if s.cleanupErr == nil {
+		return err
+	}
+	if errors.Is(err, s.cleanupErr) || errors.Is(err, ErrUncertain) {
 		return err
 	}
 	return s.cleanupErr

@@ -68,8 +68,15 @@ type message struct {
 
 // messageOf returns nil unless the input has a plain message.
 func messageOf(in *agent.Input) *message {
+	if !ingress.IsPlain(in.Type, in.Source) {
+		return nil
+	}
+
 	var m message
-	if !ingress.IsPlain(in.Type, in.Source) || json.Unmarshal(in.Data, &m) != nil || m.Topic == "" {
+	if err := json.Unmarshal(in.Data, &m); err != nil {
+		return nil
+	}
+	if m.Topic == "" {
 		return nil
 	}
 	return &m
@@ -111,7 +118,10 @@ func (c content) payload() (payload []byte) {
 // decode converts the content. isNew is false for a value that the app has already accepted or has built itself, because
 // its type may have gained a field since.
 func decode[T any](c content, isNew bool) (v T, err error) {
-	if _, ignored := any(v).(struct{}); ignored || c.Encoding != "" && value.SetPayload(c.payload(), &v) {
+	if _, ignored := any(v).(struct{}); ignored {
+		return v, nil
+	}
+	if c.Encoding != "" && value.SetPayload(c.payload(), &v) {
 		return v, nil
 	}
 
@@ -144,9 +154,13 @@ type acceptor func(c content, isNew bool) (taken bool, err error)
 func into[T any](to *T, match func(T) bool) acceptor {
 	return func(c content, isNew bool) (bool, error) {
 		v, err := decode[T](c, isNew)
-		if err != nil || match != nil && !match(v) {
+		if err != nil {
 			return false, err
 		}
+		if match != nil && !match(v) {
+			return false, nil
+		}
+
 		*to = v
 		return true, nil
 	}

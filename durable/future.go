@@ -22,7 +22,8 @@ type Future[T any] struct {
 // When the workflow's function returns, the waits of its branches return [ErrCancelled]. So wait for each branch whose
 // work must be done.
 func Go[T any](w *Workflow, f func() (T, error)) *Future[T] {
-	x, future := w.enter(), &Future[T]{w: w}
+	x := w.enter()
+	future := &Future[T]{w: w}
 	future.b = x.spawn(func(b *branch) {
 		future.scope = scope{parent: b.scope, branch: b}
 		b.scope = &future.scope
@@ -56,10 +57,14 @@ func (f *Future[T]) Wait() (T, error) {
 
 // Done reports whether the branch has returned.
 func (f *Future[T]) Done() bool {
-	if t := f.b.take; f.b.done && t != nil && !t.returned {
+	if !f.b.done {
+		return false
+	}
+
+	if t := f.b.take; t != nil && !t.returned {
 		f.w.x.inputs.markSeen(f.b)
 	}
-	return f.b.done
+	return true
 }
 
 func (f *Future[T]) setLost(lost bool) { f.scope.lost = lost }
@@ -111,14 +116,16 @@ func All(w *Workflow, branches ...func() error) (failure error) {
 		}
 
 		started = append(started, x.spawn(func(b *branch) {
-			if b.err = f(); failure == nil || errors.Is(b.err, ErrUncertain) {
+			b.err = f()
+			if failure == nil || errors.Is(b.err, ErrUncertain) {
 				failure, failed = b.err, b
 			}
 		}))
 	}
 
 	ended := func() bool { return !slices.ContainsFunc(started, func(b *branch) bool { return !b.done }) }
-	if x.await(func() bool { return failure != nil || ended() }); failure != nil {
+	x.await(func() bool { return failure != nil || ended() })
+	if failure != nil {
 		w.enter().cancelBranches(started...)
 		x.failedInAll = append(x.failedInAll, failed)
 	}

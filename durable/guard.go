@@ -38,7 +38,8 @@ func (x *execution) guard(ctx context.Context, f func()) error {
 
 	x.idle = x.awaitCode(ctx, done)
 	err := x.failed()
-	if failed <- err != nil; err != nil {
+	failed <- err != nil
+	if err != nil {
 		return err
 	}
 	return nil
@@ -81,7 +82,9 @@ func guardHandler(ctx context.Context, step func() (agent.Effects, error)) (agen
 		out agent.Effects
 		err error
 	}
-	label, done, begin := make(chan string, 1), make(chan outcome, 1), time.Now()
+	label := make(chan string, 1)
+	done := make(chan outcome, 1)
+	begin := time.Now()
 
 	go func() {
 		o := outcome{err: bug("the handler has called runtime.Goexit")}

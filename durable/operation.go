@@ -55,12 +55,32 @@ type operation struct {
 	err       error
 }
 
+// acts reports whether the operation makes a tool or another run act.
+func (o opened) acts() bool { return o.Kind == "call" || o.Kind == "ask" }
+
+// endsWithoutInput reports whether the operation needs a step without input.
+func (o opened) endsWithoutInput() bool {
+	return o.Kind == "resume" || o.Kind == "turn" || o.Kind == "run"
+}
+
+// isOrdinaryCall reports whether the operation is a call that belongs neither to an undo nor to Cleanup.
+func (op *operation) isOrdinaryCall() bool {
+	return op.Kind == "call" && !op.Compensation && !op.isCleanup()
+}
+
+// end lets the operation's branch continue. err is nil after a success.
+func (op *operation) end(err error) {
+	op.done = true
+	op.err = err
+}
+
 func (o opened) String() string { return strings.TrimSpace(o.Kind + " " + o.Name) }
 
 // open records an operation. It returns false if the operation has ended at once, because of a cancellation.
 func (x *execution) open(op *operation, details ...string) bool {
 	b := x.running.Load()
-	op.branch, b.latest = b, op.String()
+	op.branch = b
+	b.latest = op.String()
 	op.block = b.block
 	if b.panicking && !op.Compensation { // a wait would commit the step, and fixed code would not match it
 		x.duringPanic = caller()
@@ -85,14 +105,16 @@ func (x *execution) open(op *operation, details ...string) bool {
 
 // refuse ends an operation that has not been opened.
 func (x *execution) refuse(op *operation, err error) {
-	if x.refusals++; x.refusals > maxRefusals+min(len(x.branches)+x.growth.endedBranches, maxBranchRefusals) {
+	x.refusals++
+	limit := maxRefusals + min(len(x.branches)+x.growth.endedBranches, maxBranchRefusals)
+	if x.refusals > limit {
 		x.halt(bug("the loop at %s ignores the error of %s; return it", caller(), op))
 	}
-	op.done, op.err = true, err
+	op.end(err)
 }
 
 func (x *execution) reportNotCalled(op *operation) {
-	if (op.Kind == "call" || op.Kind == "ask") && x.refusals <= maxRefusals { // a step's events are limited
+	if op.acts() && x.refusals <= maxRefusals { // a step's events are limited
 		x.emit("workflow.not_called", map[string]string{"operation": op.String()})
 	}
 }
@@ -106,10 +128,12 @@ func (x *execution) wait(op *operation) error {
 }
 
 func (x *execution) call(op *operation, c agent.Call, checksum string) error {
-	op.Kind, op.Name = "call", c.Tool
+	op.Kind = "call"
+	op.Name = c.Tool
 	op.effect = argumentsEffect(c.Args)
 	if x.open(op, checksum) && x.live {
-		c.ID, c.Parallel = op.ID, true
+		c.ID = op.ID
+		c.Parallel = true
 		x.out.Calls = append(x.out.Calls, c)
 	}
 	return x.wait(op)
@@ -140,7 +164,7 @@ func (x *execution) setTimer(op *operation, d time.Duration, topic string) {
 }
 
 func (x *execution) finish(op *operation, err error) {
-	op.done, op.err = true, err
+	op.end(err)
 	x.undo.sawUncertain = x.undo.sawUncertain || errors.Is(err, ErrUncertain)
 	x.ops = slices.DeleteFunc(x.ops, func(other *operation) bool { return other == op })
 	if op.Timer {
@@ -152,8 +176,11 @@ func (x *execution) finish(op *operation, err error) {
 		if x.request.Unattended && !x.awaitsChildren() {
 			x.cancelCommand(journal.ChildrenTimer)
 		}
-	case op.Kind == "ask" && err != nil && !(op.Detach && kindOf(err) == ErrCancelled): //nolint:errorlint // a sentinel
-		x.cancelCommand(askPrefix + op.ID)
+	case op.Kind == "ask" && err != nil:
+		outlivesWait := op.Detach && kindOf(err) == ErrCancelled //nolint:errorlint // a sentinel
+		if !outlivesWait {
+			x.cancelCommand(askPrefix + op.ID)
+		}
 	}
 }
 

@@ -27,7 +27,8 @@ func (x *execution) begin(e *entry) {
 	}
 
 	w := &Workflow{x: x, name: cmp.Or(x.state.OriginalName, x.request.Run)}
-	w.sink, x.start = workflowSink{w: w}, e
+	w.sink = workflowSink{w: w}
+	x.start = e
 	x.spawn(func(*branch) { x.end(f(w)) })
 }
 
@@ -42,7 +43,7 @@ func (x *execution) end(result any, err error) {
 		err = x.stop.finalError(err)
 	case restarts && x.stop.hasBegun():
 		err = x.stop.err
-	case x.stop.interruption != nil && (err == nil || kindOf(err) != ErrUncertain): //nolint:errorlint // a sentinel
+	case x.stop.interruption != nil && !errors.Is(err, ErrUncertain):
 		err = x.stop.interruption // the code may have ignored the error, but has not done its work
 	case restarts:
 		x.startAgain(restart.data)
@@ -87,7 +88,8 @@ func (x *execution) succeed(result any) {
 
 	x.answer(typeAnswer, encoded)
 	x.conclude(agent.Event{Type: "workflow.done", Data: encoded})
-	x.stop.result, x.stop.outcome = agent.Done, value.MustEncode(map[string]any{"result": encoded})
+	x.stop.result = agent.Done
+	x.stop.outcome = value.MustEncode(map[string]any{"result": encoded})
 }
 
 // fail ends the run after its undo list. cause is empty except after an abort.
@@ -104,15 +106,18 @@ func (x *execution) fail(err error, cause string) {
 	}
 
 	// A Failure would tell the parent that it may start another child.
+	mayHideUncertainty := x.undo.sawUncertain && !isDeclared
+	actionMayRemain := x.undo.incomplete || errors.Is(kind, ErrUncertain) || mayHideUncertainty
 	switch {
-	case x.undo.incomplete || errors.Is(kind, ErrUncertain) || x.undo.sawUncertain && !isDeclared:
+	case actionMayRemain:
 		answer.Failure = failure{Class: []string{classUncertain}}
 	case errors.Is(kind, ErrTimeout):
 		answer.Failure.Code = []byte(`"timeout"`)
 	}
 
 	x.answer(typeFailedAnswer, value.MustEncode(answer))
-	x.stop.result, x.stop.outcome = agent.Fail, value.MustEncode(event)
+	x.stop.result = agent.Fail
+	x.stop.outcome = value.MustEncode(event)
 	x.conclude(agent.Event{Type: journal.TypeFailed, Data: x.stop.outcome})
 }
 

@@ -63,12 +63,14 @@ func Select(w *Workflow, timeout time.Duration, cases ...SelectCase) (typ string
 		types = append(types, c.typ)
 	}
 
-	if types = slices.Compact(slices.Sorted(slices.Values(types))); len(types) == 0 || types[0] == "" {
+	types = slices.Compact(slices.Sorted(slices.Values(types)))
+	if len(types) == 0 || types[0] == "" {
 		x.check(errors.New("a wait for an input needs a type, and a variable for its data"))
 	}
 	op := &operation{opened: opened{Kind: "receive", Name: types[0]}, cases: cases}
 	if len(types) > 1 {
-		op.Kind, op.Name = "select", string(value.MustEncode(types))
+		op.Kind = "select"
+		op.Name = string(value.MustEncode(types))
 	}
 
 	if x.open(op, timed(timeout)) && !x.takeUnread(op) {
@@ -110,10 +112,14 @@ func (x *execution) takeUnread(op *operation) bool {
 
 func (x *execution) deliverInput(e *entry) {
 	x.inputs.unread = append(x.inputs.unread, e)
-	switch taken, err := x.offer(e, x.receiversOf(e)...); {
-	case err != nil:
+	taken, err := x.offer(e, x.receiversOf(e)...)
+	if err != nil {
 		x.reject(err)
-	case !taken && x.live && len(x.inputs.unread) > maxUnread:
+		return
+	}
+
+	overflows := !taken && len(x.inputs.unread) > maxUnread
+	if overflows && x.live {
 		x.report(refusal("the workflow has %d unread inputs", maxUnread))
 	}
 }
@@ -241,7 +247,8 @@ func (x *execution) offerMessage(in *agent.Input) *entry {
 		}
 
 		taken, err := matchMessage(op, e.content)
-		if invalid = cmp.Or(invalid, err); taken {
+		invalid = cmp.Or(invalid, err)
+		if taken {
 			e.Waits = append(e.Waits, op.ID)
 		}
 	}

@@ -82,7 +82,11 @@ func (x *execution) rollBack(root *scope) error {
 
 	// A replay tests this too, because the entry's next operation may be the rollback of another branch.
 	hasWork := slices.ContainsFunc(x.undo.items, isDue) || root.failed && slices.ContainsFunc(x.branches, isRunning)
-	if !hasWork || x.stop.phase >= phaseFailing || x.closed.Load() || !x.decide(journal.OpRollback, true) {
+	isTooLate := x.stop.phase >= phaseFailing || x.closed.Load()
+	if !hasWork || isTooLate {
+		return nil
+	}
+	if !x.decide(journal.OpRollback, true) {
 		return nil
 	}
 	x.record(journal.OpRollback)

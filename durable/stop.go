@@ -119,7 +119,7 @@ func (x *execution) cancel(e *entry) {
 	x.stop.cancellation = cmp.Or(x.stop.cancellation, cancellation(e.Reason))
 	x.stopWaits(phaseUnwinding, x.stop.cancellation)
 	for _, op := range x.ops {
-		if op.Kind == "call" && !op.Compensation && !op.isCleanup() && x.live {
+		if op.isOrdinaryCall() && x.live {
 			x.out.CancelCalls = append(x.out.CancelCalls, op.ID)
 		}
 	}
@@ -140,7 +140,8 @@ func (x *execution) stopWaits(to phase, err error) {
 
 	cancelChildren := to >= phaseUnwinding
 	if cancelChildren {
-		x.ops, x.timedOut = append(x.ops, x.timedOut...), nil
+		x.ops = append(x.ops, x.timedOut...)
+		x.timedOut = nil
 	}
 
 	for _, op := range slices.Clone(x.ops) {
@@ -149,7 +150,7 @@ func (x *execution) stopWaits(to phase, err error) {
 		case op.isCleanup():
 			x.record(journal.OpKeep + " " + op.ID)
 		case op.Kind == "call":
-		case op.Child != nil && cancelChildren && !x.isNew(op):
+		case cancelChildren && x.hasStartedChild(op):
 			x.cancelChild(op)
 		default:
 			if x.isNew(op) && !op.Detach {
@@ -163,6 +164,9 @@ func (x *execution) stopWaits(to phase, err error) {
 		x.releaseHolds()
 	}
 }
+
+// hasStartedChild reports whether an earlier entry has sent the start of op's child.
+func (x *execution) hasStartedChild(op *operation) bool { return op.Child != nil && !x.isNew(op) }
 
 // cancelBranches is stopWaits for some branches and those that they have started.
 func (x *execution) cancelBranches(roots ...*branch) {
@@ -194,7 +198,8 @@ func (x *execution) cancelBranches(roots ...*branch) {
 // withdrawCancelled withdraws the operations of the cancelled branches, unless the stop has already dealt with them.
 func (x *execution) withdrawCancelled() {
 	for _, op := range slices.Clone(x.ops) {
-		if op.withdrawn || op.Cancelling || op.Compensation || x.stop.appliesTo(op) {
+		isEnding := op.withdrawn || op.Cancelling || x.stop.appliesTo(op)
+		if isEnding || op.Compensation {
 			continue
 		}
 		if err := x.refusalOf(op.branch); err != nil {
@@ -206,12 +211,13 @@ func (x *execution) withdrawCancelled() {
 // withdraw ends an operation. A call or a child of an earlier step may be acting, so its result decides.
 func (x *execution) withdraw(op *operation, err error) {
 	op.withdrawn = true
-	if op.Kind == "call" || op.Kind == "ask" {
+	if op.acts() {
 		x.record("withdraw " + op.ID)
 	}
 
+	awaitsOutcome := op.Kind == "call" || op.Child != nil
 	switch {
-	case x.isNew(op) || op.Kind != "call" && op.Child == nil:
+	case x.isNew(op) || !awaitsOutcome:
 		x.out.Calls = slices.DeleteFunc(x.out.Calls, func(c agent.Call) bool { return c.ID == op.ID })
 		x.finish(op, err)
 	case op.Child != nil:
@@ -241,7 +247,8 @@ func (x *execution) cancelChild(op *operation) {
 		const id = journal.ChildrenTimer
 		x.command(agent.Command{Type: journal.TypeTimer, ID: id, Data: []byte(`"` + id + `"`), In: childDeadline})
 	}
-	op.Cancelling, op.Timer = true, false
+	op.Cancelling = true
+	op.Timer = false
 }
 
 func (x *execution) awaitsChildren() bool {

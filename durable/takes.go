@@ -70,7 +70,8 @@ func (m *mailbox) markSeen(b *branch) bool {
 // returnCancelled gives back the inputs of the cancelled futures. Cancel does not, because Wait often follows it.
 func (x *execution) returnCancelled() {
 	for _, t := range slices.Clone(x.inputs.takes) {
-		if t.decided || !t.isResult || !t.scope.isCancelled() {
+		isAbandoned := t.isResult && t.scope.isCancelled()
+		if t.decided || !isAbandoned {
 			continue
 		}
 

@@ -16,7 +16,8 @@ type tasks struct {
 func (t *tasks) start(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.count++; t.count == 1 {
+	t.count++
+	if t.count == 1 {
 		t.idle = make(chan struct{})
 	}
 
@@ -29,7 +30,8 @@ func (t *tasks) start(f func()) {
 func (t *tasks) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.count--; t.count == 0 {
+	t.count--
+	if t.count == 0 {
 		close(t.idle)
 	}
 }

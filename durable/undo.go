@@ -126,7 +126,8 @@ func (w *Workflow) register(u undo) Undo {
 
 func (x *execution) addUndo(item *undoItem) {
 	x.checkUndo(item)
-	if x.undo.items = append(x.undo.items, item); x.live {
+	x.undo.items = append(x.undo.items, item)
+	if x.live {
 		x.undo.registered = append(x.undo.registered, item)
 	}
 }
@@ -161,13 +162,17 @@ func (x *execution) compensate(err error, cause string, started *operation) {
 
 // withdrawUnstarted withdraws the calls of earlier steps that have not started, except that of an undo.
 func (x *execution) withdrawUnstarted() {
+	if !x.live || x.stop.cancellation != nil { // a cancellation has already withdrawn them
+		return
+	}
+
 	var calls []string
 	for _, op := range x.ops {
-		if op.Kind == "call" && !op.Compensation && !op.isCleanup() && !x.isNew(op) {
+		if op.isOrdinaryCall() && !x.isNew(op) {
 			calls = append(calls, op.ID)
 		}
 	}
-	if !x.live || x.stop.cancellation != nil || calls == nil {
+	if calls == nil {
 		return
 	}
 
@@ -187,7 +192,8 @@ func (x *execution) settle(u *undoItem, started *operation) (ok bool) {
 }
 
 func (x *execution) performUntilDecided(u *undoItem, started *operation) (ok bool) {
-	for withdrawn := journal.OpWithdrawn + " " + u.Name; ; started = nil {
+	withdrawn := journal.OpWithdrawn + " " + u.Name
+	for ; ; started = nil {
 		if x.decide(withdrawn, u.withdrawn) {
 			x.record(withdrawn)
 			return true
@@ -247,7 +253,8 @@ func (x *execution) perform(u *undoItem, started *operation) error {
 	if len(stored.Calls) == 0 {
 		x.markRollback()
 		u.sent = true
-		if x.recordEffect(u.Name+" "+u.Checksum, func() json.RawMessage { return u.Effect }); x.live {
+		x.recordEffect(u.Name+" "+u.Checksum, func() json.RawMessage { return u.Effect })
+		if x.live {
 			x.out.Messages = append(x.out.Messages, stored.Messages...)
 			x.out.Commands = append(x.out.Commands, stored.Commands...)
 		}
@@ -286,7 +293,7 @@ func (x *execution) checksumOf(u undo) string {
 func (x *execution) leftover() leftover {
 	left := x.undo.leftover()
 	for _, op := range x.ops {
-		if op.Timer || op.Kind == "call" || op.Kind == "ask" {
+		if op.Timer || op.acts() {
 			left.Open = append(left.Open, op.opened)
 		}
 	}
@@ -307,7 +314,8 @@ func (x *execution) finishLeftover(b *branch) {
 	for _, stored := range abort.Open {
 		op := &operation{opened: stored, branch: b}
 		op.Compensation = op.Compensation && op.Kind == "call" // the delay before a retry ends with the abort
-		if x.ops = append(x.ops, op); op.Compensation {
+		x.ops = append(x.ops, op)
+		if op.Compensation {
 			started = op
 		}
 	}
