@@ -51,7 +51,8 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 	inAgent := false
 	defer func() {
 		if inAgent {
-			a.traits, a.err = e.traitsOf(c.agent), errors.New("the agent called runtime.Goexit")
+			a.traits = e.traitsOf(c.agent)
+			a.err = errors.New("the agent called runtime.Goexit")
 			onGoexit()
 		}
 	}()
@@ -61,7 +62,8 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 		if waited && e.blocksSteps(w.pool) {
 			return
 		}
-		a.begin, inAgent = time.Now(), true
+		a.begin = time.Now()
+		inAgent = true
 		effects, a.err = e.invoke(ctx, a)
 		inAgent = false
 		a.traits = e.traitsOf(c.agent)

@@ -63,7 +63,8 @@ func (e *Executor) failureOf(a *attempt, stepErr error) failure {
 		failed.inputWaited = time.Duration(now-c.input.dueUS) * time.Microsecond
 	}
 	if reported, ok := errors.AsType[*agent.Error](stepErr); ok {
-		failed.code, failed.retryAfter = reported.Code, reported.RetryAfter
+		failed.code = reported.Code
+		failed.retryAfter = reported.RetryAfter
 		f.public = record.Truncate(publicReason(reported, failed.mayDropInput()), 1024)
 		if reported.Exhausted && c.attempt > 1 && c.isOwnWork() {
 			failed.backoff = max(failed.backoff, exhaustedDelay)
@@ -71,7 +72,8 @@ func (e *Executor) failureOf(a *attempt, stepErr error) failure {
 	}
 
 	d := classify(failed, &e.o)
-	f.status, f.unattended = d.status, failed.neverPauses()
+	f.status = d.status
+	f.unattended = failed.neverPauses()
 	if d.status == thenRetry {
 		f.wakeUS = now + d.delay.Microseconds()
 	}
@@ -128,7 +130,8 @@ func (e *Executor) storeFailure(ctx context.Context, tx *sqlite.Tx, c *claim, f 
 	if err := failStep(ctx, tx, c, f); err != nil {
 		return err
 	}
-	if f.status != thenRetry && f.status != thenPause && c.input != nil {
+	givesUp := f.status != thenRetry && f.status != thenPause
+	if givesUp && c.input != nil {
 		if err := e.storeRefusal(ctx, tx, c, f.public); err != nil {
 			return err
 		}
@@ -177,7 +180,8 @@ func forLog(stepErr error, f failure) any {
 	}
 
 	reported, ok := errors.AsType[*agent.Error](stepErr)
-	if ok && reported.Code == agent.Terminal && reported.Detail != "" && !f.unattended {
+	refusedByException := ok && reported.Code == agent.Terminal && reported.Detail != ""
+	if refusedByException && !f.unattended {
 		return secret.Private{Summary: "the agent has refused the input; inbox dead has the reason", Text: f.reason}
 	}
 	return f.reason
@@ -205,10 +209,13 @@ func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
 // failStep records a failed attempt. The run then waits for a retry, is paused, or continues without the input.
 func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 	stored := runstate.Failure{Reason: f.reason, Code: f.code, Detail: f.detail}
-	err := runstate.Retry(ctx, tx, c.fence(), stored, f.attempts, f.wakeUS)
-	switch {
-	case err != nil || f.status == thenRetry:
+	if err := runstate.Retry(ctx, tx, c.fence(), stored, f.attempts, f.wakeUS); err != nil {
 		return err
+	}
+
+	switch {
+	case f.status == thenRetry:
+		return nil
 	case f.status == thenPause:
 		return pauseRun(ctx, tx, c, f.public)
 	case c.input == nil:

@@ -26,8 +26,11 @@ func (e *Executor) commitWaits(ctx context.Context, tx *sqlite.Tx, a *attempt) (
 	}
 
 	change, err := waits.AfterStep(ctx, tx, c.run, c.state, plan.state)
-	if err != nil || change.Type == "" {
+	if err != nil {
 		return nil, err
+	}
+	if change.Type == "" {
+		return nil, nil
 	}
 
 	e.announceChange(ctx, tx, c, change)
@@ -50,8 +53,11 @@ func (e *Executor) storeRefusal(ctx context.Context, tx *sqlite.Tx, c *claim, re
 	}
 
 	change, err := waits.AfterRefusal(ctx, tx, c.run, c.state, attributes.ReplyTo, reason)
-	if err != nil || change.Type == "" {
+	if err != nil {
 		return err
+	}
+	if change.Type == "" {
+		return nil
 	}
 
 	e.announceChange(ctx, tx, c, change)

@@ -14,13 +14,16 @@ func (e *Executor) nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) 
 	var verdict inbox.Verdict
 	skipped := 0
 	for {
-		if in, due, err = nextInput(ctx, tx, c); err != nil || in == nil {
+		in, due, err = nextInput(ctx, tx, c)
+		if err != nil || in == nil {
 			break
 		}
-		if verdict, err = e.skip.Apply(ctx, tx, c.run, in.row); err != nil || verdict.Skipped == 0 {
+		verdict, err = e.skip.Apply(ctx, tx, c.run, in.row)
+		if err != nil || verdict.Skipped == 0 {
 			break
 		}
-		if skipped += verdict.Skipped; inbox.BatchFull(skipped) {
+		skipped += verdict.Skipped
+		if inbox.BatchFull(skipped) {
 			in, due = nil, tx.SteadyUS
 			break
 		}
@@ -28,19 +31,27 @@ func (e *Executor) nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) 
 	if verdict.WaitUS != 0 {
 		return nil, verdict.WaitUS, nil
 	}
-	if err != nil || c.attempt == 1 && c.lastError == "" || in != nil && in.row == c.lastInput {
+	if err != nil {
 		return in, due, err
+	}
+
+	hasFailed := c.attempt != 1 || c.lastError != ""
+	sameInput := in != nil && in.row == c.lastInput
+	if !hasFailed || sameInput {
+		return in, due, nil
 	}
 
 	// The input that failed has been skipped, has expired or was overtaken. The reading after a skipped one inherits its
 	// failed attempts, however much later it arrives. Otherwise an agent that fails on all readings would never be
 	// paused. Any other input must not pay for those attempts.
 	wasSkipped := skipped > 0 || c.lastInput == 0
-	if c.attempt > 1 && wasSkipped && (in == nil || verdict.Matches) {
+	keepsAttempts := wasSkipped && (in == nil || verdict.Matches)
+	if c.attempt > 1 && keepsAttempts {
 		return in, due, nil
 	}
 
 	c.attempt = 1
-	c.lastError, c.lastErrorCode = "", ""
+	c.lastError = ""
+	c.lastErrorCode = ""
 	return in, due, runstate.ForgetAttempts(ctx, tx, c.run)
 }

@@ -48,9 +48,9 @@ var plainBug = regexp.MustCompile(`\b(Key|Index|Attribute|ZeroDivision)Error\b|'
 func (e *Executor) retryMayHelp(a *attempt, stepErr error) bool {
 	c := a.claim
 	_, awaitsCalls := errors.AsType[*unfinishedCallsError](stepErr)
-	refused := errcode.IsRefusal(stepErr)
+	wouldRecur := !awaitsCalls && (errcode.IsRefusal(stepErr) || plainBug.MatchString(stepErr.Error()))
 	switch {
-	case !awaitsCalls && (refused || plainBug.MatchString(stepErr.Error())):
+	case wouldRecur:
 		return false
 	case errors.Is(stepErr, errCrashed), c.isOwnWork():
 		return true // a run's own work has no successor that could make up for it

@@ -142,11 +142,14 @@ func dropThen[T any](
 			return out, last, err
 		})
 
-		switch {
-		case err != nil && d.dropped > 0:
+		if err != nil && d.dropped > 0 {
 			return none, fmt.Errorf("stopped after dropping %d inputs of run %s: %w", d.dropped, d.run, err)
-		case err != nil || last:
+		}
+		if err != nil {
 			return out, err
+		}
+		if last {
+			return out, nil
 		}
 		d = next
 	}
@@ -175,7 +178,8 @@ func (d *queueDrop) batch(ctx context.Context, tx *sqlite.Tx) (last bool, err er
 
 	// The claimed input goes last, because that ends a retry delay, after which the run would consume old inputs.
 	last = len(rows) < batchSize
-	if last && run.claimInput != 0 && run.status != "running" {
+	claimIsIdle := run.claimInput != 0 && run.status != "running"
+	if last && claimIsIdle {
 		if err := d.dropClaimed(ctx, tx, run.claimInput); err != nil {
 			return false, err
 		}
@@ -215,9 +219,15 @@ const awaitedSQL = "EXISTS (SELECT 1 FROM json_each(?2) WHERE value = i.type)"
 func (d *queueDrop) readWorkflow(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	types, started, err := inbox.AwaitedTypes(ctx, tx, run)
 	awaited, _ := json.Marshal(types) // strings always marshal
-	d.awaited, d.keepDueUS = string(awaited), math.MaxInt64
-	if err != nil || d.check == nil || !started && len(types) == 0 {
+	d.awaited = string(awaited)
+	d.keepDueUS = math.MaxInt64
+	if err != nil {
 		return err
+	}
+
+	isWorkflow := started || len(types) > 0
+	if d.check == nil || !isWorkflow {
+		return nil
 	}
 
 	err = tx.Get(ctx, `SELECT i.due_us, i.id
@@ -266,8 +276,12 @@ func (d *queueDrop) dropIfOld(ctx context.Context, tx *sqlite.Tx, row int64) (dr
 
 // dropClaimed drops the input that the run retries or is paused at. Unlike Drop, it does not resume a paused run.
 func (d *queueDrop) dropClaimed(ctx context.Context, tx *sqlite.Tx, row int64) error {
-	if dropped, err := d.dropIfOld(ctx, tx, row); err != nil || !dropped {
+	dropped, err := d.dropIfOld(ctx, tx, row)
+	if err != nil {
 		return err
+	}
+	if !dropped {
+		return nil
 	}
 	return runstate.WithdrawWithoutResuming(ctx, tx, d.runID, row)
 }

@@ -101,7 +101,8 @@ func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (st
 		return stored, err
 	}
 
-	stored.row, stored.ExplicitID = row, true
+	stored.row = row
+	stored.ExplicitID = true
 	err = tx.Get(ctx, `
 		SELECT
 			i.tenant,
@@ -260,12 +261,13 @@ func (stored *storedInput) checkID(ctx context.Context, tx *sqlite.Tx) error {
 
 // checkRun refuses an input that its run does not accept. It assigns an unassigned input to its run, if possible.
 func (stored *storedInput) checkRun(ctx context.Context, tx *sqlite.Tx) error {
+	forFormerOwner := stored.runAgent != stored.Agent && stored.reasonCode == errcode.FormerOwner
 	switch {
 	case stored.Type == inbox.TypeCancelChild: // the router applies it
 		stored.runID = 0
 	case stored.runID == 0:
 		return stored.assign(ctx, tx)
-	case stored.runAgent != stored.Agent && stored.reasonCode == errcode.FormerOwner && !runstate.Ended(stored.runStatus):
+	case forFormerOwner && !runstate.Ended(stored.runStatus):
 		return stored.readdress(ctx, tx)
 	case stored.runAgent != stored.Agent:
 		return stored.refuse("drop", "is for agent %s, but run %s belongs to agent %s",
@@ -310,8 +312,11 @@ func (stored *storedInput) assign(ctx context.Context, tx *sqlite.Tx) error {
 	if errors.Is(err, validate.ErrNotFound) {
 		return stored.refuse("", "cannot be requeued: agent %s was never hosted here and has no route", stored.Agent)
 	}
-	if err != nil || !to.Local() {
+	if err != nil {
 		return err
+	}
+	if !to.Local() {
+		return nil
 	}
 
 	run, err := inbox.OpenRun(ctx, tx, stored.Arrival)
@@ -324,8 +329,11 @@ func (stored *storedInput) assign(ctx context.Context, tx *sqlite.Tx) error {
 	}
 
 	behind, err := inbox.HasUnassignedBefore(ctx, tx, stored.Arrival)
-	if err != nil || behind {
+	if err != nil {
 		return err
+	}
+	if behind {
+		return nil
 	}
 
 	stored.runID = run

@@ -64,7 +64,8 @@ func addWaits(ctx context.Context, tx sqlite.Querier, runs []RunInfo) error {
 		if err != nil {
 			return fmt.Errorf("read the state of run %s: %w", r.Run, err)
 		}
-		r.WaitsFor, r.PendingFailure = w.describe(r, &workflow), w.failure
+		r.WaitsFor = w.describe(r, &workflow)
+		r.PendingFailure = w.failure
 	}
 	return nil
 }
@@ -80,20 +81,22 @@ func (w *waitRow) readWorkflow(ctx context.Context, tx sqlite.Querier) (found jo
 	}
 
 	state, err := history.ReadSmallState(ctx, tx, w.head, 4*waits.LargeState) // its bases may add up to more than the state
-	if err != nil && !sqlite.IsDamage(err) && !errors.Is(err, history.ErrPruned) && !errors.Is(err, history.ErrLarge) {
+	if err != nil && !history.IsUnreadable(err) && !errors.Is(err, history.ErrLarge) {
 		return found, err
 	}
 	return journal.ReadWaits(state), nil
 }
 
 func (w *waitRow) describe(r *RunInfo, workflow *journal.Waits) string {
+	waitsForNothingElse := workflow.Waiting == nil && w.calls == "[]"
+
 	var items []string
 	switch {
 	case r.Status == "paused":
 		items = append(items, "resume")
 	case w.retrying:
 		items = append(items, "retry")
-	case r.Status == "waiting" && r.WakeUS != 0 && workflow.Waiting == nil && w.calls == "[]":
+	case r.Status == "waiting" && r.WakeUS != 0 && waitsForNothingElse:
 		items = append(items, "timer")
 	}
 

@@ -93,8 +93,12 @@ func sendOwn(ctx context.Context, tx *sqlite.Tx, a Arrival) error {
 // for a detached or remote child, so such an answer is no fault.
 func dropIfLate(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err error) {
 	run, _, status, err := findRun(ctx, tx, a.Tenant, a.Run)
-	if !errors.Is(err, sql.ErrNoRows) && (err != nil || !runstate.Ended(status)) {
+	gone := errors.Is(err, sql.ErrNoRows)
+	if err != nil && !gone {
 		return 0, err
+	}
+	if !gone && !runstate.Ended(status) {
+		return 0, nil
 	}
 
 	if a.Type == ingress.TypeAnswer && status != runstate.Done {

@@ -106,11 +106,13 @@ func parseChildCancel(a Arrival) *childCancel {
 	}
 
 	var data cancelData
-	if json.Unmarshal(a.Data, &data) != nil || !ingress.IsQuestion(data.ID) || validate.ID(data.ID) != nil {
+	wellFormed := json.Unmarshal(a.Data, &data) == nil && ingress.IsQuestion(data.ID) && validate.ID(data.ID) == nil
+	if !wellFormed {
 		data.ID = ingress.QuestionPrefix
 	}
 	c := &childCancel{question{Arrival: a, asker: *attributes.From}, record.Truncate(data.Reason, 1024)}
-	c.asker.ID, c.RestoreMark = data.ID, restored.Merge(a.RestoreMark, attributes.RestoreMark)
+	c.asker.ID = data.ID
+	c.RestoreMark = restored.Merge(a.RestoreMark, attributes.RestoreMark)
 	return c
 }
 
@@ -130,7 +132,10 @@ func (q *question) cancellation(reason string) Arrival {
 	from.ID = q.cancelID()
 
 	a := q.Arrival
-	a.ID, a.Type, a.Source, a.Expires = q.inputID(from.ID), TypeCancelChild, nodeSource(from.Node, q.Tenant), 0
+	a.ID = q.inputID(from.ID)
+	a.Type = TypeCancelChild
+	a.Source = nodeSource(from.Node, q.Tenant)
+	a.Expires = 0
 	a.Data, _ = json.Marshal(cancelData{q.asker.ID, reason}) // strings always marshal
 	a.Attributes = ingress.CommandAttributes(from, "", q.RestoreMark)
 	return a
@@ -153,8 +158,11 @@ func CancelChild(
 	} else if records, err = c.recall(ctx, tx, to.node, records); err == nil {
 		records, err = DeliverRouted(ctx, tx, a, records, occurred)
 	}
-	if err != nil || child == childCancelled {
+	if err != nil {
 		return records, err
+	}
+	if child == childCancelled {
+		return records, nil
 	}
 
 	answer, err := c.answer(ctx, tx, typeCancelAnswer, fmt.Appendf(nil, `{"confirmed":%t}`, child == childAbsent))
@@ -181,8 +189,11 @@ func (c *childCancel) recall(
 		return nil, err
 	}
 	recalled, err := outbox.DropCommand(ctx, tx, record.Position{Tenant: c.Tenant, Run: c.asker.Run, ToRun: c.Run}, node, id)
-	if err != nil || !recalled {
+	if err != nil {
 		return kept, err
+	}
+	if !recalled {
+		return kept, nil
 	}
 	return kept, c.reportWithdrawn(ctx, tx)
 }
@@ -225,12 +236,19 @@ func (c *childCancel) apply(ctx context.Context, tx *sqlite.Tx) (childState, err
 		return 0, fmt.Errorf("look up run %s: %w", c.Run, err)
 	}
 
-	switch j, err := readJournal(ctx, tx, run); {
-	case err != nil || j == nil:
+	j, err := readJournal(ctx, tx, run)
+	if err != nil {
 		return childUnknown, err
-	case j.Ended() || j.Asker() == nil || ingress.Sender(*j.Asker()) != c.asker:
+	}
+	if j == nil {
+		return childUnknown, nil
+	}
+
+	worksForAsker := !j.Ended() && j.Asker() != nil && ingress.Sender(*j.Asker()) == c.asker
+	if !worksForAsker {
 		return childAbsent, nil
-	case !cancellable:
+	}
+	if !cancellable {
 		return childUnknown, nil
 	}
 
@@ -238,8 +256,11 @@ func (c *childCancel) apply(ctx context.Context, tx *sqlite.Tx) (childState, err
 	if cancelling { // a rewind of the asker must not remove the cancellation that this one replaces
 		cause.CreatedBranch = 0
 	}
-	if err := CancelRun(ctx, tx, run, cause, c.reason); err != nil || !hosted {
+	if err := CancelRun(ctx, tx, run, cause, c.reason); err != nil {
 		return childUnknown, err
+	}
+	if !hosted {
+		return childUnknown, nil
 	}
 	return childCancelled, nil
 }
@@ -310,8 +331,11 @@ func dropIfCancelled(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, 
 	var cancelled bool
 	err = tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?)",
 		[]any{a.Tenant, a.Run, q.inputID(q.cancelID())}, &cancelled)
-	if err != nil || !cancelled {
+	if err != nil {
 		return 0, err
+	}
+	if !cancelled {
+		return 0, nil
 	}
 
 	if row, err = insertDropped(ctx, tx, 0, a, inputstate.Reason{Text: cancelledByAsker}); err != nil {

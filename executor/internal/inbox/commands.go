@@ -40,7 +40,8 @@ func DeliverRouted(
 		return records, InsertDeadLetter(ctx, tx, a, fmt.Errorf("agent %s is not hosted here", a.Agent))
 	}
 
-	if !to.Local() && !to.bestEffort && a.due(tx) <= tx.SteadyUS {
+	durableRoute := !to.Local() && !to.bestEffort
+	if durableRoute && a.due(tx) <= tx.SteadyUS {
 		behind, err := HasUnassignedBefore(ctx, tx, a)
 		if err != nil {
 			return nil, err

@@ -30,7 +30,10 @@ func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate
 	} else if !to.named {
 		err = learnName(ctx, tx, to.run, &a)
 	}
-	if c := parseChildCancel(a); c != nil && to.Local() && (err == nil || errors.Is(err, validate.ErrNotFound)) {
+
+	// A cancellation is received even if its agent is unknown.
+	receivable := err == nil || errors.Is(err, validate.ErrNotFound)
+	if c := parseChildCancel(a); c != nil && to.Local() && receivable {
 		row, _, err = c.receive(ctx, tx)
 		return row, false, err
 	}
@@ -67,12 +70,21 @@ func AcceptOnce(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err e
 // An input for another node is stored unassigned, without a run, until the Router hands it over. So is a local input
 // that would otherwise overtake unassigned inputs for the same run.
 func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row int64, duplicate bool, err error) {
-	if fresh, err := isNew(ctx, tx, a); err != nil || !fresh {
-		return 0, err == nil, err
+	fresh, err := isNew(ctx, tx, a)
+	if err != nil {
+		return 0, false, err
 	}
+	if !fresh {
+		return 0, true, nil
+	}
+
 	if to.Local() {
-		if row, err := dropIfUnwanted(ctx, tx, a); err != nil || row != 0 {
-			return row, false, err
+		dropped, err := dropIfUnwanted(ctx, tx, a)
+		if err != nil {
+			return dropped, false, err
+		}
+		if dropped != 0 {
+			return dropped, false, nil
 		}
 	}
 
@@ -149,8 +161,11 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	}
 
 	err = restored.MarkInput(ctx, tx, restored.Input{Row: row, Mark: a.RestoreMark, DueUS: a.due(tx), OriginUS: a.OriginUS})
-	if err != nil || deadReason == "" {
+	if err != nil {
 		return row, err
+	}
+	if deadReason == "" {
+		return row, nil
 	}
 
 	reportDeadLetter(tx, row, a, deadReason)
@@ -163,8 +178,12 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, cause error
 	// The ID may belong to another input, so deduplicate the dead letter under a key that no sender can choose.
 	deadKey := a
 	deadKey.ID += "\x00" + hex.EncodeToString(a.Hash())
-	if fresh, err := isNew(ctx, tx, deadKey); err != nil || !fresh {
+	fresh, err := isNew(ctx, tx, deadKey)
+	if err != nil {
 		return err
+	}
+	if !fresh {
+		return nil
 	}
 
 	run, _, _, err := findRun(ctx, tx, a.Tenant, a.Run)
@@ -204,8 +223,11 @@ func deadCode(cause error) string {
 // of the reason. unattended describes the agent.
 func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, f runstate.Failure, public string, unattended bool) error {
 	d, err := inputstate.Refuse(ctx, tx, row, inputstate.Reason{Text: f.Reason, Code: f.Code}, f.Detail)
-	if err != nil || d == nil {
+	if err != nil {
 		return err
+	}
+	if d == nil {
+		return nil
 	}
 
 	var reason any = f.Reason

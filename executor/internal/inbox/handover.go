@@ -135,8 +135,11 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row in
 		in, r, err = prepareHandOver(ctx, tx, row, true)
 		return err
 	})
-	if err != nil || r == nil {
+	if err != nil {
 		return err
+	}
+	if r == nil {
+		return nil
 	}
 
 	if r.Expires != 0 {
@@ -152,8 +155,12 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row in
 
 	// Mark the input even if the session is ending.
 	return store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
-		if again, err := readUnassigned(ctx, tx, row); err != nil || again == nil {
-			return err // cancelled, or assigned to a local run; best effort allows it to be handled twice
+		again, err := readUnassigned(ctx, tx, row)
+		if err != nil {
+			return err
+		}
+		if again == nil { // cancelled, or assigned to a local run; best effort allows it to be handled twice
+			return nil
 		}
 		return markHandedOver(ctx, tx, in, r.ToNode)
 	})
@@ -166,8 +173,11 @@ func prepareHandOver(
 	ctx context.Context, tx *sqlite.Tx, row int64, bestEffort bool,
 ) (*unassigned, *record.Record, error) {
 	in, err := readUnassigned(ctx, tx, row)
-	if err != nil || in == nil {
+	if err != nil {
 		return nil, nil, err
+	}
+	if in == nil {
+		return nil, nil, nil
 	}
 
 	to, err := Resolve(ctx, tx, in.Arrival)

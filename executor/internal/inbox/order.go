@@ -48,16 +48,24 @@ func receiveInOrder(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (re
 		n, _, err := tx.Exec(ctx, `UPDATE waiting_command SET ready = 1
 			WHERE node = ? AND tenant = ? AND ref = ? AND outcome IS NULL`,
 			in.FromNode, in.From.Tenant, ref)
-		if err != nil || n > 0 {
+		if err != nil {
 			return record.Waiting, err
+		}
+		if n > 0 {
+			return record.Waiting, nil
 		}
 		return receiveOne(ctx, tx, in)
 	}
 
 	s := stream{in.FromNode, o.Tenant, o.Run, o.ToRun}
-	if seen, err := s.received(ctx, tx, ref); err != nil || seen {
+	seen, err := s.received(ctx, tx, ref)
+	if err != nil {
 		return record.Duplicate, err
 	}
+	if seen {
+		return record.Duplicate, nil
+	}
+
 	missing, err := s.missing(ctx, tx, o)
 	if err != nil {
 		return "", err
@@ -78,8 +86,11 @@ func receiveInOrder(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (re
 	} else {
 		outcome, err = receiveOne(ctx, tx, in)
 	}
-	if err != nil || missing != "" || !others {
+	if err != nil {
 		return outcome, err
+	}
+	if missing != "" || !others {
+		return outcome, nil
 	}
 	return outcome, s.release(ctx, tx)
 }
@@ -120,8 +131,12 @@ func (s stream) received(ctx context.Context, tx *sqlite.Tx, ref string) (yes bo
 // missing returns a predecessor that has yet to be received, or "".
 func (s stream) missing(ctx context.Context, tx *sqlite.Tx, o *record.Order) (ref string, err error) {
 	if o.After != "" {
-		if seen, err := s.received(ctx, tx, o.After); err != nil || !seen {
+		seen, err := s.received(ctx, tx, o.After)
+		if err != nil {
 			return o.After, err
+		}
+		if !seen {
+			return o.After, nil
 		}
 	}
 	if o.Receipted == "" {
@@ -131,11 +146,19 @@ func (s stream) missing(ctx context.Context, tx *sqlite.Tx, o *record.Order) (re
 	// A receipted command is resent only to the database that confirmed it, after a restore.
 	var restored bool
 	err = tx.Get(ctx, "SELECT first_epoch <= ?1 AND ?1 < epoch FROM meta WHERE id = 1", []any{o.ReceiptEpoch}, &restored)
-	if err != nil || !restored {
+	if err != nil {
 		return "", err
 	}
-	if seen, err := s.received(ctx, tx, o.Receipted); err != nil || !seen {
+	if !restored {
+		return "", nil
+	}
+
+	seen, err := s.received(ctx, tx, o.Receipted)
+	if err != nil {
 		return o.Receipted, err
+	}
+	if !seen {
+		return o.Receipted, nil
 	}
 	return "", nil
 }
@@ -153,8 +176,12 @@ func (s stream) storeWaiting(ctx context.Context, tx *sqlite.Tx, in *ingress.Inb
 	if err != nil {
 		return fmt.Errorf("update waiting command %s: %w", ref, err)
 	}
-	if stored, err := s.holds(ctx, tx, ref); err != nil || stored {
+	stored, err := s.holds(ctx, tx, ref)
+	if err != nil {
 		return err
+	}
+	if stored { // a resend
+		return nil
 	}
 
 	a, fault := arrivalOf(in), faultOf(in)

@@ -57,8 +57,12 @@ type question struct {
 // openQuestion returns nil unless a is a question that has not expired.
 func openQuestion(tx *sqlite.Tx, a Arrival) *question {
 	attributes, _ := ingress.ParseAttributes(a.Attributes) // invalid attributes name no sender
+	if attributes.From == nil || !ingress.IsQuestion(attributes.From.ID) {
+		return nil
+	}
+
 	expired := a.Expires != 0 && a.Expires <= tx.SteadyUS
-	if attributes.From == nil || !ingress.IsQuestion(attributes.From.ID) || expired {
+	if expired {
 		return nil
 	}
 
@@ -85,8 +89,11 @@ func readQuestion(ctx context.Context, tx *sqlite.Tx, row int64) (*question, err
 				&s.Trace, &s.Expires, &s.RestoreMark, &s.dueUS,
 			}
 		})
-	if err != nil || len(rows) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(rows) == 0 {
+		return nil, nil
 	}
 
 	s := rows[0]
@@ -105,8 +112,14 @@ func readQuestion(ctx context.Context, tx *sqlite.Tx, row int64) (*question, err
 // answerDead follows when an input has become a dead letter. why may be published.
 func answerDead(ctx context.Context, tx *sqlite.Tx, row int64, why string, unattended bool) error {
 	q, err := readQuestion(ctx, tx, row)
-	if err != nil || q == nil || q.waitsForOperator() && !unattended {
+	if err != nil {
 		return err
+	}
+	if q == nil {
+		return nil
+	}
+	if q.waitsForOperator() && !unattended {
+		return nil
 	}
 
 	if err := inputstate.MarkAnswered(ctx, tx, row, answeredNote); err != nil {
@@ -121,8 +134,11 @@ func Drop(ctx context.Context, tx *sqlite.Tx, run, row int64, reason string) err
 	if err != nil {
 		return err
 	}
-	if err := discard(ctx, tx, run, row, inputstate.Reason{Text: reason}); err != nil || q == nil {
+	if err := discard(ctx, tx, run, row, inputstate.Reason{Text: reason}); err != nil {
 		return err
+	}
+	if q == nil {
+		return nil
 	}
 	return q.fail(ctx, tx, "the question was dropped")
 }
@@ -168,8 +184,11 @@ func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	}
 
 	askers, err := readAskers(ctx, tx, run)
-	if err != nil || len(askers) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(askers) == 0 {
+		return nil
 	}
 
 	if q.RestoreMark, err = restored.AbortMark(ctx, tx, run); err != nil {
@@ -249,13 +268,19 @@ func RecordLost(ctx context.Context, tx *sqlite.Tx, id int64) error {
 				&s.Trace, &s.Expires, &s.branch, &s.lsn, &s.lastError, &s.dropped,
 			}
 		})
-	if err != nil || len(rows) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(rows) == 0 {
+		return nil
 	}
 
 	s := rows[0]
 	q := openQuestion(tx, s.Arrival)
-	if q == nil || q.waitsForOperator() && !s.dropped {
+	if q == nil {
+		return nil
+	}
+	if q.waitsForOperator() && !s.dropped {
 		return nil
 	}
 
@@ -266,8 +291,11 @@ func RecordLost(ctx context.Context, tx *sqlite.Tx, id int64) error {
 	}
 
 	why := "the question could not be delivered to node " + q.Node
-	if err := q.fail(ctx, tx, why); err != nil || q.Type != journal.Start {
+	if err := q.fail(ctx, tx, why); err != nil {
 		return err
+	}
+	if q.Type != journal.Start {
+		return nil
 	}
 	return sendOwn(ctx, tx, q.cancellation(why))
 }

@@ -29,8 +29,11 @@ func Receive(
 	if onlyForWaits && noneAwaited(ctx, store, in) {
 		return slices.Repeat([]record.Outcome{record.Unawaited}, len(in)), nil
 	}
-	if _, err := Intake(ctx, store, ""); err != nil && (!onlyForWaits || !hasRoomForAnswers(ctx, store)) {
-		return nil, err
+	if _, err := Intake(ctx, store, ""); err != nil {
+		exempt := onlyForWaits && hasRoomForAnswers(ctx, store)
+		if !exempt {
+			return nil, err
+		}
 	}
 
 	wallUS := store.Wall(store.SteadyUS())
@@ -50,7 +53,8 @@ func Receive(
 	// others.
 	for i := range in {
 		if err = storeRange(i, i+1); sqlite.IsConstraint(err) {
-			in[i].Fault, in[i].LSN = "cannot be stored: "+err.Error(), 0
+			in[i].Fault = "cannot be stored: " + err.Error()
+			in[i].LSN = 0
 			err = storeRange(i, i+1)
 		}
 		if err != nil {
@@ -102,8 +106,12 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 		return receiveAwaited(ctx, tx, a, in)
 	}
 	if in.LSN != 0 {
-		if fresh, err := recordLSN(ctx, tx, in.FromNode, in.From, in.LSN); err != nil || !fresh {
+		fresh, err := recordLSN(ctx, tx, in.FromNode, in.From, in.LSN)
+		if err != nil {
 			return record.Duplicate, err
+		}
+		if !fresh {
+			return record.Duplicate, nil
 		}
 	}
 
@@ -114,8 +122,12 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 
 	if other, ok := ingress.OtherID(in.ID, in.Occurred); ok {
 		a.CreatedUS = in.Occurred
-		if seen, err := seenUnderOtherID(ctx, tx, &a, other); err != nil || seen {
+		seen, err := seenUnderOtherID(ctx, tx, &a, other)
+		if err != nil {
 			return record.Duplicate, err
+		}
+		if seen {
+			return record.Duplicate, nil
 		}
 	}
 

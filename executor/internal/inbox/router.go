@@ -39,8 +39,11 @@ func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 
 func (r *Router) routeDue(ctx context.Context) (more bool, err error) {
 	rows, err := r.cursor.next(ctx, r.store, "NOT "+bestEffortOnly, RouteBatchSize)
-	if err != nil || len(rows) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(rows) == 0 {
+		return false, nil
 	}
 
 	tr := outboxTransport{r.notify}
@@ -106,11 +109,14 @@ func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
 // that they are handed over. It returns false if the run stays here.
 func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (bool, error) {
 	to, err := resolveRoute(ctx, tx, a)
-	if errors.Is(err, validate.ErrNotFound) || err == nil && to.Local() {
+	if errors.Is(err, validate.ErrNotFound) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
+	}
+	if to.Local() {
+		return false, nil
 	}
 
 	if err := inputstate.Unassign(ctx, tx, run); err != nil {

@@ -38,8 +38,12 @@ func StartRun(
 	ctx context.Context, tx *sqlite.Tx, a Arrival, trigger string, overlap bool,
 ) (row int64, outcome record.Outcome, err error) {
 	key := seriesKey(a, trigger)
-	if fresh, err := isNew(ctx, tx, key); err != nil || !fresh {
+	fresh, err := isNew(ctx, tx, key)
+	if err != nil {
 		return 0, record.Duplicate, err
+	}
+	if !fresh {
+		return 0, record.Duplicate, nil
 	}
 
 	latest, unfinished, err := latestRun(ctx, tx, key)
@@ -51,7 +55,8 @@ func StartRun(
 		return 0, record.Skipped, RememberID(ctx, tx, key, 0, "")
 	}
 
-	a.Run, a.ExplicitID = nextRunName(key.Run, latest, tx.WallUS), false
+	a.Run = nextRunName(key.Run, latest, tx.WallUS)
+	a.ExplicitID = false
 	if row, _, err = accept(ctx, tx, a); err != nil {
 		return 0, "", err
 	}
@@ -85,8 +90,11 @@ func latestRun(ctx context.Context, from getter, key Arrival) (name string, unfi
 func SeriesIsBusy(ctx context.Context, store *sqlite.Store, agent, trigger string) (busy bool, err error) {
 	key := seriesKey(Arrival{Tenant: record.DefaultTenant, Agent: agent}, trigger)
 	name, unfinished, err := latestRun(ctx, store, key)
-	if err != nil || !unfinished {
+	if err != nil {
 		return false, err
+	}
+	if !unfinished {
+		return false, nil
 	}
 
 	err = store.Get(ctx, `SELECT r.status <> 'paused' AND (

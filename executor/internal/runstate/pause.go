@@ -80,15 +80,23 @@ var lastPauseQuery = `SELECT iif(json_valid(CAST(o.data AS TEXT)), CAST(o.data A
 // cancellation still gets its step.
 func ReapplyOperatorPause(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	r, err := read(ctx, tx, run)
-	if err != nil || r.operatorPause == "" || r.status == Paused || r.cancelInput != 0 {
+	if err != nil {
 		return err
+	}
+
+	pauseWasLifted := r.operatorPause != "" && r.status != Paused
+	if !pauseWasLifted || r.cancelInput != 0 {
+		return nil
 	}
 	return r.pause(ctx, tx, Failure{Reason: r.operatorPause})
 }
 
 func (r *row) pause(ctx context.Context, tx *sqlite.Tx, f Failure) error {
-	if err := r.emit(ctx, tx, record.TypeRunPaused, f.Reason); err != nil || r.status == Paused {
+	if err := r.emit(ctx, tx, record.TypeRunPaused, f.Reason); err != nil {
 		return err
+	}
+	if r.status == Paused {
+		return nil
 	}
 
 	err := updateOne(ctx, tx, "pause run", `UPDATE run SET

@@ -145,8 +145,11 @@ func (r *row) reset(ctx context.Context, tx *sqlite.Tx, guard, status string, f 
 // reportWaits follows when the run continues from its state without a step.
 func (r *row) reportWaits(ctx context.Context, tx *sqlite.Tx) error {
 	change, err := waits.AfterRewind(ctx, tx, r.id)
-	if err != nil || change.Type == "" {
+	if err != nil {
 		return err
+	}
+	if change.Type == "" {
+		return nil
 	}
 	return r.emit(ctx, tx, change.Type, change.Reason)
 }

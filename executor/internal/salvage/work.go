@@ -103,7 +103,10 @@ func findLostWork(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) (los
 			}
 			return err
 		})
-		if err != nil && !(index.optional && sqlite.IsDamage(err)) {
+		if index.optional && sqlite.IsDamage(err) {
+			continue
+		}
+		if err != nil {
 			return nil, fmt.Errorf("table %s has lost rows, and it is unknown which were pending: %w", index.table, err)
 		}
 	}
