@@ -215,7 +215,7 @@ func TestCompareWhileTheNodeKeepsShipping(t *testing.T) {
 	f := j.openFold(t)
 	defer f.Close()
 	j.apply(f, j.arrived)
-	c, err := f.Compare(t.Context(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
+	_, c, err := f.VerifyAgainst(t.Context(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
 		return outbox.History(context.Background(), j.store, hookedComparer{c, func() {
 			j.step("r1", 1)
 			j.step("r2", 1)

@@ -192,7 +192,7 @@ func (j *pipeline) apply(f *fold.Fold, arrived []fold.Arrived) {
 
 func (j *pipeline) compare(f *fold.Fold) *fold.Comparison {
 	j.T.Helper()
-	c, err := f.Compare(context.Background(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
+	_, c, err := f.VerifyAgainst(context.Background(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
 		return outbox.History(context.Background(), j.store, c)
 	})
 	testkit.Must(j.T, err)

@@ -42,19 +42,8 @@ const visiblePruned = `
 	CROSS JOIN node n ON n.id = u.node
 	WHERE p.events > p.hi - min(p.hi, v.hi)`
 
-// EachPrunedRange passes all pruned ranges to visit, in pages. No transaction is open while visit runs.
-func (f *Fold) EachPrunedRange(ctx context.Context, visit func([]PrunedRange) error) error {
-	return f.eachRememberedRange(ctx, func(dated []DatedRange) error {
-		page := make([]PrunedRange, len(dated))
-		for i, r := range dated {
-			page[i] = r.PrunedRange
-		}
-		return visit(page)
-	})
-}
-
-// EachDatedRange is EachPrunedRange with times. It also passes one range for each partition in which Prune has
-// forgotten runs: the one that it forgot last.
+// EachDatedRange passes all pruned ranges to visit, in pages. No transaction is open while visit runs. It also passes one
+// range for each partition in which Prune has forgotten runs: the one that it forgot last.
 func (f *Fold) EachDatedRange(ctx context.Context, visit func([]DatedRange) error) error {
 	if err := f.eachRememberedRange(ctx, visit); err != nil {
 		return err

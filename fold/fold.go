@@ -190,9 +190,6 @@ func (f *Fold) Reader() *sql.DB { return f.store.Reader() }
 // Name returns the name that identifies this fold to the nodes.
 func (f *Fold) Name() string { return f.name }
 
-// ClientID returns the MQTT client ID, which is fixed for the life of the database.
-func (f *Fold) ClientID() string { return f.clientID }
-
 // snapshot calls read in one read transaction, so that all of its queries see the same data.
 func (f *Fold) snapshot(ctx context.Context, read func(tx *sql.Tx) error) error {
 	tx, err := f.store.Reader().BeginTx(ctx, &sql.TxOptions{ReadOnly: true})

@@ -14,22 +14,22 @@ func TestNameAndClientIDAreGeneratedOnce(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir() + "/fold.db"
 	f := openAt(t, path, Options{})
-	name, id := f.Name(), f.ClientID()
+	name, id := f.Name(), f.clientID
 	if err := record.CheckName(name); err != nil || !strings.HasPrefix(name, hostName()+"-") || !strings.HasPrefix(id, "postrider-fold-") {
 		t.Errorf("name %q, client ID %q: %v", name, id, err)
 	}
 	f.Close()
 	f = openAt(t, path, Options{Name: name})
-	if f.Name() != name || f.ClientID() != id {
-		t.Errorf("%q %q after reopening", f.Name(), f.ClientID())
+	if f.Name() != name || f.clientID != id {
+		t.Errorf("%q %q after reopening", f.Name(), f.clientID)
 	}
 	f.Close()
 	if _, err := Open(t.Context(), path, Options{Name: "other"}); err == nil || !strings.Contains(err.Error(), name) {
 		t.Errorf("Open with a different name: got %v, want an error with the stored name", err)
 	}
 	a, b := openNew(t, Options{Name: "same"}), openNew(t, Options{Name: "same"})
-	if a.Name() != "same" || a.ClientID() == b.ClientID() {
-		t.Errorf("two databases with the same name have client IDs %q and %q, want different ones", a.ClientID(), b.ClientID())
+	if a.Name() != "same" || a.clientID == b.clientID {
+		t.Errorf("two databases with the same name have client IDs %q and %q, want different ones", a.clientID, b.clientID)
 	}
 	if _, err := Open(t.Context(), t.TempDir()+"/x.db", Options{Name: "a/b"}); err == nil {
 		t.Error("a name with a slash was accepted")

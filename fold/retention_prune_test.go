@@ -126,7 +126,12 @@ func TestRewindReachesPrunedEvents(t *testing.T) {
 		t.Errorf("the feed has %q", got)
 	}
 	var ranges []PrunedRange
-	err := f.EachPrunedRange(t.Context(), func(page []PrunedRange) error { ranges = append(ranges, page...); return nil })
+	err := f.EachDatedRange(t.Context(), func(page []DatedRange) error {
+		for _, r := range page {
+			ranges = append(ranges, r.PrunedRange)
+		}
+		return nil
+	})
 	if want := []PrunedRange{{"acme", "n1", "r1", ulid("A"), 1, 2, 2}}; err != nil || !slices.Equal(ranges, want) {
 		t.Errorf("pruned ranges %+v (%v), want %+v", ranges, err, want)
 	}
@@ -253,7 +258,7 @@ func TestCompareCountsPrunedEvents(t *testing.T) {
 	apply(t, f, events[:2]...)
 	prune(t, f)
 	apply(t, f, events[2])
-	got, err := f.Compare(t.Context(), func(string, string) bool { return true }, func(c *Comparer) error {
+	_, got, err := f.VerifyAgainst(t.Context(), func(string, string) bool { return true }, func(c *Comparer) error {
 		err := errors.Join(c.Begin("n1", 1), c.Branch(&record.Branch{Key: events[0].Key, Gen: 1, Epoch: 1, Live: true, HeadLSN: 4, Shipped: 4, Exportable: 4}))
 		for _, e := range slices.Backward(events) {
 			err = errors.Join(err, c.Event(&e, false))

@@ -27,7 +27,7 @@ type Comparison struct {
 	Differences []Difference `json:"differences"`      // the first 1,000 faults
 }
 
-// Difference is one fault found by Compare. Kind is one of:
+// Difference is one fault found by the comparison of VerifyAgainst. Kind is one of:
 //
 //	missing  the node shipped the event, but the fold does not have it or has only a mark
 //	extra    the fold has an event that the node never committed
@@ -42,21 +42,11 @@ type Difference struct {
 	Detail string `json:"detail"`
 }
 
-// Compare compares the stored events of one node with that node's history, which visit feeds to the Comparer, as
-// outbox.History does. Both sides are streamed, so memory use is bounded. includes selects the runs that this
-// fold subscribes to. If the node is still shipping, events in flight count as missing.
-func (f *Fold) Compare(
-	ctx context.Context, includes func(tenant, run string) bool, visit func(c *Comparer) error,
-) (*Comparison, error) {
-	var c *Comparison
-	err := f.snapshot(ctx, func(tx *sql.Tx) (err error) {
-		c, err = compareIn(ctx, tx, includes, visit)
-		return err
-	})
-	return c, err
-}
-
-// VerifyAgainst is Verify and Compare on one snapshot, so that their results agree even while the fold is running.
+// VerifyAgainst is Verify, and also compares the stored events of one node with that node's history, which visit feeds to
+// the Comparer, as outbox.History does. Both results come from one snapshot, so they agree even while the fold is running.
+//
+// Both sides are streamed, so memory use is bounded. includes selects the runs that this fold subscribes to. If the node is
+// still shipping, events in flight count as missing.
 func (f *Fold) VerifyAgainst(
 	ctx context.Context, includes func(tenant, run string) bool, visit func(c *Comparer) error,
 ) (v *Verification, c *Comparison, err error) {
@@ -93,7 +83,7 @@ func compareIn(
 // calls.
 type Comparer struct {
 	Comparison
-	ctx      context.Context // the context of Compare, which outlives the Comparer
+	ctx      context.Context // the context of VerifyAgainst, which outlives the Comparer
 	includes func(tenant, run string) bool
 	tx       *sql.Tx
 	epoch    int64         // the node's epoch

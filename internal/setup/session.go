@@ -67,11 +67,6 @@ func (s Sessions) HasGranted(ctx context.Context, key string) (has bool, err err
 	return has, nil
 }
 
-// ShortestMaxAge is ShortestMaxAgeOf for all topics. The type is part of the public API through package outbox.
-func (s Sessions) ShortestMaxAge(ctx context.Context) (time.Duration, error) {
-	return s.ShortestMaxAgeOf(ctx, []string{"#"})
-}
-
 // ShortestMaxAgeOf is the function ShortestMaxAge, for the skips in the node's last report.
 func (s Sessions) ShortestMaxAgeOf(ctx context.Context, filters []string) (shortest time.Duration, err error) {
 	var n Node

@@ -9,11 +9,6 @@ import (
 // Ignores reports whether a topic is excluded from the rules.
 func (in *Ingress) Ignores(topic string) bool { return Covers(in.Ignore, topic) }
 
-// Applies reports whether a rule turns the messages on a topic into inputs.
-func (in *Ingress) Applies(r Rule, topic string) bool {
-	return record.FilterMatches(r.Filter, topic) && !in.Ignores(topic)
-}
-
 // UnusedIgnores returns the filters of Ignore that exclude no topic of any rule, and so are probably mistakes.
 func (in *Ingress) UnusedIgnores() []string {
 	return slices.DeleteFunc(slices.Clone(in.Ignore), func(filter string) bool {

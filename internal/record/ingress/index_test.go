@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"postrider/internal/record"
 )
 
 func TestRulesForAgreesWithApplies(t *testing.T) {
@@ -25,7 +27,7 @@ func TestRulesForAgreesWithApplies(t *testing.T) {
 
 		var want []int
 		for i, r := range in.Rules {
-			if in.Applies(r, topic) {
+			if record.FilterMatches(r.Filter, topic) && !in.Ignores(topic) {
 				want = append(want, i)
 			}
 		}
