@@ -203,7 +203,7 @@ func (d Devices[V]) declare(p *program) error {
 		a.handlers = append(a.handlers, On(typ, take))
 	}
 
-	a.devices = &setup.Devices{Runs: []string{}, Lock: true}
+	a.devices = &setup.Devices{Runs: []string{}}
 	if g.Rest != nil {
 		a.devices.Rest = value.MustEncode(g.Rest)
 	}

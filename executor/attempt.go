@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
 	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -123,7 +124,7 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 		return nil, invalidEffects(c, err)
 	}
 	plan.restoreRules = restoreRules
-	planStop(c, effects, plan)
+	plan.aborts = c.stop().Kind == inbox.StopForce && !plan.endsRun()
 	if a.traits.unattended {
 		if err := e.planUnattended(a, plan); err != nil {
 			return nil, err

@@ -31,24 +31,9 @@ func withoutExpiry(e agent.Effects) agent.Effects {
 	return e
 }
 
-// planStop says what must follow the step of a Stop in the same transaction.
-func planStop(c *claim, e agent.Effects, p *stepPlan) {
-	stop := c.stop()
-	if stop.Kind == "" || p.endsRun() {
-		return
-	}
-
-	p.resends = c.input.Type == agent.TypeCancel && len(e.Messages)+len(e.Calls) == 0
-	p.aborts = !p.resends && stop.Kind == inbox.StopForce
-}
-
-// continueStop follows the commit of a step whose plan resends or aborts. Unlike other forced cancellations, it cancels
-// no call, because that is the command.
-func continueStop(ctx context.Context, tx *sqlite.Tx, c *claim, p *stepPlan) error {
-	if p.resends {
-		return c.stop().Resend(ctx, tx, c.run, inbox.Arrival{Tenant: c.tenant, Run: c.name, Agent: c.agent})
-	}
-
+// abortStopped ends a run after the step of a forced Stop. Unlike other forced cancellations, it cancels no call, because
+// that is the command.
+func abortStopped(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	_, err := inbox.AbortRun(ctx, tx, c.run, c.head.Branch, c.step+1, c.stop().Reason)
 	return err
 }

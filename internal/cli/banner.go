@@ -28,7 +28,7 @@ func exampleSends(declared []hostapp.Agent, specs []string) []exampleSend {
 		if a.IsWorkflow() {
 			list = &starts
 		}
-		if inputs == nil && a.IsWorkflow() { // an older SDK does not say whether it takes data
+		if inputs == nil && a.IsWorkflow() { // the app does not say whether it takes data
 			inputs = []hostapp.Input{{Type: journal.Start, NeedsData: true}}
 		} else if inputs == nil {
 			inputs = []hostapp.Input{{}}

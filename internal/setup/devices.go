@@ -3,7 +3,6 @@ package setup
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"reflect"
 
@@ -15,8 +14,7 @@ import (
 type Devices struct {
 	// Runs has the run of each device as the app names it, such as "lamp-Living Room". record.ResolveRun gives the stored name.
 	Runs []string        `json:"runs"`
-	Rest json.RawMessage `json:"rest,omitempty"` // nil: the devices have none, or their SDK does not declare it
-	Lock bool            `json:"lock,omitempty"` // the SDK knows locks; an older one takes them for ordinary holds
+	Rest json.RawMessage `json:"rest,omitempty"` // nil: the devices have none
 }
 
 // DevicesOf returns the devices of an agent, or nil if it is not an agent of app.devices.
@@ -43,19 +41,6 @@ func (d *Devices) WantsRest(state []byte) bool {
 	var rest any
 	hasRest := json.Unmarshal(d.Rest, &rest) == nil
 	return len(s.Holds) == 0 || hasRest && reflect.DeepEqual(s.Wanted, rest)
-}
-
-// ErrNoLocks is why a lock is refused. Its sender would otherwise rely on a hold that the next one overrides.
-var ErrNoLocks = errors.New("the app's SDK does not support a lock, and would take it for an ordinary hold; " +
-	"upgrade the SDK and restart the node")
-
-// IgnoresLocks reports whether there are devices whose SDK does not know locks. d may be nil.
-func (d *Devices) IgnoresLocks() bool { return d != nil && !d.Lock }
-
-// IsLock reports whether an input would ask a device for a lock.
-func IsLock(inputType string, data []byte) bool {
-	var hold struct{ Lock any }
-	return inputType == "hold" && json.Unmarshal(data, &hold) == nil && hold.Lock != nil && hold.Lock != false
 }
 
 // maxUnwatched is the number of devices that UnwatchedDevices names.

@@ -4,14 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	"github.com/oklog/ulid/v2"
 
 	"postrider/agent"
-	"postrider/executor/internal/validate"
 	"postrider/internal/record"
-	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
@@ -64,32 +61,6 @@ func (s Stop) IsLast() bool { return s.Kind == StopPause || s.Kind == StopForce 
 
 // Request makes s the cancellation of the run that to names.
 func (s Stop) Request(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival) error {
-	return s.store(ctx, tx, run, to, agent.TypeCancel)
-}
-
-// Resend is Request with a connect input in place of the cancellation, for a step that has sent no command. The SDKs of
-// 0.5.0 send none if they want rest already, although the last command may have expired, or a rewind has forgotten a hold.
-func (s Stop) Resend(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival) error {
-	return s.store(ctx, tx, run, to, TypeConnected)
-}
-
-func (s Stop) store(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival, inputType string) error {
 	data, _ := json.Marshal(s) // strings always marshal
-	return storeCancellation(ctx, tx, run, to, inputType, data)
-}
-
-// checkLocks refuses a batch with a lock for a device whose SDK would ignore it. Only a lock costs a read of the report.
-func checkLocks(ctx context.Context, store *sqlite.Store, batch []Input) error {
-	isLock := func(in Input) bool { return setup.IsLock(in.Type, in.Data) }
-	if !slices.ContainsFunc(batch, isLock) {
-		return nil
-	}
-
-	node, err := setup.ReadNode(ctx, store)
-	for i, in := range batch {
-		if node.Report.DevicesOf(in.Agent).IgnoresLocks() && isLock(in) {
-			return &BatchError{i, &validate.FieldError{Field: "data", Err: setup.ErrNoLocks}}
-		}
-	}
-	return err
+	return storeCancellation(ctx, tx, run, to, agent.TypeCancel, data)
 }

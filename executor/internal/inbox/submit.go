@@ -91,9 +91,6 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 		}
 		arrivals[i] = in.arrival()
 	}
-	if err := checkLocks(ctx, store, batch); err != nil {
-		return nil, err
-	}
 
 	for i, a := range arrivals {
 		if i > 0 && a.Tenant == arrivals[i-1].Tenant {

@@ -245,7 +245,7 @@ func (a *App) start(ctx context.Context, g *generation) (err error) {
 
 	var files []string
 	if err == nil {
-		files, g.sdk = g.Files, findSDK(g.Declaration)
+		files, g.sdk = g.Files, readSDK(g.SDK)
 	}
 	if g.sdk != nil {
 		files = append(slices.Clip(files), g.sdk.path)
@@ -260,6 +260,9 @@ func (a *App) start(ctx context.Context, g *generation) (err error) {
 		g.version = after
 	}
 	if err != nil {
+		return err
+	}
+	if err := g.checkSDK(g.process.ServerName); err != nil {
 		return err
 	}
 	return a.set.checkNames(a, g.Declaration)

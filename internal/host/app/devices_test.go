@@ -2,50 +2,36 @@ package app
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 )
 
-func TestDevicesAreDeclaredOrHaveTheSignatureOfTheOlderSDK(t *testing.T) {
+func TestDevicesGetTheRunsOfTheirConnects(t *testing.T) {
 	t.Parallel()
-	const (
-		traits = `"pure":true,"unattended":true,`
-		runs   = `"runs":["lamp-Living Room","lamp-Hall"]`
-	)
-	for entry, want := range map[string]string{
-		`"devices":{"rest":"OFF","field":"state","lock":true}`: `{` + runs + `,"rest":"OFF","lock":true}`,
-		`"devices":{"rest":null,"field":null,"lock":true}`:     `{` + runs + `,"lock":true}`,
-		`"devices":{"rest":false}`:                             `{` + runs + `,"rest":false}`,
-		traits + `"inputs":[],"results":["*"]`:                 `{` + runs + `}`,
-
-		traits + `"inputs":[{"type":"postrider.call.result"}],"results":["*"]`: `null`,
-		traits + `"inputs":[],"results":[]`:                                    `null`,
-		traits + `"results":["*"]`:                                             `null`,
-		`"pure":true,"inputs":[],"results":["*"]`:                              `null`,
+	const runs = `"runs":["lamp-Living Room","lamp-Hall"]`
+	for devices, want := range map[string]string{
+		`{"rest":"OFF","field":"state","lock":true}`: `{` + runs + `,"rest":"OFF"}`,
+		`{"rest":null,"field":null,"lock":true}`:     `{` + runs + `}`,
+		`{"rest":false,"lock":true}`:                 `{` + runs + `,"rest":false}`,
+		`null`:                                       `null`,
 	} {
-		d, err := parseDeclaration([]byte(`{"version":1,"agents":[{"name":"lamp","kind":"handler",`+entry+`},{"name":"b"}],
+		d, err := parseDeclaration([]byte(`{"version":1,"agents":[{"name":"lamp","devices":`+devices+`},{"name":"b"}],
 			"connects":[{"agent":"lamp","run":"lamp-Living Room"},{"agent":"b"},{"agent":"lamp","run":"lamp-Hall"}]}`), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		if got, _ := json.Marshal(agentOf(d, "lamp").Traits().Devices); string(got) != want {
-			t.Errorf("%s: got %s, want %s", entry, got, want)
+			t.Errorf("%s: got %s, want %s", devices, got, want)
 		}
 	}
 }
 
-// A class whose handlers take only topics, connects and the results of a tool named "*" lists no input either.
-func TestUsersAgentIsNotTakenForDevicesOfTheOlderSDK(t *testing.T) {
+func TestDevicesWithoutLocksAreRefused(t *testing.T) {
 	t.Parallel()
-	for _, connects := range []string{``, `{"agent":"lamp"}`, `{"agent":"lamp","run":"lamp-1"},{"agent":"lamp","run":"*"}`} {
-		d, err := parseDeclaration([]byte(`{"version":1,"connects":[`+connects+`],
-			"agents":[{"name":"lamp","kind":"handler","pure":true,"unattended":true,"inputs":[],"results":["*"]}]}`), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if d.Agents[0].Devices != nil {
-			t.Errorf("with the connects [%s], the agent counts as devices", connects)
-		}
+	_, err := parseDeclaration([]byte(`{"version":1,"agents":[{"name":"lamp","devices":{"rest":false}}]}`), nil)
+	if err == nil || !strings.Contains(err.Error(), `"lock": true`) {
+		t.Errorf("got %v, want an error that names the field", err)
 	}
 }
 
@@ -58,7 +44,8 @@ func TestRivalsNeedTheSameTopicAndAKnownField(t *testing.T) {
 		{`null`, `null`}:            0,
 	} {
 		d, err := parseDeclaration([]byte(`{"version":1,
-			"agents":[{"name":"a","devices":{"field":`+fields[0]+`}},{"name":"b","devices":{"field":`+fields[1]+`}},{"name":"c"}],
+			"agents":[{"name":"a","devices":{"lock":true,"field":`+fields[0]+`}},
+				{"name":"b","devices":{"lock":true,"field":`+fields[1]+`}},{"name":"c"}],
 			"subscriptions":[{"filter":"x/1","agent":"a","run":"a-1"},{"filter":"x/1","agent":"b","run":"b-1"},
 				{"filter":"x/2","agent":"b","run":"b-2"},{"filter":"x/2","agent":"a","run":"a-2"},
 				{"filter":"x/1","agent":"c","run":"c"}]}`), nil)

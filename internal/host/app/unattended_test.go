@@ -3,7 +3,6 @@ package app_test
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -136,23 +135,6 @@ func TestAppThatCannotStartUsesUpNoInput(t *testing.T) {
 
 	h.write("app.json", unattendedSource())
 	h.wait(sent)
-}
-
-func TestOlderSDKKeepsItsInputOnlyIfTheStateCannotBeLoaded(t *testing.T) {
-	t.Parallel()
-	h := start(t, unattendedSource(), settings{})
-	for reply, want := range map[string]agent.Code{
-		`"code":"pause","message":"the stored state does not fit Valve: x"`:          agent.Broken,
-		`"code":"retryable","detail":"File \"a.py\", line 3, in migrate\n KeyError"`: agent.Broken,
-		`"code":"retryable","detail":"TypeError\n    at migrate (a.mjs:3:1)"`:        agent.Broken,
-		`"code":"pause","message":"a handler of Valve left an invalid state: x"`:     agent.Pause,
-	} {
-		_, err := h.set.Plan().Agents["clerk"].Step(t.Context(),
-			agent.Step{Unattended: true, Input: &agent.Input{Data: []byte(`{"error":{` + reply + `}}`)}})
-		if reported, ok := errors.AsType[*agent.Error](err); !ok || reported.Code != want {
-			t.Errorf("%s: got %v, want the code %s", reply, err, want)
-		}
-	}
 }
 
 // Otherwise a tool that always hangs could take every turn.

@@ -121,8 +121,8 @@ func (m *noProgramError) Is(target error) bool { return target == ErrNoProgram }
 // SDKCacheVariable limits the caches of an SDK. It is the only POSTRIDER_ variable that children inherit.
 const SDKCacheVariable = "POSTRIDER_SDK_CACHE_MIB"
 
-// SDKCacheInDev makes an SDK cache only concurrent workflows, so that each step of the others finds nondeterminism. The
-// SDKs of 0.4.0 read it as 0. Unlike a second variable, it yields to a 0 that the app's command sets.
+// SDKCacheInDev makes an SDK cache only concurrent workflows, so that each step of the others finds nondeterminism.
+// Unlike a second variable, it yields to a 0 that the app's command sets.
 const SDKCacheInDev = "00"
 
 // childEnv returns the environment without the node's variables, which may hold a broker password, and without those

@@ -34,8 +34,9 @@ var ErrNoApp = errors.New("the program is not an app")
 //
 //	StartApp ── Acquire, Call, Release … ── Retire ── last Release and last response ── stdin is closed ── Done
 type AppProcess struct {
-	Meta  json.RawMessage   // postrider/app in the result of initialize
-	Tools []json.RawMessage // the entries of tools/list
+	ServerName string            // the name in serverInfo
+	Meta       json.RawMessage   // postrider/app in the result of initialize
+	Tools      []json.RawMessage // the entries of tools/list
 
 	server  *server
 	session *session
@@ -89,7 +90,12 @@ func StartApp(ctx context.Context, name, command string, o Options, onStart func
 
 // connect reads the result of the handshake, and logs the output that was held back until then.
 func (p *AppProcess) connect() (err error) {
-	meta, ok := p.session.client.InitializeResult().Meta[metaApp]
+	result := p.session.client.InitializeResult()
+	if result.ServerInfo != nil {
+		p.ServerName = result.ServerInfo.Name
+	}
+
+	meta, ok := result.Meta[metaApp]
 	if !ok {
 		return fmt.Errorf("%w: it is a plain MCP server, which belongs in the file of --mcp-config", ErrNoApp)
 	}

@@ -102,8 +102,8 @@ func (d *device) url() string { return runURL(record.DefaultTenant, d.runName) }
 
 func (d *device) ownsRun() bool { return d.run.Agent == d.agent.Name }
 
-// canLock reports whether the app knows locks and the device has a rest. The SDK of 0.5.0 would take a lock for an ordinary hold.
-func (d *device) canLock() bool { return d.agent.Devices.Lock && d.agent.Devices.Rest != nil }
+// canLock reports whether the device has a rest, at which the console can lock it.
+func (d *device) canLock() bool { return d.agent.Devices.Rest != nil }
 
 // stopped says why the device's run takes no input, or returns "". A missing run is created by its first input.
 func (d *device) stopped() string {

@@ -80,7 +80,7 @@ func (c *Console) lock(ctx context.Context, r *http.Request, key idempotency.Key
 		return idempotency.Response{}, err
 	}
 	if !d.canLock() {
-		return idempotency.Response{}, refuseFor(d, "a lock needs a device with rest, and an SDK newer than 0.5.0")
+		return idempotency.Response{}, refuseFor(d, "a lock needs a device with rest")
 	}
 
 	length, err := units.ParseDuration(field(r, "duration"))

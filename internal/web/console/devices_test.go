@@ -42,7 +42,7 @@ const (
 )
 
 func lockable(runs ...string) setup.Devices {
-	return setup.Devices{Runs: runs, Rest: json.RawMessage("0"), Lock: true}
+	return setup.Devices{Runs: runs, Rest: json.RawMessage("0")}
 }
 
 func newDeviceSite(t *testing.T, declared setup.Devices) *site {
@@ -210,20 +210,13 @@ func TestLockNeedsAUsableDuration(t *testing.T) {
 	s.wantFromConsole("valve-2")
 }
 
-func TestLockNeedsSupportAndARest(t *testing.T) {
-	for name, declared := range map[string]setup.Devices{
-		"no support": {Runs: []string{"valve-2"}, Rest: json.RawMessage("0")},
-		"no rest":    {Runs: []string{"valve-2"}, Lock: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newDeviceSite(t, declared)
-			s.setDevice("valve-2", "{}")
+func TestLockNeedsARest(t *testing.T) {
+	s := newDeviceSite(t, setup.Devices{Runs: []string{"valve-2"}})
+	s.setDevice("valve-2", "{}")
 
-			s.get("/devices").wantText("End the holds").wantNoText("Lock at rest")
-			s.do("POST", "/runs/default/valve-2/lock", url.Values{"duration": {"1h"}}).wantStatus(409).wantText("a lock needs")
-			s.wantFromConsole("valve-2")
-		})
-	}
+	s.get("/devices").wantText("End the holds").wantNoText("Lock at rest")
+	s.do("POST", "/runs/default/valve-2/lock", url.Values{"duration": {"1h"}}).wantStatus(409).wantText("a lock needs")
+	s.wantFromConsole("valve-2")
 }
 
 func TestStoppedDeviceRunQueuesNoAction(t *testing.T) {

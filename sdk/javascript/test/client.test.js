@@ -77,11 +77,9 @@ test("a run that pauses in its first step is cancelled by force", async () => {
 });
 
 test("cancel waits for the first step", async (t) => {
-  for (const problem of [{ code: "not_started" }, { detail: "run r has not completed a step yet" }]) {
-    const [url, requests] = await serve(t, [409, problem], [200, { status: "running" }], [200]);
-    await new Client(url).cancel("job", "r");
-    assert.equal(requests[0], requests[2]);
-  }
+  const [url, requests] = await serve(t, [409, { code: "not_started" }], [200, { status: "running" }], [200]);
+  await new Client(url).cancel("job", "r");
+  assert.equal(requests[0], requests[2]);
 });
 
 test("a signal ends a wait", async (t) => {

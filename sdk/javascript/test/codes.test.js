@@ -1,4 +1,4 @@
-// The node's codes decide, and its words only where an older node sends no code.
+// The node's codes decide, and not its words.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,7 +11,6 @@ test("only a refused reply aborts", async () => {
   for (const [last_error, last_error_code, aborts] of [
     ["no", "refused_reply", true],
     ["invalid reply of the meter", "other", false],
-    ["invalid effects", undefined, true],
   ]) {
     const reply = await step(app, "w", { input, unattended: true, attempt: 2, last_error, last_error_code });
     assert.deepEqual([reply.next === "fail", "calls" in reply], [aborts, !aborts], last_error);

@@ -19,7 +19,7 @@ type valves struct{}
 
 func (valves) Traits() trait.Set {
 	runs := []string{"valve-1", "valve-2", markup("device")}
-	return trait.Set{Devices: &setup.Devices{Runs: runs, Rest: json.RawMessage(quoted("rest")), Lock: true}}
+	return trait.Set{Devices: &setup.Devices{Runs: runs, Rest: json.RawMessage(quoted("rest"))}}
 }
 
 func (valves) Step(_ context.Context, s agent.Step) (agent.Effects, error) {

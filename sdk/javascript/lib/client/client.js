@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { isNotStarted } from "../base/codes.js";
+import { NOT_STARTED } from "../base/codes.js";
 import * as json from "../base/json.js";
 import { MAX_INPUT } from "../base/limits.js";
 import { runName } from "../base/names.js";
@@ -226,7 +226,7 @@ export class Client {
       const problem = body.detail ?? `the response has the status ${status}`;
       if (!RETRIED.includes(status)) {
         const error = new ClientError(problem, request, status);
-        if (isNotStarted(body)) tooEarly.add(error);
+        if (body.code === NOT_STARTED) tooEarly.add(error);
         throw error;
       }
       if (/CERT|VERIFY/.test(body.code)) throw new ClientError(`${problem}; set a CA certificate as caFile`, request);

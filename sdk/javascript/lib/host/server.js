@@ -207,7 +207,7 @@ class Server {
   }
 
   /**
-   * The node enforces the concurrency, but a node before 0.4.0 and other MCP clients do not know it.
+   * The node enforces the concurrency, but other MCP clients do not know it.
    * @param {json.Fields} params
    */
   #callInTurn(params) {

@@ -2,7 +2,7 @@
 
 import { askerOf } from "../agents/effects.js";
 import { readTriggers } from "../agents/subscription.js";
-import { wasRefused } from "../base/codes.js";
+import { REFUSED_REPLY } from "../base/codes.js";
 import {
   Diverged,
   MAX_TEXT,
@@ -165,7 +165,7 @@ function take(step, heartbeat) {
 async function stepOrAbort(step, heartbeat) {
   const { request, journal, execution } = step;
   const failures = (request.attempt ?? 1) - 1;
-  const refused = failures > 0 && wasRefused(request);
+  const refused = failures > 0 && request.last_error_code === REFUSED_REPLY;
   const limit = request.input === null ? ATTEMPTS_OF_RUN : ATTEMPTS_WITH_INPUT;
   if (failures >= limit && journal.leftover) {
     return abort(step, new Stuck(`a step has failed ${failures} times`), journal.leftover, { singly: refused });
