@@ -13,12 +13,13 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
+	"postrider/internal/trait"
 )
 
 // scriptedWorkflow is scripted, and declares that it is a workflow.
 type scriptedWorkflow struct{ agent.Func }
 
-func (scriptedWorkflow) Workflow() bool { return true }
+func (scriptedWorkflow) Traits() trait.Set { return trait.Set{Workflow: true} }
 
 // workflowAndPeer has the workflow a, and the ordinary agent b.
 func workflowAndPeer() map[string]agent.Agent {

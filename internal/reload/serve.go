@@ -18,13 +18,8 @@ import (
 	"postrider/internal/operator"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
+	"postrider/internal/trait"
 )
-
-// reloader is an agent that can load its code or settings again. Reload runs concurrently with steps, but not with
-// itself. It must return when ctx ends, and must leave the agent unchanged if it fails.
-type reloader interface {
-	Reload(ctx context.Context) error
-}
 
 // App is a program with several agents and tools, which are reloaded together.
 type App interface {
@@ -34,7 +29,7 @@ type App interface {
 	// Version returns the version that the running code declares, or "". It does not block.
 	Version() string
 
-	// Reload is that of reloader, but has its own timeout. It also describes the changes that only a restart applies.
+	// Reload is that of trait.Reloader, but has its own timeout. It also describes the changes that only a restart applies.
 	// Without force, it returns a refusal for code that cannot continue an unfinished run.
 	Reload(ctx context.Context, force bool) (needsRestart string, err error)
 }
@@ -132,8 +127,8 @@ func (s *server) reloadAll(ctx context.Context, force bool) Outcome {
 	outcomes := make([]AgentOutcome, len(s.agents))
 	for i, name := range slices.Sorted(maps.Keys(s.agents)) {
 		outcomes[i] = AgentOutcome{Agent: name, Status: Skipped}
-		r, ok := s.agents[name].(reloader)
-		if !ok {
+		r := trait.Of(s.agents[name]).Reloader
+		if r == nil {
 			continue
 		}
 
@@ -215,7 +210,7 @@ func (s *server) reloadApp(ctx context.Context, app App, force bool) AppOutcome 
 }
 
 // invoke turns a panic into an error, as the executor does for a step.
-func (s *server) invoke(ctx context.Context, name string, r reloader) (err error) {
+func (s *server) invoke(ctx context.Context, name string, r trait.Reloader) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
