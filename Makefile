@@ -1,6 +1,6 @@
 # make help lists the targets that have a ## comment. The stages of CI are in .ci/stages.sh.
 
-.PHONY: all help demo build shop test stress race lint ci release-check test-brokers docs sdk-types site dist bench bench-report fuzz
+.PHONY: all help demo build shop test slow stress race lint ci release-check test-brokers docs sdk-types site dist bench bench-report fuzz
 
 all: build test
 
@@ -17,11 +17,11 @@ RELEASE_TAGS = nethttpomithttp2
 # them too. As variables, the settings also reach the tests that build a program. The linker drops the data for debuggers
 # from both, so the compiler need not produce it; stack traces and profiles keep their lines.
 SHARED_FLAGS = -trimpath -tags=$(RELEASE_TAGS) -gcflags=all=-dwarf=false
-dist docs test stress race fuzz: export GOFLAGS := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS)) $(SHARED_FLAGS)
-dist docs test stress fuzz: export CGO_ENABLED = 0
+dist docs test slow stress race fuzz: export GOFLAGS := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS)) $(SHARED_FLAGS)
+dist docs test slow stress fuzz: export CGO_ENABLED = 0
 
 # Less garbage collection in the compiler, the linker and the tests saves about a tenth of the time.
-build shop dist test stress race: export GOGC = 400
+build shop dist test slow stress race: export GOGC = 400
 
 # Records the commit whatever GOFLAGS says, unless git cannot read the checkout.
 BUILDVCS = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo auto || echo false)
@@ -52,14 +52,20 @@ MEMORY_DIR := $(shell test -w /dev/shm && findmnt -bnro AVAIL,OPTIONS /dev/shm 2
 # Packages run in parallel anyway, and a process with one processor spends less time on scheduling and locks.
 # TEST_SIZE=full uses the disk and all processors.
 ifeq ($(TEST_SIZE),)
-test: export GOMAXPROCS ?= 1
-test race: export TMPDIR := $(or $(MEMORY_DIR),$(TMPDIR),/tmp)
+test slow: export GOMAXPROCS ?= 1
+test slow race: export TMPDIR := $(or $(MEMORY_DIR),$(TMPDIR),/tmp)
 endif
 
-# TEST_SIZE=full runs the longest tests with more cases. Go's test cache does not see a variable that TestMain reads, so a
-# pattern that matches no test puts the size into the cache key.
-test: ## the test suite; PACKAGES=./relay selects packages
-	go test$(if $(TEST_SIZE), -skip size=$(TEST_SIZE)) $(SUITE)
+# One pattern for all slow tests. With alternatives outside the parentheses, Go would compile them again for every test.
+SLOW_TESTS = "^($$(grep ^Test testdata/slow-tests.txt | paste -sd'|' -))\$$"
+
+# TEST_SIZE=full also runs the slow tests, and the longest ones with more cases. Go's test cache does not see a variable
+# that TestMain reads, so a pattern that matches no test puts the size into the cache key.
+test: ## the test suite without its slow tests; PACKAGES=./relay selects packages
+	go test -skip $(if $(TEST_SIZE),size=$(TEST_SIZE),$(SLOW_TESTS)) $(SUITE)
+
+slow: ## the tests that make test leaves out; it takes PACKAGES too
+	go test -run $(SLOW_TESTS) $(SUITE)
 
 stress: # the suite, shuffled, alongside two busy loops, which exit with their shell
 	@for i in 1 2; do while kill -0 $$$$ 2>/dev/null; do :; done & done; go test -count 1 -shuffle on $(SUITE); exit $$?

@@ -6,11 +6,12 @@
 STAGES="\
 demo          quick    first  the README's demo
 test          quick    first  the README's test command
+slow          quick    first  the slow tests, which that command leaves out
 lint          quick    first  the linters and type checkers, on all code
 race          quick    first  the race detector on the executor, the relay, the node, SQLite and the Go API
 sdk           quick    left   the SDKs' own tests, their scenarios on the binary, and their pinned APIs and stored journals
 contract      quick    right  the contract suite and one kill test, on Mosquitto
-full-size     full     first  make test with the full number of cases, on the disk
+full-size     full     first  make test and make slow with the full number of cases, on the disk
 race-rest     full     first  the race detector on the other packages
 sdk-binary    full     left   the other tests of the SDKs on the binary, and those of Go programs
 faults        full     left   kill loops, failing disks, power cuts, PostgreSQL and the last release's binary; needs root
@@ -72,6 +73,10 @@ stage_demo() {
 
 stage_test() {
 	run make test
+}
+
+stage_slow() {
+	run make slow
 }
 
 stage_full_size() {

@@ -30,14 +30,31 @@ type scenario struct {
 	play   func(*testing.T) (failure string)
 }
 
-func TestScenarios(t *testing.T) {
+func TestScenarios(t *testing.T) { playAll(t, workflowScenarios()) }
+
+func TestJournalsAndChecksums(t *testing.T) { playAll(t, slices.Concat(journals(), checksums())) }
+
+func TestExceptionsNameExistingScenarios(t *testing.T) {
+	all := slices.Concat(journals(), checksums(), workflowScenarios())
+	for reason, entries := range exceptions {
+		for _, entry := range entries {
+			if !exists(entry, all) {
+				t.Errorf("%q is listed under %q, but does not exist", entry, reason)
+			}
+		}
+	}
+}
+
+func workflowScenarios() (all []scenario) {
 	scripts, err := filepath.Glob(filepath.Join(testdata, "scripted", "*.json"))
 	must(err)
-	all := slices.Concat(journals(), checksums())
 	for _, path := range append(scripts, testdata+"/scenarios.json", testdata+"/simulations.json", testdata+"/nesting.json") {
 		all = append(all, readScenarios(path)...)
 	}
+	return all
+}
 
+func playAll(t *testing.T, all []scenario) {
 	counts, played := map[string]int{}, map[string]int{}
 	for _, s := range all {
 		reason := exceptionFor(s)
@@ -61,13 +78,6 @@ func TestScenarios(t *testing.T) {
 
 	for _, reason := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%4d %s", counts[reason], cmp.Or(reason, "apply"))
-	}
-	for reason, entries := range exceptions {
-		for _, entry := range entries {
-			if !exists(entry, all) {
-				t.Errorf("%q is listed under %q, but does not exist", entry, reason)
-			}
-		}
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-const quickStages = "demo test lint race sdk contract"
+const quickStages = "demo test slow lint race sdk contract"
 
 // checkout is a small git repository with the real scripts of CI.
 type checkout struct {
@@ -33,6 +33,7 @@ func newCheckout(t *testing.T) checkout {
 	for _, file := range []string{"Makefile", ".ci/stages.sh", ".ci/lint.sh", ".ci/since.sh", ".ci/debian.sh"} {
 		c.copy(file)
 	}
+	c.copy(slowTestsFile)
 
 	// If this process wrote the program, a parallel test's fork could inherit the open file and make it "text file busy".
 	c.sh(0, `printf %s "$0" >.ci/run; chmod +x .ci/run`, read(t, ".ci/run"))
