@@ -132,7 +132,7 @@ func TestEnvironmentFileSavedOnWindows(t *testing.T) {
 	if err := os.WriteFile("edge.db\r", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, ran := devFlags(t); ran.db != "edge.db\r" {
-		t.Errorf("opens %q instead of the existing database", ran.db)
+	if _, err := run(t, "dev"); err == nil || !strings.Contains(err.Error(), "quotes or white space") {
+		t.Errorf("with an existing database of the untrimmed name: %v", err)
 	}
 }
