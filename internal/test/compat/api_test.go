@@ -15,9 +15,10 @@ import (
 	"postrider/internal/test/released"
 )
 
-// apiPackages have the Go API. The other packages that a module can import may change in any release.
+// apiPackages have the Go API. docs/embedding.md lists the same packages, and the names of partlyAPI.
 var apiPackages = []string{
-	"durable", "durable/cli", "durable/durabletest", "node", "agent", "executor/query", "executor/admin", "fold",
+	"durable", "durable/cli", "durable/durabletest", "durable/durablevet",
+	"node", "agent", "executor/query", "executor/admin", "fold",
 }
 
 // partlyAPI has the packages and types that also export names for our own packages, with the names that are API.

@@ -50,6 +50,8 @@ var newExports = map[string]string{
 	"agent.Mismatch: ID Operation Effect": "See agent.Error.Mismatch.",
 	"agent.Mismatch":                      "See agent.Error.Mismatch.",
 
+	"durablevet: Test Analyzer": "An app checks its workflows in a test, or in its own set of analyzers.",
+
 	"durable.Failure.Is": "A workflow tests for a declared Failure with errors.Is.",
 
 	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
