@@ -43,6 +43,7 @@ lint_go() {
 	export GOGC=400
 	for module in . examples/embed internal/test/peerbench; do
 		run go -C $module vet -tags "$ALL_TAGS" ./...
+		run go -C $module fix -diff -tags "$ALL_TAGS" ./... # check each fix that you apply: it may change behavior
 		run go -C $module run $GOLANGCI run ./...
 	done
 	run go vet ./testdata/sdk/go # ./... leaves out testdata

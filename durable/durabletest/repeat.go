@@ -92,10 +92,11 @@ func (w *watched) StepOrDefer(ctx context.Context, request agent.Step) (agent.Ef
 
 func (s *steps) add(taken step) {
 	e := taken.effects
-	kind := fmt.Sprintf("%p %s %d %d %d", taken.code, e.Next, len(e.Commands), len(e.Messages), len(e.Calls))
+	var events []string
 	for _, event := range e.Events {
-		kind += " " + event.Type
+		events = append(events, event.Type)
 	}
+	kind := fmt.Sprintf("%p %s %d %d %d %s", taken.code, e.Next, len(e.Commands), len(e.Messages), len(e.Calls), events)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -364,7 +364,8 @@ func (c *Cleaner) expireTombstones(ctx context.Context) (more bool, err error) {
 
 	removed := 0
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for removed = 0; removed < batchRows; removed++ {
+		removed = 0
+		for removed < batchRows {
 			found, err := expireTombstone(ctx, tx, keep)
 			if err != nil {
 				return err
@@ -372,6 +373,7 @@ func (c *Cleaner) expireTombstones(ctx context.Context) (more bool, err error) {
 			if !found {
 				return nil
 			}
+			removed++
 		}
 		return nil
 	})
