@@ -124,7 +124,7 @@ func (x *execution) releaseHolds() {
 	}
 
 	x.undo.holds = slices.DeleteFunc(x.undo.holds, func(h hold) bool {
-		op := &operation{opened: opened{Kind: journal.OpRelease, Name: h.release.Run, Compensation: true}}
+		op := &operation{Kind: journal.OpRelease, Name: h.release.Run, Compensation: true}
 		if !x.decide(op.String(), !h.lock && h.block.level() == 0) {
 			return false
 		}

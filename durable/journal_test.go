@@ -17,7 +17,7 @@ func FuzzParseState(f *testing.F) {
 		}
 
 		data := json.RawMessage("[1,\n 2]")
-		s.entries = append(s.entries, &entry{Kind: kindInput, content: content{Data: data}})
+		s.entries = append(s.entries, &entry{Kind: kindInput, Data: data})
 		again, err := parseState(s.encode())
 		if err != nil || len(again.entries) != len(s.entries) || !bytes.Equal(again.entries[len(s.entries)-1].Data, data) {
 			t.Errorf("%s has become %s: %v", text, s.encode(), err)

@@ -140,7 +140,7 @@ func (x *execution) call(op *operation, c agent.Call, checksum string) error {
 }
 
 func (x *execution) sleep(d time.Duration, compensation bool) error {
-	op := &operation{opened: opened{Kind: "sleep", Compensation: compensation}}
+	op := &operation{Kind: "sleep", Compensation: compensation}
 	if x.open(op) {
 		x.setTimer(op, d, "")
 	}

@@ -67,7 +67,7 @@ func Select(w *Workflow, timeout time.Duration, cases ...SelectCase) (typ string
 	if len(types) == 0 || types[0] == "" {
 		x.check(errors.New("a wait for an input needs a type, and a variable for its data"))
 	}
-	op := &operation{opened: opened{Kind: "receive", Name: types[0]}, cases: cases}
+	op := &operation{Kind: "receive", Name: types[0], cases: cases}
 	if len(types) > 1 {
 		op.Kind = "select"
 		op.Name = string(value.MustEncode(types))
@@ -204,7 +204,7 @@ func ReceiveMessage[T any](
 		x.check(x.host.checkListens(filter))
 	}
 
-	op := &operation{opened: opened{Kind: "message", Name: filter}}
+	op := &operation{Kind: "message", Name: filter}
 	op.match = func(c content) (bool, error) {
 		v, err := decode[T](c, true)
 		return err == nil && (match == nil || match(c.Topic, v)), err

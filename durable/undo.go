@@ -233,7 +233,7 @@ func (x *execution) pausesAt(u *undoItem) bool {
 
 // awaitStep waits for the run's next step without input. With the kind resume, the run pauses before it.
 func (x *execution) awaitStep(kind string, u undo) error {
-	op := &operation{opened: opened{Kind: kind, Name: u.Name, Compensation: true}}
+	op := &operation{Kind: kind, Name: u.Name, Compensation: true}
 	x.markRollback()
 	x.open(op)
 	return x.wait(op)
@@ -268,7 +268,7 @@ func (x *execution) perform(u *undoItem, started *operation) error {
 		}
 
 		x.markRollback()
-		return x.call(&operation{opened: opened{Compensation: true}}, stored.Calls[0], x.checksumOf(u.undo))
+		return x.call(&operation{Compensation: true}, stored.Calls[0], x.checksumOf(u.undo))
 	})
 }
 

@@ -213,7 +213,7 @@ func TestHoleFromAnotherDatabaseIsIgnored(t *testing.T) {
 
 func TestOnlyTheOnlineDatabaseIsAsked(t *testing.T) {
 	t.Parallel()
-	current, earlier := missingRange{Range: control.Range{DB: "a"}}, missingRange{}
+	current, earlier := missingRange{DB: "a"}, missingRange{}
 	for _, c := range []struct {
 		state control.Birth
 		m     missingRange

@@ -184,7 +184,7 @@ func stepsOfOneNode(t *testing.T, fleet int, tenantOf func(node int) string) map
 	}
 
 	live(1, fleet)
-	for _, table := range strings.Fields("cursor restore record visible undecided change pruned confirmed hole joined loss doubt") {
+	for table := range strings.FieldsSeq("cursor restore record visible undecided change pruned confirmed hole joined loss doubt") {
 		var rows int
 		d.must(f.store.Get(t.Context(), "SELECT count(*) FROM "+table, nil, &rows))
 		if rows < fleet/2 {

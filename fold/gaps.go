@@ -89,18 +89,16 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 		add := func(confirm, tail bool) func(segment, int64, int64) {
 			return func(p segment, from, to int64) {
 				list = append(list, missingRange{
-					tenant: d.tenant,
-					branch: p.branch,
-					tail:   tail,
-					Range: control.Range{
-						Node:    d.node,
-						DB:      databaseID(l.owner),
-						Run:     d.name,
-						Branch:  p.ulid,
-						From:    from,
-						To:      to,
-						Confirm: confirm,
-					},
+					tenant:  d.tenant,
+					branch:  p.branch,
+					tail:    tail,
+					Node:    d.node,
+					DB:      databaseID(l.owner),
+					Run:     d.name,
+					Branch:  p.ulid,
+					From:    from,
+					To:      to,
+					Confirm: confirm,
 				})
 			}
 		}

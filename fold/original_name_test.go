@@ -98,9 +98,9 @@ func TestFindRunsContinuesAfterTheRunsItExamined(t *testing.T) {
 		want   string // the pages, with the number of events of each run
 	}{
 		{RunSearch{Text: "СПАЛЬН"}, "[[Спальня 1] [зал и спальня 1]]"},
-		{RunSearch{Text: "厅", NamesOnly: true, RunFilter: RunFilter{Tenant: "acme", Node: "n1"}}, "[[] [客厅 0]]"},
+		{RunSearch{Text: "厅", NamesOnly: true, Tenant: "acme", Node: "n1"}, "[[] [客厅 0]]"},
 		{RunSearch{Text: "DER-500"}, "[[] [order-5000 0]]"},
-		{RunSearch{RunFilter: RunFilter{Prefix: "order-001"}, Text: "01"}, "[[order-0010 0 order-0011 0 order-0012 0 order-0013 0 " +
+		{RunSearch{Prefix: "order-001", Text: "01"}, "[[order-0010 0 order-0011 0 order-0012 0 order-0013 0 " +
 			"order-0014 0] [order-0015 0 order-0016 0 order-0017 0 order-0018 0 order-0019 0]]"},
 	} {
 		var pages [][]string

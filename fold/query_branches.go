@@ -188,7 +188,7 @@ func (b *Branch) read(ctx context.Context, tx *sql.Tx, branch int64, state func(
 	return sqlite.EachRow(ctx, tx, "list events",
 		"SELECT lsn, type, data, subject, occurred_us FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn",
 		[]any{branch}, func(rows *sql.Rows) error {
-			r := BranchRecord{ShownRecord: ShownRecord{Branch: b.Branch}}
+			r := BranchRecord{Branch: b.Branch}
 			if err := rows.Scan(&r.LSN, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
 				return err
 			}

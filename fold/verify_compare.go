@@ -66,7 +66,7 @@ func (f *Fold) VerifyAgainst(
 func compareIn(
 	ctx context.Context, tx *sql.Tx, includes func(tenant, run string) bool, visit func(c *Comparer) error,
 ) (*Comparison, error) {
-	c := &Comparer{Comparison: Comparison{Differences: []Difference{}}, ctx: ctx, includes: includes, tx: tx}
+	c := &Comparer{Differences: []Difference{}, ctx: ctx, includes: includes, tx: tx}
 	err := visit(c)
 	if err == nil {
 		err = c.skipBranches(func(record.BranchKey) bool { return true })

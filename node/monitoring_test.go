@@ -81,7 +81,7 @@ func checkQuery(t *testing.T, metrics map[string]*metric, expr string) (availabl
 		}
 	}
 	for _, list := range labelList.FindAllStringSubmatch(expr, -1) {
-		for _, l := range strings.Split(list[1], ", ") {
+		for l := range strings.SplitSeq(list[1], ", ") {
 			if !slices.Contains(available, l) {
 				t.Errorf("%s: there is no label %s", expr, l)
 			}

@@ -82,11 +82,11 @@ func (n *Node) warnOfFormerAgents(ctx context.Context) {
 
 func (o *Options) runSources() (sources []ingress.RunSource) {
 	for _, s := range o.Schedules {
-		sources = append(sources, ingress.RunSource{Rule: ingress.Rule{Agent: s.Agent, Run: s.Run}, Schedule: s.Spec})
+		sources = append(sources, ingress.RunSource{Agent: s.Agent, Run: s.Run, Schedule: s.Spec})
 	}
 	for _, c := range o.apps.Connects {
 		if c.Run != "*" {
-			sources = append(sources, ingress.RunSource{Rule: ingress.Rule{Agent: c.Agent, Run: c.Run}, Schedule: "connect"})
+			sources = append(sources, ingress.RunSource{Agent: c.Agent, Run: c.Run, Schedule: "connect"})
 		}
 	}
 	for _, r := range o.ingress("node").Rules {

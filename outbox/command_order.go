@@ -79,7 +79,7 @@ func (o *Outbox) setOrder(ctx context.Context, branch int64, r *record.Record) e
 		return nil
 	}
 
-	order := record.Order{Position: record.Position{Tenant: r.Key.Tenant, ToRun: r.ToRun}}
+	order := record.Order{Tenant: r.Key.Tenant, ToRun: r.ToRun}
 	err := o.store.Get(ctx, orderQuery, []any{o.store.SteadyUS(), branch, r.LSN},
 		&order.Run, &order.Epoch, &order.N, &order.After, &order.Receipted, &order.ReceiptEpoch)
 	if errors.Is(err, sql.ErrNoRows) {

@@ -85,7 +85,7 @@ func (o *Outbox) dueCommands(ctx context.Context, tx *sql.Tx, limit int) ([]Unre
 		ORDER BY u.next_us
 		LIMIT ?`,
 		[]any{o.store.SteadyUS(), limit}, func(rows *sql.Rows) error {
-			u := Unreceipted{Record: record.Record{Node: o.node}}
+			u := Unreceipted{Node: o.node}
 			var exportable int64
 			err := rows.Scan(&u.Branch, &u.LSN, &u.Sends,
 				&u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable)

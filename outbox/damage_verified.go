@@ -125,7 +125,7 @@ func (r *rangeReader) QueryContext(ctx context.Context, query string, args ...an
 // error satisfies sqlite.IsDamage.
 func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []storedRecord, err error) {
 	err = sqlite.EachRow(ctx, v.from, "", rangeQuery, []any{branch, from, to}, func(rows *sql.Rows) error {
-		s := storedRecord{Item: Item{Branch: branch}}
+		s := storedRecord{Branch: branch}
 		dead := record.Dead{Reason: "poison"}
 		var attempts sql.NullInt64
 		if err := scanRow(ctx, rows, &s.Item, &attempts, &dead.FirstError, &dead.LastError, &s.requeued); err != nil {

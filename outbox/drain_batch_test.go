@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -70,9 +71,7 @@ func (b *batchFixture) openBatches(n int) (branches []int64) {
 			}
 			return err
 		})
-		for branch, head := range heads {
-			b.heads[branch] = head
-		}
+		maps.Copy(b.heads, heads)
 		if got := len(b.read()); got != want {
 			b.t.Fatalf("read %d records, want %d", got, want)
 		}

@@ -119,14 +119,12 @@ func (o *Outbox) emptyItem(ctx context.Context, c candidate) (Item, error) {
 	db, err := o.DB(ctx)
 	return Item{
 		Branch: c.id,
-		Record: record.Record{
-			Kind:  record.Event,
-			Node:  o.node,
-			DB:    db,
-			Key:   record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid},
-			Gen:   c.gen,
-			Epoch: c.epoch,
-		},
+		Kind:   record.Event,
+		Node:   o.node,
+		DB:     db,
+		Key:    record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid},
+		Gen:    c.gen,
+		Epoch:  c.epoch,
 	}, err
 }
 

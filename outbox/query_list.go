@@ -254,16 +254,16 @@ func (f Filter) read(ctx context.Context, tx sqlite.ReadTx, s span, upTo int64) 
 	}
 
 	chunk := chain.Ceil(int64(f.Limit) + 1)
-	var wanted string
-	for _, state := range strings.Fields(s.states) {
+	var wanted strings.Builder
+	for state := range strings.FieldsSeq(s.states) {
 		if slices.Contains(f.States, state) {
-			wanted += state + " "
+			wanted.WriteString(state + " ")
 		}
 	}
 
 	for s.lo < s.hi && len(list) <= f.Limit {
 		hi := min(s.hi, chain.Floor(s.lo+chunk))
-		got, err := f.scan(ctx, tx, listQuery(chunkOfSpan), wanted, s.branch, s.lo, hi)
+		got, err := f.scan(ctx, tx, listQuery(chunkOfSpan), wanted.String(), s.branch, s.lo, hi)
 		if err != nil {
 			return nil, err
 		}

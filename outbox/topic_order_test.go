@@ -217,7 +217,7 @@ func TestStuckBranchHoldsItsTopicForALimitedTime(t *testing.T) {
 					b.exec(fmt.Sprintf(hold, s.box.queue.table))
 				}
 				if cause == "rejected" {
-					s.cursor.Rejected(&Item{Branch: stuck, Record: record.Record{LSN: 1}})
+					s.cursor.Rejected(&Item{Branch: stuck, LSN: 1})
 				}
 
 				s.expect(cause, "other")

@@ -35,11 +35,12 @@ func (r *release) writeWheel(p platform, binary string) (err error) {
 		return err
 	}
 
-	header := "Wheel-Version: 1.0\nGenerator: postrider\nRoot-Is-Purelib: false\n"
+	var header strings.Builder
+	header.WriteString("Wheel-Version: 1.0\nGenerator: postrider\nRoot-Is-Purelib: false\n")
 	for tag := range strings.SplitSeq(p.wheelTags, ".") {
-		header += "Tag: py3-none-" + tag + "\n"
+		header.WriteString("Tag: py3-none-" + tag + "\n")
 	}
-	contents[info+"WHEEL"] = []byte(header)
+	contents[info+"WHEEL"] = []byte(header.String())
 	contents[info+"RECORD"] = append(wheelRecord(contents), info+"RECORD,,\n"...)
 
 	archive, err := r.zip(contents)

@@ -28,7 +28,7 @@ func TestFirstCommandWaitsForTheReceiver(t *testing.T) {
 
 			s, start := session{r: New(v.box, record.Topics{}, nil, Options{Receiver: v})}, time.Now()
 			for range 2 { // only the first waits
-				s.awaitReceiver(t.Context(), &outbox.Item{Record: record.Record{Kind: record.Command}})
+				s.awaitReceiver(t.Context(), &outbox.Item{Kind: record.Command})
 				if got := time.Since(start); got != want {
 					t.Errorf("waited %s, want %s", got, want)
 				}

@@ -28,20 +28,20 @@ type quietNode struct {
 // newQuietNode returns a node whose steps each emit one event, unless the input's type asks for something else.
 func newQuietNode(t *testing.T) quietNode {
 	t.Helper()
-	n := quietNode{conn: newFakeConn(ack), metrics: prometheus.NewRegistry()}
-	n.node = newNodeWith(t, func(_ context.Context, s agent.Step) (agent.Effects, error) {
-		switch s.Input.Type {
-		case "message":
-			return agent.Effects{Messages: []agent.Message{{Topic: "lamp", Payload: []byte("on")}}}, nil
-		case "done":
-			return agent.Effects{Next: agent.Done}, nil
-		case "fail":
-			return agent.Effects{Next: agent.Fail}, nil
-		case "burst":
-			return agent.Effects{Events: slices.Repeat([]agent.Event{{Type: "e"}}, 100)}, nil
-		}
-		return agent.Effects{Events: []agent.Event{{Type: "e"}}}, nil
-	})
+	n := quietNode{conn: newFakeConn(ack), metrics: prometheus.NewRegistry(),
+		node: newNodeWith(t, func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			switch s.Input.Type {
+			case "message":
+				return agent.Effects{Messages: []agent.Message{{Topic: "lamp", Payload: []byte("on")}}}, nil
+			case "done":
+				return agent.Effects{Next: agent.Done}, nil
+			case "fail":
+				return agent.Effects{Next: agent.Fail}, nil
+			case "burst":
+				return agent.Effects{Events: slices.Repeat([]agent.Event{{Type: "e"}}, 100)}, nil
+			}
+			return agent.Effects{Events: []agent.Event{{Type: "e"}}}, nil
+		})}
 	n.stop = n.runRelay(newFakeRelay(n.node, dialTo(n.conn), relay.Options{Metrics: n.metrics}))
 	n.input("event", 2*time.Second)
 	n.mustHavePending(0)

@@ -155,7 +155,11 @@ func newPublisher(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Opt
 	o = o.withDefaults()
 	log := o.Logger.With("component", component)
 	r := &Relay{
-		shared:     shared{box: box, topics: topics, o: o, log: log, throttle: new(retry.Throttle)},
+		box:        box,
+		topics:     topics,
+		o:          o,
+		log:        log,
+		throttle:   new(retry.Throttle),
 		metrics:    newMetrics(o.Metrics, "postrider_"+component+"_"),
 		wake:       retry.NewWake(),
 		connection: setup.Connection{Role: role},

@@ -111,7 +111,8 @@ func (r *repairer) announceHeads(ctx context.Context) error {
 				tenant:      tenant,
 				part:        part,
 				unrequested: true,
-				Sync:        control.Sync{After: []control.Cursor{after}, Paged: true},
+				After:       []control.Cursor{after},
+				Paged:       true,
 			})
 		}
 	}

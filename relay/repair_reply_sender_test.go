@@ -11,7 +11,7 @@ import (
 func TestRejectionQueuesUnsentRepliesAgain(t *testing.T) {
 	t.Parallel()
 	replyFor := func(run string) *reply {
-		request := &syncRequest{Sync: control.Sync{Ranges: []control.Range{{Run: run, From: 1, To: 2}}}}
+		request := &syncRequest{Ranges: []control.Range{{Run: run, From: 1, To: 2}}}
 		return &reply{request: request, messages: make([]message, 3), lsns: []int64{1, 2, 0}}
 	}
 	sent, partlySent := replyFor("sent"), replyFor("partly-sent")

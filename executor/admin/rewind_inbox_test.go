@@ -69,7 +69,7 @@ func TestRewindHandlesEachKindOfInput(t *testing.T) {
 				t.Errorf("unexpected results: rewind %+v, dry run %+v", did, would)
 			}
 			var ids []string
-			for _, id := range strings.Fields(n.Value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + inbox.PendingSQL + ` ORDER BY due_us, i.id)`)) {
+			for id := range strings.FieldsSeq(n.Value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + inbox.PendingSQL + ` ORDER BY due_us, i.id)`)) {
 				ids = append(ids, id[strings.LastIndex(id, "/")+1:])
 			}
 			if got := strings.Join(ids, " "); got != c.pending {

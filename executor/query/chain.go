@@ -74,7 +74,7 @@ func readChain(
 
 // EffectsOf returns one step of any branch with its state and all data, or ErrNotFound.
 func EffectsOf(ctx context.Context, store *sqlite.Store, branch string, step int64) (Link, error) {
-	l := Link{StepInfo: StepInfo{Branch: branch}}
+	l := Link{Branch: branch}
 	err := store.Snapshot(ctx, func(tx *sqlite.Snapshot) error { return l.readEffects(ctx, store, tx, step) })
 	if errors.Is(err, validate.ErrNotFound) {
 		return Link{}, err

@@ -8,7 +8,7 @@ import (
 
 func TestStatusChangesArePrinted(t *testing.T) {
 	rest := func(status, lastError string, wake, claim int64) string {
-		return statusKey(&query.Tailed{RunInfo: query.RunInfo{Status: status, LastError: lastError, WakeUS: wake}, Claim: claim})
+		return statusKey(&query.Tailed{Status: status, LastError: lastError, WakeUS: wake, Claim: claim})
 	}
 	for _, status := range []string{"idle", "ready", "running"} {
 		if got := rest(status, "", 0, 1); got != "" {

@@ -67,8 +67,8 @@ func events() map[string]Record {
 	confirmed.DB, confirmed.Confirmed = "2de382958536", 1767225601
 	ordered := noExpiry
 	ordered.Order = &Order{
-		Position: Position{Tenant: "default", Run: "order-9", ToRun: "inv-7", Epoch: 1767225600, N: 812},
-		After:    "~node/" + ulid2 + "/7", Receipted: "order-9/" + ulid1 + "/2", ReceiptEpoch: 1767225700,
+		Tenant: "default", Run: "order-9", ToRun: "inv-7", Epoch: 1767225600, N: 812,
+		After: "~node/" + ulid2 + "/7", Receipted: "order-9/" + ulid1 + "/2", ReceiptEpoch: 1767225700,
 	}
 	reply := noExpiry
 	reply.Attributes = `{"from":{"node":"edge-1","agent":"order","run":"order-9","id":"c-1"},"reply_to":"quote-1"}`

@@ -159,7 +159,7 @@ func syscalls(trace string) (list []string) {
 		return "other" // the -shm file or the directory
 	}
 	pending := map[string]string{}
-	for _, l := range strings.Split(trace, "\n") {
+	for l := range strings.SplitSeq(trace, "\n") {
 		var what, path string
 		if m := call.FindStringSubmatch(l); m != nil {
 			if m[2] == "write" {

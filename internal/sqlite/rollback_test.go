@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -77,10 +78,8 @@ func TestRestoreClearsOutdatedAndStoresTheBackupEpoch(t *testing.T) {
 
 func failAt(points ...string) func(string) error {
 	return func(p string) error {
-		for _, point := range points {
-			if p == point {
-				return errors.New("injected")
-			}
+		if slices.Contains(points, p) {
+			return errors.New("injected")
 		}
 		return nil
 	}

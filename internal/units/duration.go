@@ -75,18 +75,18 @@ func FormatDuration(d time.Duration) string {
 	if d < time.Minute {
 		return d.String()
 	}
-	var s string
+	var s strings.Builder
 	for _, unit := range []struct {
 		name   string
 		length time.Duration
 	}{{"d", day}, {"h", time.Hour}, {"m", time.Minute}} {
 		if d >= unit.length {
-			s += strconv.FormatInt(int64(d/unit.length), 10) + unit.name
+			s.WriteString(strconv.FormatInt(int64(d/unit.length), 10) + unit.name)
 			d %= unit.length
 		}
 	}
 	if d > 0 {
-		s += d.String()
+		s.WriteString(d.String())
 	}
-	return s
+	return s.String()
 }

@@ -67,7 +67,7 @@ type input struct {
 }
 
 func newPlayer(t *testing.T) *player {
-	return &player{t: t, disk: disk{runs: map[string]run{}}, now: epoch, stopped: true, retained: map[string]string{}}
+	return &player{t: t, runs: map[string]run{}, now: epoch, stopped: true, retained: map[string]string{}}
 }
 
 func (p *player) install(app durable.App) {

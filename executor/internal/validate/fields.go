@@ -67,8 +67,7 @@ func JSONAfter(b, previous []byte, limit int, source errcode.SizeLimit) error {
 
 	var v json.RawMessage
 	err := json.Unmarshal(b, &v)
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return fmt.Errorf("is not JSON: %w at byte %d", err, syntax.Offset)
 	}
 	return fmt.Errorf("is not JSON: %w", err)

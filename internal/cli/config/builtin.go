@@ -11,18 +11,23 @@ import (
 // BuiltinApp returns the app of this program as the apps of --app declare themselves.
 func (s *Settings) BuiltinApp() app.Builtin {
 	b := s.Builtin
-	d := app.Builtin{Target: b.Target}
-	d.Subscriptions = b.Rules
-	d.Retained = b.Retained
-	d.Skips = b.Skips
-	d.Connects = b.Connects
+	d := app.Builtin{
+		Target:        b.Target,
+		Subscriptions: b.Rules,
+		Retained:      b.Retained,
+		Skips:         b.Skips,
+		Connects:      b.Connects,
+	}
 
 	for _, name := range slices.Sorted(maps.Keys(b.Agents)) {
 		d.Agents = append(d.Agents, s.builtinAgent(name))
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Tools)) {
-		t := app.Tool{Approve: slices.Contains(b.Approve, name), Idempotent: slices.Contains(b.Idempotent, name)}
-		t.Name = name
+		t := app.Tool{
+			Name:       name,
+			Approve:    slices.Contains(b.Approve, name),
+			Idempotent: slices.Contains(b.Idempotent, name),
+		}
 		d.Tools = append(d.Tools, t)
 	}
 

@@ -138,7 +138,7 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 	}
 	err = sqlite.EachRow(ctx, store.Reader(), "list the node's records", recordsQuery, nil,
 		func(rows *sql.Rows) error {
-			c := nodeRecord{recordKey: recordKey{node: id.Name}}
+			c := nodeRecord{node: id.Name}
 			err := rows.Scan(&c.key.Tenant, &c.key.Run, &c.key.Branch, &c.lsn,
 				&c.kind, &c.typ, &c.data, &c.live, &c.shipped, &c.sent)
 			if err != nil {

@@ -12,7 +12,6 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
-	"postrider/internal/record/control"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -131,17 +130,15 @@ func (ch *checker) lookAtState(
 		}
 		subscribed, err := box.HasSession(ctx, "")
 		q.Self = presence.Self{
-			Origin: node.Origin,
-			New:    s.ShipSeq == 0 && !subscribed,
-			Birth: control.Birth{
-				Node:        name,
-				Instance:    node.Instance,
-				Epoch:       s.Epoch,
-				ShipSeq:     s.ShipSeq,
-				DB:          s.DB,
-				FirstEpoch:  s.FirstEpoch,
-				BackupEpoch: s.BackupEpoch,
-			},
+			Origin:      node.Origin,
+			New:         s.ShipSeq == 0 && !subscribed,
+			Node:        name,
+			Instance:    node.Instance,
+			Epoch:       s.Epoch,
+			ShipSeq:     s.ShipSeq,
+			DB:          s.DB,
+			FirstEpoch:  s.FirstEpoch,
+			BackupEpoch: s.BackupEpoch,
 		}
 		return err
 	}

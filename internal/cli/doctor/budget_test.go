@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"postrider/executor/query"
-	"postrider/internal/sqlite"
 )
 
 func TestDoctorPredictsTheSpaceForARestore(t *testing.T) {
@@ -28,7 +27,7 @@ func TestDoctorPredictsTheSpaceForARestore(t *testing.T) {
 		"large budget": {query.Bounds{Used: 1, MaxDisk: 50, Capacity: 45}, 69, 0,
 			"has grown to --max-disk: it needs 45 B to about 90 B, with 20 B free"},
 	} {
-		g := growthCheck{Growth: sqlite.Growth{FreeBytes: c.free + c.freePages}, set: c.set, diskFree: c.free, reserve: 2}
+		g := growthCheck{FreeBytes: c.free + c.freePages, set: c.set, diskFree: c.free, reserve: 2}
 		got := g.restoreFindings()
 		warned := len(got) == 1 && got[0].State == StateWarn && strings.Contains(got[0].Detail, c.want)
 		if warned != (c.want != "") {

@@ -38,7 +38,7 @@ func TestDoctorDescribesGrowth(t *testing.T) {
 		"disk without size": {sqlite.Trend{Period: day, PerDay: mib}, sqlite.Trend{}, math.Inf(1), 0,
 			StateOK, "1.0 MiB a day", `"days_until_full":null,`},
 	} {
-		g := growthCheck{Growth: sqlite.Growth{Day: c.day, Week: c.week, FreeBytes: c.free}, reserve: c.reserve}
+		g := growthCheck{Day: c.day, Week: c.week, FreeBytes: c.free, reserve: c.reserve}
 		f, numbers := g.finding(), string(ops.Object(g.fields()...))
 		if f.State != c.state || !strings.Contains(f.Detail, c.detail) || !strings.Contains(numbers, c.numbers) || (f.Hint == "") != (name == "level") {
 			t.Errorf("%s: %+v, %s", name, f, numbers)
@@ -56,7 +56,7 @@ func TestDoctorTellsHowMuchHistoryFits(t *testing.T) {
 		`ok 50 days of history fit into the 128.0 MiB of --max-disk "history_days":50}`: {query.Bounds{Used: 20 * mib, History: 10 * day}, 2 * mib},
 		`warn too much "history_days":0}`:                                               {query.Bounds{Used: 200 * mib, OverBudget: "too much"}, mib},
 	} {
-		g := growthCheck{Growth: sqlite.Growth{Day: sqlite.Trend{Period: day, PerDay: c.perDay}, FreeBytes: mib}, set: c.set}
+		g := growthCheck{Day: sqlite.Trend{Period: day, PerDay: c.perDay}, FreeBytes: mib, set: c.set}
 		g.set.MaxDisk, g.set.Capacity = 128*mib, 100*mib
 		f, numbers := g.finding(), string(ops.Object(g.fields()...))
 		got := f.State + " " + f.Detail + " " + numbers[strings.LastIndex(numbers, ",")+1:]

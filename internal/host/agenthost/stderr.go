@@ -76,9 +76,9 @@ func (p *process) endStderrLine() {
 	if text == "" {
 		return
 	}
-	if strings.HasPrefix(text, costlyReplays) {
+	if after, ok := strings.CutPrefix(text, costlyReplays); ok {
 		if _, logged := p.hints.LoadOrStore(text, true); !logged {
-			p.log.Warn("a workflow's replays are costly", "hint", strings.TrimPrefix(text, costlyReplays))
+			p.log.Warn("a workflow's replays are costly", "hint", after)
 		}
 		return
 	}

@@ -34,7 +34,7 @@ func agentOf(d *Declaration, name string) *hostedAgent {
 }
 
 func TestReadingTraitsAllocatesNothing(t *testing.T) {
-	lamp := agentOf(&Declaration{Layout: Layout{Agents: []Agent{{Name: "lamp", Concurrent: true, Devices: &Devices{}}}}}, "lamp")
+	lamp := agentOf(&Declaration{Agents: []Agent{{Name: "lamp", Concurrent: true, Devices: &Devices{}}}}, "lamp")
 
 	var s trait.Set
 	if n := testing.AllocsPerRun(100, func() { s = trait.Of(lamp) }); n != 0 || s.Batcher == nil || s.Devices == nil {
@@ -44,7 +44,7 @@ func TestReadingTraitsAllocatesNothing(t *testing.T) {
 
 func TestAgentIsNotPureWhileItsDeclarationMayBeOutdated(t *testing.T) {
 	t.Parallel()
-	declared := &Declaration{Layout: Layout{Agents: []Agent{{Name: "light", Pure: true}}}}
+	declared := &Declaration{Agents: []Agent{{Name: "light", Pure: true}}}
 	light := agentOf(declared, "light")
 	a := light.app
 

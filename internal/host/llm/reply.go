@@ -151,11 +151,12 @@ func contentText(content any) string {
 }
 
 func refusalText(message object) string {
-	text := message.text("refusal")
+	var text strings.Builder
+	text.WriteString(message.text("refusal"))
 	for _, part := range message.list("content") {
-		text += asObject(part).text("refusal")
+		text.WriteString(asObject(part).text("refusal"))
 	}
-	return text
+	return text.String()
 }
 
 // extraOf returns the members of o that are not known and not null. Known keys are compared without case, as some servers do.

@@ -11,10 +11,10 @@ import (
 var ownDB, otherDB = record.DatabaseID("own"), record.DatabaseID("other")
 
 // shipping is a database that was created in epoch 5, restored in epoch 7, and has shipped.
-var shipping = Self{Birth: control.Birth{Node: "n1", DB: ownDB, Instance: "own", FirstEpoch: 5, BackupEpoch: 5, Epoch: 7, ShipSeq: 100}, Origin: "origin"}
+var shipping = Self{Node: "n1", DB: ownDB, Instance: "own", FirstEpoch: 5, BackupEpoch: 5, Epoch: 7, ShipSeq: 100, Origin: "origin"}
 
 func state(db, instance string, epoch, seq int64, online bool) State {
-	s := State{Birth: control.Birth{Node: "n1", DB: db, Instance: instance, Epoch: epoch, ShipSeq: seq, Online: online}}
+	s := State{Node: "n1", DB: db, Instance: instance, Epoch: epoch, ShipSeq: seq, Online: online}
 	if db != "" {
 		s.FirstEpoch = epoch
 	}

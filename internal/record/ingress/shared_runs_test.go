@@ -14,7 +14,7 @@ func parseSource(t *testing.T, s string) RunSource {
 	}
 
 	if strings.HasPrefix(s, "@") {
-		return RunSource{Rule: Rule{Agent: r.Agent, Run: r.Run}, Schedule: r.Filter}
+		return RunSource{Agent: r.Agent, Run: r.Run, Schedule: r.Filter}
 	}
 	return RunSource{Rule: r}
 }

@@ -133,7 +133,7 @@ type generator struct {
 
 func newGenerator(random *rand.Rand, name string) *generator {
 	root := &statement{Kind: "workflow", ID: name, Agent: "attended"}
-	return &generator{Rand: random, program: program{statement: root, all: []*statement{root}}, current: root}
+	return &generator{Rand: random, statement: root, all: []*statement{root}, current: root}
 }
 
 func generate(random *rand.Rand, name string, concurrent bool) *program {

@@ -13,14 +13,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"postrider/executor/query"
 	"postrider/fold"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/internal/web/httpapi"
-	"postrider/outbox"
 )
 
 func openOptions() Options {
@@ -136,7 +134,7 @@ func TestNodeIsHealthyOnlyIfNothingIsWrong(t *testing.T) {
 	checks := func(name, status string) []httpapi.CheckResult {
 		return []httpapi.CheckResult{{Name: "relay", Status: "ok"}, {Name: name, Status: status}}
 	}
-	ok, backlog := checks("store", "ok"), counts{Summary: outbox.Summary{Pending: 1200}}
+	ok, backlog := checks("store", "ok"), counts{Pending: 1200}
 	for _, c := range []struct {
 		n             counts
 		checks        []httpapi.CheckResult
@@ -150,9 +148,9 @@ func TestNodeIsHealthyOnlyIfNothingIsWrong(t *testing.T) {
 		{counts{}, checks("store", "failing"), false, "bad", "not working: there is a problem with the database"},
 		{counts{}, checks("agents", "degraded"), false, "warn", "an agent's service"},
 		{counts{}, checks("new check", "degraded"), false, "warn", "new check"},
-		{counts{Load: query.Load{Retrying: 2}}, ok, false, "warn", "2 failed steps"},
-		{counts{Load: query.Load{Unhosted: 1}, Stuck: query.Stuck{Paused: 1, DeadInputs: 1, Held: 1, UncertainCalls: 1, AwaitingApproval: 1},
-			Summary: outbox.Summary{Dead: 1, Unreceipted: 1}}, ok, false, "warn", "8 items need your attention"},
+		{counts{Retrying: 2}, ok, false, "warn", "2 failed steps"},
+		{counts{Unhosted: 1, Paused: 1, DeadInputs: 1, Held: 1, UncertainCalls: 1, AwaitingApproval: 1,
+			Dead: 1, Unreceipted: 1}, ok, false, "warn", "8 items need your attention"},
 	} {
 		node := &Node{Broker: when(!c.noRelay, "tcp://broker")}
 		if tone, summary := nodeHealth(&c.n, c.checks, node); tone != c.tone || !strings.Contains(summary, c.summary) {
@@ -162,7 +160,7 @@ func TestNodeIsHealthyOnlyIfNothingIsWrong(t *testing.T) {
 }
 
 func TestBatchExplainsABacklogButNoOutage(t *testing.T) {
-	backlog, node := counts{Summary: outbox.Summary{Pending: 2}}, &Node{Broker: "tcp://broker", Batch: 5 * time.Minute}
+	backlog, node := counts{Pending: 2}, &Node{Broker: "tcp://broker", Batch: 5 * time.Minute}
 	for status, want := range map[string]string{"ok": "2 records pending. Events wait up to 5m ", "degraded": "broker is unavailable"} {
 		if _, got := nodeHealth(&backlog, []httpapi.CheckResult{{Name: "relay", Status: status}}, node); !strings.Contains(got, want) {
 			t.Errorf("relay %s: got %q, want %q", status, got, want)

@@ -34,7 +34,7 @@ func (c *Console) matchingRuns(ctx context.Context, r *http.Request, f fold.Even
 	if at := strings.Split(field(r, "after"), "/"); len(at) == 3 {
 		after = &fold.RunInfo{Tenant: at[0], Run: at[1], Node: at[2]}
 	}
-	search := fold.RunSearch{RunFilter: fold.RunFilter{Tenant: f.Tenant, Node: f.Node}, Text: field(r, "run"), NamesOnly: true}
+	search := fold.RunSearch{Tenant: f.Tenant, Node: f.Node, Text: field(r, "run"), NamesOnly: true}
 	limit := int(max(pageRows-found, 1))
 	runs, next, err := c.Fold.FindRuns(ctx, search, after, limit)
 	if err != nil {

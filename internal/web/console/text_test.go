@@ -66,7 +66,7 @@ func FuzzUsersData(f *testing.F) {
 	f.Add([]byte("\xff<b>"), []byte(`"`+strings.Repeat("é", 80)+`"`))
 	own := []string{`<ul class="diff">`, "", `<span class="muted">`, "", `<p class="muted small">`, "",
 		`<details class="exact">`, "", `<pre class="arguments">`, ""}
-	for _, tag := range strings.Fields("ul li div del ins code pre p mark span details summary") {
+	for tag := range strings.FieldsSeq("ul li div del ins code pre p mark span details summary") {
 		own = append(own, "<"+tag+">", "", "</"+tag+">", "")
 	}
 	withoutOwn := strings.NewReplacer(own...)

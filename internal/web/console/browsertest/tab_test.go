@@ -56,7 +56,7 @@ func (b *tab) sibling() *tab {
 
 func openTab(parent context.Context, t *testing.T, origin string, options ...chromedp.ContextOption) *tab {
 	t.Helper()
-	b := &tab{t: t, watcher: watcher{origin: origin}}
+	b := &tab{t: t, origin: origin}
 	ctx, closeTab := chromedp.NewContext(parent, append(options, chromedp.WithListener(b.observe))...)
 	b.ctx = ctx
 	t.Cleanup(closeTab)
