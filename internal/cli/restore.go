@@ -140,7 +140,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		fields = append(fields, "records with new keys", number(out.NewKeys))
 	}
 	if out.NewIDs > 0 {
-		fields = append(fields, "commands with new IDs", number(out.NewIDs)+"; a receiver of an earlier version executes one again if it already got it")
+		fields = append(fields, "commands with new IDs", number(out.NewIDs))
 	}
 	if uncertain > 0 {
 		fields = append(fields, "uncertain calls", number(uncertain)+

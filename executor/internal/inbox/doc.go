@@ -22,7 +22,6 @@
 //	topic_wait.go, device.go               waits for a topic; the connect inputs of devices
 //	original_name.go, stall.go             a run's name as it was written; a look at a run's next input
 //	state.go                               an input's state as SQL
-//	*_legacy.go                            dead letters that version 0.1.0 stored
 //
 // Most of its tests are in package executor.
 package inbox

@@ -62,11 +62,12 @@ func TestPartialSuccessIsNotRepeated(t *testing.T) {
 	s.do("POST", "/inbox/drop", url.Values{"rows": {"98,99"}}).wantStatus(404).wantText("0 of 2 succeeded")
 }
 
-func TestRewindFormMayNameTheGeneration(t *testing.T) {
+func TestRewindFormAppliesOnlyToItsBranch(t *testing.T) {
 	s := newSite(t, nil)
 	s.send("r", "message", "1")
+	run := s.show("r")
 
 	for _, status := range []int{200, 409} {
-		s.do("POST", "/runs/default/r/rewind", url.Values{"to": {"1"}, "step": {"1"}, "gen": {"1"}}).wantStatus(status)
+		s.do("POST", "/runs/default/r/rewind", url.Values{"to": {"1"}, "step": {"1"}, "branch": {run.Branch}}).wantStatus(status)
 	}
 }

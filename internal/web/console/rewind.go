@@ -14,7 +14,6 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/ops"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
 	"postrider/outbox"
 )
@@ -112,17 +111,7 @@ func (c *Console) rewind(ctx context.Context, r *http.Request, key idempotency.K
 		return idempotency.Response{}, err
 	}
 
-	do := func(ctx context.Context, store *sqlite.Store) (admin.Rewound, error) {
-		branch, err := c.expectedBranch(ctx, r)
-		if err != nil {
-			return admin.Rewound{}, err
-		}
-
-		w.ExpectBranch = &branch
-		return w.Do(ctx, store)
-	}
-
-	response, err := applyOnce(ctx, c.Node.Store, key, do, withQuery(runURL(w.Tenant, w.Run), "done", "rewind"))
+	response, err := applyOnce(ctx, c.Node.Store, key, w.Do, withQuery(runURL(w.Tenant, w.Run), "done", "rewind"))
 	if errors.Is(err, executor.ErrConflict) { // the form names no input, so only its expectations can conflict
 		return response, errRunChanged
 	}
@@ -135,7 +124,9 @@ func confirmedRewindOf(r *http.Request) (ops.Rewind, error) {
 	if err != nil {
 		return w, err
 	}
-	if field(r, "step") == "" || field(r, "branch") == "" && field(r, "gen") == "" {
+
+	branch := field(r, "branch")
+	if field(r, "step") == "" || branch == "" {
 		return w, invalid("form", "a rewind must be confirmed on the page of its dry run")
 	}
 
@@ -145,24 +136,9 @@ func confirmedRewindOf(r *http.Request) (ops.Rewind, error) {
 	}
 
 	w.Reason = auditReason(r)
+	w.ExpectBranch = &branch
 	if field(r, "later_steps") == "" {
 		w.ExpectStep = &step
 	}
 	return w, nil
-}
-
-// expectedBranch returns the branch that a form names. A form of version 0.2.0 names it by its generation.
-func (c *Console) expectedBranch(ctx context.Context, r *http.Request) (string, error) {
-	if branch := field(r, "branch"); branch != "" {
-		return branch, nil
-	}
-
-	d, err := c.showRun(ctx, r)
-	if err != nil {
-		return "", err
-	}
-	if decimal(d.Gen) != field(r, "gen") {
-		return "", errRunChanged
-	}
-	return d.Branch, nil
 }
