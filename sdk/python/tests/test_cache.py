@@ -305,8 +305,13 @@ def test_the_bound_holds_for_measured_memory(shape):
         del run
         gc.collect()
         used = tracemalloc.get_traced_memory()[0]
-        tracemalloc.stop()
-    assert (0 if shape == "too large" else limit / 3) < used < limit
+
+    # A table of the interpreter may have grown meanwhile, so the cache's share is what closing it frees.
+    gc.collect()
+    left = tracemalloc.get_traced_memory()[0]
+    tracemalloc.stop()
+    assert used - left < limit and left < limit
+    assert shape == "too large" or used - left > limit / 3
 
 
 @pytest.mark.parametrize("in_loop", [False, True])
