@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/durable/internal/device"
 	"postrider/durable/internal/value"
 	"postrider/internal/builtin"
+	"postrider/internal/device"
 	"postrider/internal/setup"
 )
 

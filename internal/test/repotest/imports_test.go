@@ -77,7 +77,7 @@ var arrows = map[string][]string{
 	"examples/go/light":     {"durable", "durable/cli"},
 	"examples/go/order":     {"durable", "durable/cli"},
 	"durable": { // never internal/cli, which a program that embeds a node must not link
-		"agent", "durable/internal/device", "durable/internal/value", "executor/query", "internal/builtin", "internal/delta",
+		"agent", "internal/device", "durable/internal/value", "executor/query", "internal/builtin", "internal/delta",
 		"internal/record", "internal/record/ingress", "internal/record/journal", "internal/setup", "node",
 		"internal/trait",
 	},
@@ -88,8 +88,8 @@ var arrows = map[string][]string{
 		"agent", "durable", "durable/internal/value", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
 		"internal/record/journal", "internal/setup", "internal/sqlite", "node", "internal/trait",
 	},
-	"durable/internal/device": {"agent", "durable/internal/value", "internal/record", "internal/record/ingress"},
-	"durable/internal/value":  {"internal/delta"},
+	"internal/device":        {"agent", "internal/record", "internal/record/ingress", "internal/setup", "internal/trait"},
+	"durable/internal/value": {"internal/delta"},
 	"executor": {
 		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",

@@ -16,7 +16,7 @@ import (
 	"postrider/internal/units"
 )
 
-const testdata = "../../../testdata/sdk"
+const testdata = "../../testdata/sdk"
 
 func readJSON[T any](t *testing.T, name string) (v T) {
 	t.Helper()

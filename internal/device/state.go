@@ -2,10 +2,10 @@ package device
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"math"
 	"time"
-
-	"postrider/durable/internal/value"
 )
 
 // No run has the name of these holders.
@@ -88,4 +88,12 @@ func (m moment) MarshalJSON() ([]byte, error) {
 }
 
 // jsonOf encodes data that consists of values, which cannot fail.
-func jsonOf(data any) json.RawMessage { return value.MustEncode(data) }
+func jsonOf(data any) json.RawMessage {
+	encoded, err := jsonv2.Marshal(data, encoding)
+	if err != nil {
+		panic(err)
+	}
+	return encoded
+}
+
+var encoding = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false))

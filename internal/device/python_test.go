@@ -50,7 +50,7 @@ app.main()
 // TestPythonContinuesEachStep plays the shared scenarios while the two languages take turns, once with each of them first.
 // Both also take every step of the device, and must give it the same state and effects.
 func TestPythonContinuesEachStep(t *testing.T) {
-	sdk, _ := filepath.Abs("../../../sdk/python")
+	sdk, _ := filepath.Abs("../../sdk/python")
 	t.Setenv("PYTHONPATH", sdk)
 	t.Setenv("PYTHONPYCACHEPREFIX", t.TempDir())
 	t.Setenv("PYTHONDONTWRITEBYTECODE", "")

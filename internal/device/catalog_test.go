@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/durable/internal/device"
+	"postrider/internal/device"
 )
 
 // recording is a file of the catalog. testdata/sdk/README.md describes it.
