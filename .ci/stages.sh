@@ -128,7 +128,6 @@ stage_sdk_binary() {
 	run .ci/install python js
 	build_binary
 	go_test sdk $SDKTEST -skip "$QUICK_SDK_TESTS|$FRAMEWORK_TESTS|$RELEASED_SDK_TESTS"
-	go_test sdk ./internal/device
 }
 
 stage_sdk_released() {

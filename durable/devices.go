@@ -2,6 +2,8 @@ package durable
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,7 +14,7 @@ import (
 	"postrider/durable/internal/value"
 	"postrider/internal/builtin"
 	"postrider/internal/device"
-	"postrider/internal/setup"
+	"postrider/internal/record/ingress"
 )
 
 // Devices are at rest unless they are held. Every hold ends, and a command is repeated until the device reports it. V is
@@ -123,12 +125,39 @@ func (o DeviceOptions[V]) driver() device.Driver {
 	}
 
 	if o.Reads != nil {
-		d.Reads = func(report string) (any, bool) { return o.Reads(report) }
+		d.Reads = func(ctx context.Context, _ string, report json.RawMessage) (any, error) {
+			return guardFunction(ctx, func() (any, error) { return o.read(report), nil })
+		}
 	}
 	if o.Payload != nil || d.Tool != "" {
-		d.Payload = o.encode
+		d.Payload = func(ctx context.Context, name string, v device.Value, seconds int) ([]byte, error) {
+			return guardFunction(ctx, func() ([]byte, error) { return o.encode(name, v, seconds) })
+		}
 	}
 	return d
+}
+
+// guardFunction turns a panic or a hang of Reads or Payload into an error.
+func guardFunction[T any](ctx context.Context, f func() (T, error)) (T, error) {
+	return guardHandler(ctx, func() (result T, err error) {
+		defer func() {
+			if p := recover(); p != nil {
+				err = panicked(p)
+			}
+		}()
+		return f()
+	})
+}
+
+// read returns the result of Reads, or nil to ignore the report.
+func (o DeviceOptions[V]) read(report json.RawMessage) any {
+	text := string(report)
+	_ = json.Unmarshal(report, &text) // only a string loses its quotes
+
+	if meaning, ok := o.Reads(text); ok {
+		return meaning
+	}
+	return nil
 }
 
 // encode returns the result of Payload, or the argument of Tool.
@@ -191,39 +220,29 @@ func (d Devices[V]) command(typ, name string, data any, args ...any) effect {
 func (d Devices[V]) declare(p *program) error {
 	g := &d.group
 	g.Log = p.log
-	if err := cmp.Or(d.invalid, g.Check()); err != nil {
+	if err := cmp.Or(d.invalid, g.Check(), g.CheckRest(context.Background())); err != nil {
 		return fmt.Errorf("the devices %s: %w", g.Name, err)
 	}
 	p.checks = append(p.checks, func() error { return linkDevices(p, g) })
 
-	step := func(state *device.State, s *Step) error { return g.Take(state, s.request, &s.out) }
-	take := func(state *device.State, s *Step, _ struct{}) error { return step(state, s) }
-	a := NewAgent[device.State](g.Name).Pure().Unattended()
-	for _, typ := range device.Types {
-		a.handlers = append(a.handlers, On(typ, take))
-	}
-
-	a.devices = &setup.Devices{Runs: []string{}}
-	if g.Rest != nil {
-		a.devices.Rest = value.MustEncode(g.Rest)
-	}
 	for _, name := range g.Devices { // by name, because a restored backup or a new card may lack the run
 		run := g.RunOf(name)
-		a.devices.Runs = append(a.devices.Runs, run)
-		a.handlers = append(a.handlers, OnConnect(run, step))
-		if g.Report != "" {
-			topic := Topic{Filter: device.TopicOf(g.Report, name), Run: run, Retained: g.Rest == nil || g.ReportOnChange}
-			a.handlers = append(a.handlers, OnTopic(topic, take))
+		p.hosted.Connects = append(p.hosted.Connects, ingress.Connect{Agent: g.Name, Run: run})
+		if g.Report == "" {
+			continue
+		}
+
+		reports := Topic{Filter: device.TopicOf(g.Report, name), Run: run, Retained: g.Rest == nil || g.ReportOnChange}
+		if err := p.subscribe(g.Name, reports); err != nil {
+			return err
 		}
 	}
 
 	if g.Field != "" || g.Reads == nil {
 		p.hosted.ReportFields[g.Name] = g.Field
 	}
-
-	err := a.declare(p)
 	p.hosted.Inputs[g.Name] = []builtin.Input{} // they come from Devices
-	return err
+	return p.addAgent(g.Name, device.NewAgent(g))
 }
 
 // linkDevices finds the tool and the agent that the options name.

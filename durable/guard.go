@@ -77,9 +77,9 @@ func (x *execution) awaitCode(ctx context.Context, done <-chan struct{}) bool {
 
 // guardHandler runs a handler's step on another goroutine, and gives that up when ctx ends. Otherwise a handler that
 // blocks would keep its run, a worker and the node's shutdown waiting for good.
-func guardHandler(ctx context.Context, step func() (agent.Effects, error)) (agent.Effects, error) {
+func guardHandler[T any](ctx context.Context, step func() (T, error)) (none T, _ error) {
 	type outcome struct {
-		out agent.Effects
+		out T
 		err error
 	}
 	label := make(chan string, 1)
@@ -100,7 +100,7 @@ func guardHandler(ctx context.Context, step func() (agent.Effects, error)) (agen
 	}
 
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return agent.Effects{}, context.Cause(ctx)
+		return none, context.Cause(ctx)
 	}
-	return agent.Effects{}, blocked("handler", <-label, time.Since(begin), "put slow work into a tool")
+	return none, blocked("handler", <-label, time.Since(begin), "put slow work into a tool")
 }

@@ -106,7 +106,7 @@ type hostedAgent[S any] struct {
 
 // Traits is for trait.Of.
 func (h hostedAgent[S]) Traits() trait.Set {
-	return trait.Set{Pure: h.a.pure, Unattended: h.a.unattended, Strict: true, Results: h.results, Devices: h.a.devices}
+	return trait.Set{Pure: h.a.pure, Unattended: h.a.unattended, Strict: true, Results: h.results}
 }
 
 // handledResults returns the tools whose results have a handler. "*" stands for all.
@@ -194,9 +194,8 @@ func (h hostedAgent[S]) handle(state *S, s *Step) (out agent.Effects, _ error) {
 	}
 	asker.answer(&s.out, typeAnswer, encoded)
 
-	// A device must keep working, whatever it has reported.
 	s.out.State, err = value.EncodeState(state, s.request.State)
-	if isReport := h.a.devices != nil && value.IsLoss(err); err != nil && !isReport {
+	if err != nil {
 		return out, bug("the state is invalid: %v", err)
 	}
 	return s.out, nil

@@ -1,12 +1,13 @@
-// Package device has the rules of durable.NewDevices: a device is at rest unless it is held, every hold ends, and a command
-// is repeated until the device reports it. docs/reference/devices.md describes them.
+// Package device has the rules of devices: a device is at rest unless it is held, every hold ends, and a command is repeated
+// until the device reports it. docs/reference/devices.md describes them.
 //
-// The Python and JavaScript SDKs have the same rules in files of the same names. All three store the same state, so each
-// can continue the runs of the others. The package does no I/O and reads no clock.
+// An [Agent] runs them for one declaration, in any language. The rules do no I/O and read no clock. They need the app only
+// for the functions of a [Driver].
 package device
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -24,6 +25,8 @@ const (
 
 	// longestOption is low enough that a multiple of it is still a time.Duration.
 	longestOption = 10 * year
+
+	timestampLayout = "2006-01-02T15:04:05.000000Z"
 )
 
 // Group is the declaration of devices that behave alike.
@@ -70,13 +73,18 @@ func (g *Group) Check() error {
 		return fmt.Errorf("the Tolerance must be a number that is not negative, such as 0.5, not %v", g.Tolerance)
 	case g.Report == "" && needsReports:
 		return errors.New("without Report, a device needs Rest, and cannot have ByHand or ReportOnChange")
-	case g.Rest == nil:
+	}
+	return nil
+}
+
+// CheckRest keeps an app from starting if it could switch a device on, but not off.
+func (g *Group) CheckRest(ctx context.Context) error {
+	if g.Rest == nil {
 		return nil
 	}
 
-	// An app must not start if it could switch a device on, but not off.
 	for _, name := range g.Devices {
-		if _, err := g.encode(name, g.Rest, 0); err != nil {
+		if _, err := g.encode(ctx, name, g.Rest, 0); err != nil {
 			return fmt.Errorf("cannot command %s to %s: %w", name, wordOf(g.Rest), err)
 		}
 	}
@@ -121,8 +129,8 @@ func (g *Group) HoldData(v any, now time.Time, d time.Duration, lock bool) (map[
 	d = max(d, 0)
 	data := map[string]any{
 		"value":    value,
-		"duration": fmt.Sprintf("%dms", d.Round(time.Millisecond).Milliseconds()),
-		"until":    now.Add(d).UTC().Format("2006-01-02T15:04:05.000000Z"),
+		"duration": durationText(d.Round(time.Millisecond)),
+		"until":    now.Add(d).UTC().Format(timestampLayout),
 	}
 	if lock {
 		data["lock"] = true

@@ -2,38 +2,46 @@ package device
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
+	"postrider/agent"
 	"postrider/internal/record"
 )
 
 const (
 	maxValue = 1024 // characters
 	padding  = " \t\r\n\x00\ufeff"
+
+	// functionTimeout limits how long the app's code can delay a device's other inputs.
+	functionTimeout = 5 * time.Second
 )
 
 var literal = regexp.MustCompile(`^(true|false|-?(0|[1-9][0-9]{0,14})(\.[0-9]+)?)$`)
 
-// Value is a string, a float64 or a bool. nil stands for no value.
+// Value is a string, a json.Number or a bool. nil stands for no value. A number keeps its spelling, because a device may
+// accept 22.0 but not 22.
 type Value = any
 
 // ValueOf returns the value that v has as JSON. what names it in an error.
 func ValueOf(what string, v any) (Value, error) {
 	var value Value
 	encoded, err := json.Marshal(v)
-	if err == nil && json.Unmarshal(encoded, &value) == nil {
+	if err == nil && decodeJSON(encoded, &value) == nil {
 		switch value := value.(type) {
 		case bool:
 			return value, nil
-		case float64:
-			if math.Abs(value) < 1<<53 {
+		case json.Number:
+			if number, err := value.Float64(); err == nil && math.Abs(number) < 1<<53 {
 				return value, nil
 			}
 		case string:
@@ -69,7 +77,13 @@ func distance(a, b Value) float64 {
 	return math.Round(math.Abs(x-y)*1e9) / 1e9
 }
 
-func parse(value Value) Value {
+// parse returns a float64 for each spelling of a number.
+func parse(value Value) any {
+	if number, isNumber := value.(json.Number); isNumber {
+		parsed, _ := number.Float64() // ValueOf has checked its range
+		return parsed
+	}
+
 	text, isText := value.(string)
 	if !isText || !literal.MatchString(text) {
 		return value
@@ -96,10 +110,20 @@ type Driver struct {
 	Report, Field string
 	AutoOff       bool // a command carries the seconds that are left
 
-	Accepts func(Value) error                                         // checks the value of a hold
-	Reads   func(report string) (any, bool)                           // optional; false ignores the report
-	Payload func(device string, v Value, seconds int) ([]byte, error) // optional on a topic; else the tool's argument
+	// Words translates reported values, unless there is Reads.
+	Words []Word
+
+	// Accepts checks the value of a hold. It is optional.
+	Accepts func(Value) error
+
+	// Reads and Payload run the app's code, and must return when their context ends. Both are optional on a topic. Reads
+	// returns nil to ignore the report. With a tool, Payload returns its argument.
+	Reads   func(ctx context.Context, device string, report json.RawMessage) (any, error)
+	Payload func(ctx context.Context, device string, v Value, seconds int) ([]byte, error)
 }
+
+// Word is a reported value and its meaning, which is nil if the report is ignored.
+type Word struct{ Reported, Meaning Value }
 
 func (d *Driver) check(names []string) error {
 	switch {
@@ -138,17 +162,13 @@ func checkTopic(option, template, name string, names []string) error {
 	return nil
 }
 
-// encode returns the payload of a command, or the argument of the tool. A panic of the app's function is an error.
-func (d *Driver) encode(device string, value Value, seconds int) (_ []byte, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic in Payload: %v", p)
-		}
-	}()
-
+// encode returns the payload of a command, or the argument of the tool.
+func (d *Driver) encode(ctx context.Context, device string, value Value, seconds int) ([]byte, error) {
 	switch {
 	case d.Payload != nil:
-		return d.Payload(device, value, seconds)
+		ctx, cancel := context.WithTimeout(ctx, functionTimeout)
+		defer cancel()
+		return d.Payload(ctx, device, value, seconds)
 	case d.Field != "":
 		return jsonOf(map[string]Value{d.Field: value}), nil
 	}
@@ -156,7 +176,7 @@ func (d *Driver) encode(device string, value Value, seconds int) (_ []byte, err 
 }
 
 // decode returns the value that a plain MQTT message reports, if it has one.
-func (d *Driver) decode(m message) (Value, error) {
+func (d *Driver) decode(ctx context.Context, device string, m message) (Value, error) {
 	if m.Base64 != nil {
 		return nil, refusal("the report is binary", "")
 	}
@@ -178,20 +198,34 @@ func (d *Driver) decode(m message) (Value, error) {
 
 	var meaning any = report
 	if d.Reads != nil {
-		text := string(report)
-		_ = json.Unmarshal(report, &text) // only a string loses its quotes
-		translated, ok := d.Reads(text)
-		if !ok {
+		ctx, cancel := context.WithTimeout(ctx, functionTimeout)
+		defer cancel()
+
+		var err error
+		if meaning, err = d.Reads(ctx, device, report); err != nil {
+			return nil, refusal("the function that reads reports has failed", explainFailure(err))
+		}
+		if meaning == nil {
 			return nil, nil
 		}
-		meaning = translated
 	}
 
 	value, err := ValueOf("a reported value", meaning)
 	if err != nil {
-		return nil, refusal("the report has no usable value", err.Error()+"; set Field or Reads")
+		return nil, refusal("the report has no usable value", err.Error()+"; set field or reads")
+	}
+	if i := slices.IndexFunc(d.Words, func(w Word) bool { return same(w.Reported, value) }); i >= 0 {
+		return d.Words[i].Meaning, nil
 	}
 	return value, nil
+}
+
+// explainFailure returns the text and the traceback of a function's error, which must not be published.
+func explainFailure(err error) string {
+	if reported, ok := errors.AsType[*agent.Error](err); ok {
+		return strings.TrimSpace(reported.Message + "\n" + reported.Detail)
+	}
+	return err.Error()
 }
 
 // message is the data of a plain MQTT message.

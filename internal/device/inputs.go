@@ -3,66 +3,87 @@ package device
 import (
 	"cmp"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
+	"errors"
 	"fmt"
 	"time"
 
 	"postrider/agent"
-	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/units"
 )
 
-// Types has the types of a device's inputs, other than its reports and connects.
-var Types = []string{"hold", "release", "end", "repeat", "overdue", "arrive", agent.TypeCancel, agent.TypeCallResult}
+// The types of the inputs that others send to a device's run.
+const (
+	TypeHold    = "hold"
+	TypeRelease = "release"
+	TypeUnlock  = "unlock" // its data is an Unlock
+)
 
-// Take takes one input of a device's run. It changes the state, and adds the effects to out. An error is an [agent.Error]
-// that refuses the input.
-func (g *Group) Take(state *State, request agent.Step, out *agent.Effects) error {
-	s := newStep(g, state, request, out)
-	isKnown := s.declared || !s.SentAt.IsZero() || len(s.allHolds()) > 0
-	if request.Tenant != record.DefaultTenant || !isKnown {
-		return refusal("no such device", fmt.Sprintf("%s is not a declared device; the runs are %s in the tenant default",
-			cmp.Or(request.OriginalName, request.Run), g.RunOf("NAME")))
-	}
+const typeConnected = "mqtt.connected"
 
-	s.CutOff = s.CutOff && g.CutOff // an edit may have changed the option
-	s.settle()
-	if err := s.dispatch(request.Input); err != nil {
-		return err
-	}
-	s.expire(s.now)
-	s.update(s.decide())
+// Unlock names the lock that an operator ends. With the deadline, it cannot end a lock that has replaced the one they saw.
+type Unlock struct {
+	Holder string    `json:"holder"`
+	Until  time.Time `json:"until"`
+}
 
-	if s.ByHand != nil {
-		s.tookEffect(s.ByHand.Value)
-	} else if !s.ConfirmedAt.IsZero() {
-		s.tookEffect(s.Wanted)
+func (s *step) dispatch(in *agent.Input) error {
+	switch in.Type {
+	case TypeHold:
+		return s.takeHold(in)
+	case TypeRelease:
+		s.endHold(holderOf(in), reasonReleased)
+		s.acknowledge(in)
+	case TypeUnlock:
+		return s.unlock(in)
+	case TypeConfirmed, TypeEnded:
+		return s.follow(in)
+	case agent.TypeCancel:
+		return s.takeControl(in)
+	case "end", "repeat", "overdue", "arrive":
+		return s.takeTimer(in)
+	case ingress.TypeRaw:
+		return s.takeMessage(read[message](in))
+	case agent.TypeCallResult:
+		result := read[struct{ ID, Status string }](in)
+		s.finishCall(result.ID, result.Status == string(agent.CallOK))
+	case typeConnected:
+		s.restart()
+		if s.Unconfirmed { // a node that restarts forgets its failures
+			s.overdue(false)
+		}
+	default:
+		return refusal(fmt.Sprintf("%s has no handler for the type %.80s", s.group.Name, in.Type), "send hold or release")
 	}
 	return nil
 }
 
-func (s *step) dispatch(in *agent.Input) error {
-	sender := operator
-	if in.From != nil {
-		sender = in.From.Run
+// holderOf never looks at the input's source, which a CloudEvent can choose.
+func holderOf(in *agent.Input) string {
+	switch {
+	case in.From != nil:
+		return in.From.Run
+	case !in.Origin.Admin:
+		return outsider
+	case in.Origin.Operator != "":
+		return namedOperator + in.Origin.Operator
 	}
-	isSet := string(in.Data) == "true" // the flag of a timer
+	return operator
+}
 
-	switch in.Type {
-	case "hold":
-		h, err := s.readHold(in.Data, sender)
-		if err != nil {
-			return err
-		}
-		s.expire(s.now)
-		s.addHold(h)
-	case "release":
-		s.endHold(sender, "released")
-	case agent.TypeCancel:
-		s.releaseAll()
-		if read[struct{ Stop string }](in).Stop != "" { // the run may take no further step
-			s.restart()
-		}
+// read returns the data of an input that the node or the run itself has made. A wrong imitation gives the zero value.
+func read[T any](in *agent.Input) (data T) {
+	_ = json.Unmarshal(in.Data, &data)
+	return data
+}
+
+func (s *step) takeTimer(in *agent.Input) error {
+	if holderOf(in) != s.request.Run {
+		return refusal("only the device's own run can send "+in.Type, "send hold or release")
+	}
+
+	switch isSet := string(in.Data) == "true"; in.Type {
 	case "end":
 		s.endHold(read[string](in), "")
 	case "repeat":
@@ -73,28 +94,12 @@ func (s *step) dispatch(in *agent.Input) error {
 		s.overdue(isSet)
 	case "arrive":
 		s.endTravel(isSet)
-	case ingress.TypeRaw:
-		return s.takeMessage(read[message](in))
-	case agent.TypeCallResult:
-		result := read[struct{ ID, Status string }](in)
-		s.finishCall(result.ID, result.Status == string(agent.CallOK))
-	default: // a connect
-		s.restart()
-		if s.Unconfirmed { // a node that restarts forgets its failures
-			s.overdue(false)
-		}
 	}
 	return nil
 }
 
-// read returns the data of an input that the node or the run itself has made. A wrong imitation gives the zero value.
-func read[T any](in *agent.Input) (data T) {
-	_ = json.Unmarshal(in.Data, &data)
-	return data
-}
-
 func (s *step) takeMessage(m message) error {
-	value, err := s.group.decode(m)
+	value, err := s.group.decode(s.ctx, s.device, m)
 	switch {
 	case value == nil:
 	case m.Retained:
@@ -105,13 +110,41 @@ func (s *step) takeMessage(m message) error {
 	return err
 }
 
-func (s *step) readHold(data json.RawMessage, sender string) (*hold, error) {
-	var in struct {
-		Value, Duration any
-		Until           time.Time
-		Lock            bool
+func (s *step) takeHold(in *agent.Input) error {
+	h, err := s.readHold(in.Data, holderOf(in))
+	if err != nil {
+		return err
 	}
-	err := json.Unmarshal(data, &in)
+	if h.Lock && h.Holder == outsider {
+		return refusal("a lock needs admin access", "use the console, postrider send, or an admin token")
+	}
+	s.expire(s.now)
+
+	// Operators without a name share their lock, so one of them must not shorten that of another.
+	old := s.findHold(operator)
+	shortensSharedLock := h.Holder == operator && h.Lock && old != nil && old.Lock && h.Until.Before(old.Until.Time)
+	if !shortensSharedLock {
+		s.requestHold(h, in.Origin.Void)
+	} else if !same(h.Value, old.Value) {
+		return refusal("the device has a longer lock", "unlock it first")
+	}
+
+	s.acknowledge(in)
+	return nil
+}
+
+func (s *step) readHold(data json.RawMessage, holder string) (*Hold, error) {
+	const usage = `a hold needs data such as {"value": "ON", "duration": "1h", "lock": false}`
+	var in struct {
+		Value    json.RawMessage `json:"value"`
+		Duration any             `json:"duration"`
+		Until    time.Time       `json:"until"`
+		Lock     bool            `json:"lock"`
+	}
+	err := jsonv2.Unmarshal(data, &in, jsonv2.RejectUnknownMembers(true))
+	if e, ok := errors.AsType[*jsonv2.SemanticError](err); ok && errors.Is(err, jsonv2.ErrUnknownName) {
+		return nil, refusal("invalid hold", fmt.Sprintf("unknown field %.80q; %s", e.JSONPointer.LastToken(), usage))
+	}
 	if seconds, isNumber := in.Duration.(float64); isNumber {
 		in.Duration = fmt.Sprintf("%fs", seconds)
 	}
@@ -121,10 +154,12 @@ func (s *step) readHold(data json.RawMessage, sender string) (*hold, error) {
 	isMalformed := cmp.Or(err, durationErr, valueErr) != nil
 	isOutOfRange := d < 0 || d > longestHold
 	if isMalformed || isOutOfRange {
-		return nil, refusal("invalid hold", `a hold needs data such as {"value": "ON", "duration": "1h", "lock": false}`)
+		return nil, refusal("invalid hold", usage)
 	}
-	if err := s.group.Accepts(value); err != nil {
-		return nil, refusal("invalid hold", err.Error())
+	if s.group.Accepts != nil {
+		if err := s.group.Accepts(value); err != nil {
+			return nil, refusal("invalid hold", err.Error())
+		}
 	}
 	if err := s.group.checkLock(value, in.Lock); err != nil {
 		return nil, refusal("invalid lock", err.Error())
@@ -134,5 +169,23 @@ func (s *step) readHold(data json.RawMessage, sender string) (*hold, error) {
 		in.Until = s.now.Add(d - s.request.Late)
 	}
 	until := moment{in.Until.UTC().Truncate(time.Microsecond)}
-	return &hold{Holder: sender, Value: value, Until: until, Seconds: d.Seconds(), Lock: in.Lock}, nil
+	return &Hold{Holder: holder, Value: value, Until: until, Seconds: d.Seconds(), Lock: in.Lock}, nil
+}
+
+func (s *step) unlock(in *agent.Input) error {
+	if !IsOperator(holderOf(in)) {
+		return refusal("unlocking needs admin access", "a holder ends its own lock with release")
+	}
+
+	var named Unlock
+	if err := jsonv2.Unmarshal(in.Data, &named, jsonv2.RejectUnknownMembers(true)); err != nil {
+		return refusal("invalid unlock", "its data needs the holder and the until of a lock in the device's state")
+	}
+
+	h := s.findHold(named.Holder)
+	if h == nil || !h.Lock || !h.Until.Equal(named.Until) {
+		return refusal("no such lock", "it has ended, or its holder has replaced it")
+	}
+	s.endHold(h.Holder, reasonCancelled)
+	return nil
 }

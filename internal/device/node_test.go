@@ -160,7 +160,7 @@ func TestSetupReportHasTheDevices(t *testing.T) {
 	inGarden(t, func(b *bed) {
 		b.Operate(func(ctx context.Context, s *node.Store) error {
 			stored, err := setup.ReadNode(ctx, s)
-			want := &setup.Devices{Runs: []string{"valve-2"}, Rest: []byte(`"CLOSE"`)}
+			want := &setup.Devices{Runs: []string{"valve-2"}, Rest: []byte(`"CLOSE"`), Hosted: true}
 			if got := stored.Report.DevicesOf("valve"); !reflect.DeepEqual(got, want) || stored.Report.DevicesOf("rain") != nil {
 				b.T.Errorf("got the devices %+v, want %+v", got, want)
 			}

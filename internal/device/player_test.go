@@ -85,7 +85,7 @@ func (p *player) install(app durable.App) {
 }
 
 func (p *player) send(to, run, typ string, data any) {
-	in := agent.Input{Type: typ, Data: jsonOf(data), At: p.now, Source: "cli"}
+	in := agent.Input{Type: typ, Data: jsonOf(data), At: p.now, Source: "cli", Origin: agent.Origin{Admin: true}}
 	p.inbox = append(p.inbox, &input{Input: in, agent: to, run: run})
 	p.settle()
 }

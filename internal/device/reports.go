@@ -123,7 +123,7 @@ func (s *step) confirmByReport() {
 
 // yieldsToHand reports whether a change by hand would stand.
 func (s *step) yieldsToHand() bool {
-	return s.group.ByHand > 0 && !slices.ContainsFunc(s.Holds, (*hold).isOperatorLock)
+	return s.group.ByHand > 0 && !slices.ContainsFunc(s.Holds, (*Hold).isOperatorLock)
 }
 
 // isCutOff reports whether an uncommanded value ends the holds. With ByHand, a person may have set it.

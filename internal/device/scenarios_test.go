@@ -121,8 +121,9 @@ func (s *scenario) act(line string) {
 	case "force":
 		if text == deviceRun {
 			s.cancel(text)
+		} else {
+			s.runs["f"] = run{ended: true}
 		}
-		s.runs[cmp.Or(text, "f")] = run{ended: true}
 	case "tool":
 		s.broken = text != "works"
 	case "text":

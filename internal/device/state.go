@@ -1,28 +1,44 @@
 package device
 
 import (
+	"bytes"
 	"encoding/json"
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"math"
+	"slices"
+	"strings"
 	"time"
 )
 
-// No run has the name of these holders.
+// No run has the name of these holders, because they contain a space.
 const (
-	operator = "an operator"
-	person   = "by hand"
+	operator      = "an operator" // all operators without a name
+	namedOperator = "operator "   // followed by the name
+	pause         = "a pause"
+	outsider      = "a sender" // all senders without admin access
+	person        = "by hand"
 )
 
-// State is the stored state of a device's run. The fields of version 2 are omitted while they are unset, so that a device
-// which needs none of them has the state of version 1.
+func isRun(holder string) bool { return !strings.Contains(holder, " ") }
+
+// IsOperator reports whether the holder of a hold or a lock is an operator, or an operator's pause.
+func IsOperator(holder string) bool {
+	return holder == operator || holder == pause || strings.HasPrefix(holder, namedOperator)
+}
+
+// State is the stored state of a device's run. The fields of later versions are omitted while they are unset, so that a
+// device which needs none of them has the state of version 1.
 type State struct {
 	// What the device should do
 	Wanted   Value   `json:"wanted"` // nil while the device gets no commands
-	Holds    []*hold `json:"holds"`  // the newest is last
-	ByHand   *hold   `json:"by_hand"`
+	Holds    []*Hold `json:"holds"`  // the newest is last
+	ByHand   *Hold   `json:"by_hand"`
 	CutOff   bool    `json:"cut_off"`  // stays set until all holds have ended
 	Previous Value   `json:"previous"` // takes the place of rest, from the first hold until the return is confirmed
+
+	// Endings has the latest holds that have not simply expired or been released, for a workflow that asks afterwards.
+	Endings []ending `json:"endings,omitempty"`
 
 	// What it has reported
 	Reported    Value   `json:"reported"`
@@ -44,20 +60,44 @@ type State struct {
 	Travel      *travel `json:"travel,omitempty"`
 }
 
-type hold struct {
+// ParseState reads a stored state, which is null or empty before the first step.
+func ParseState(stored []byte) (*State, error) {
+	var s State
+	if len(stored) == 0 {
+		return &s, nil
+	}
+	return &s, decodeJSON(stored, &s)
+}
+
+// Locks returns the holds that are locks. It is never nil.
+func (s *State) Locks() []*Hold {
+	return slices.DeleteFunc(append([]*Hold{}, s.Holds...), func(h *Hold) bool { return !h.Lock })
+}
+
+// IsPaused reports whether the device has the lock of an operator's pause.
+func (s *State) IsPaused() bool { return slices.ContainsFunc(s.Holds, (*Hold).IsPause) }
+
+// Hold is a hold, a lock or a change by hand. A holder has at most one.
+type Hold struct {
 	Holder    string  `json:"holder"`
 	Value     Value   `json:"value"`
 	Until     moment  `json:"until"`
 	Seconds   float64 `json:"seconds"`
 	Accounted bool    `json:"accounted"` // the hold has taken effect, or has been reported as missed
 	Lock      bool    `json:"lock,omitempty"`
+
+	Missed    bool       `json:"missed,omitempty"` // it has been reported as missed, and may yet take effect
+	Followers []follower `json:"followers,omitempty"`
 }
 
-func (h *hold) duration() time.Duration { return time.Duration(math.Round(h.Seconds * 1e9)) }
+// IsPause reports whether the hold is the lock of an operator's pause, whose deadline means nothing.
+func (h *Hold) IsPause() bool { return h.Holder == pause }
 
-func (h *hold) isOperatorLock() bool { return h.Lock && h.Holder == operator }
+func (h *Hold) duration() time.Duration { return time.Duration(math.Round(h.Seconds * 1e9)) }
 
-func (h *hold) rank() int {
+func (h *Hold) isOperatorLock() bool { return h.Lock && IsOperator(h.Holder) }
+
+func (h *Hold) rank() int {
 	switch {
 	case h.isOperatorLock():
 		return 2
@@ -97,3 +137,10 @@ func jsonOf(data any) json.RawMessage {
 }
 
 var encoding = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false))
+
+// decodeJSON keeps the spelling of the numbers that are values.
+func decodeJSON(encoded []byte, to any) error {
+	decoder := json.NewDecoder(bytes.NewReader(encoded))
+	decoder.UseNumber()
+	return decoder.Decode(to)
+}

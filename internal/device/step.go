@@ -2,6 +2,7 @@ package device
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"slices"
 	"strings"
@@ -35,9 +36,10 @@ var verbs = map[string]string{
 // step is one step of a device's run.
 type step struct {
 	*State
+	ctx     context.Context // for the app's functions
 	group   *Group
 	request agent.Step
-	out     *agent.Effects
+	out     agent.Effects
 
 	now      time.Time
 	device   string
@@ -45,13 +47,13 @@ type step struct {
 	due      bool // the step ends with a command
 }
 
-func newStep(g *Group, state *State, request agent.Step, out *agent.Effects) *step {
-	s := &step{State: state, group: g, request: request, out: out, now: request.Now.Truncate(time.Microsecond)}
+func newStep(ctx context.Context, g *Group, state *State, request agent.Step) *step {
+	s := &step{State: state, ctx: ctx, group: g, request: request, now: request.Now.Truncate(time.Microsecond)}
 	s.device, s.declared = strings.CutPrefix(cmp.Or(request.OriginalName, request.Run), g.RunOf(""))
 	s.declared = s.declared && g.has(s.device)
 
-	// The SDKs do not take null for a list.
-	s.Holds = append([]*hold{}, s.Holds...)
+	// The stored form has no null for a list.
+	s.Holds = append([]*Hold{}, s.Holds...)
 	s.InFlight = append([]Value{}, s.InFlight...)
 	return s
 }
@@ -129,7 +131,7 @@ func (s *step) cancelTimer(id string) {
 	}
 }
 
-// milliseconds rounds a delay or an expiry as the SDKs do. Zero would mean no timer, or no expiry.
+// milliseconds rounds a delay or an expiry. Zero would mean no timer, or no expiry.
 func milliseconds(d time.Duration) time.Duration {
 	return max(d.Round(time.Millisecond), time.Millisecond)
 }

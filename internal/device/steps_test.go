@@ -19,7 +19,7 @@ import (
 func request(state json.RawMessage, typ, data string) agent.Step {
 	return agent.Step{
 		Tenant: "default", Agent: "d", OriginalName: deviceRun, Now: epoch, State: state,
-		Input: &agent.Input{Type: typ, Data: json.RawMessage(data), Source: "cli"},
+		Input: &agent.Input{Type: typ, Data: json.RawMessage(data), Source: "cli", Origin: agent.Origin{Admin: true}},
 	}
 }
 
@@ -62,7 +62,9 @@ func TestCommandOfAHoldExpiresSoon(t *testing.T) {
 	d := deviceAgent(t, nil)
 	for duration, want := range map[string]time.Duration{`1.5`: 1500 * time.Millisecond, `"1h"`: 5 * time.Second} {
 		held := take(t, d, request(nil, "hold", `{"value":"ON","duration":`+duration+`}`))
-		repeated := take(t, d, request(held.State, "repeat", "null"))
+		timer := request(held.State, "repeat", "null")
+		timer.Input.From = &agent.Sender{Run: timer.Run}
+		repeated := take(t, d, timer)
 		if held.Messages[0].ExpiresIn != want || repeated.Messages[0].ExpiresIn != want {
 			t.Errorf("%s: got %+v and %+v, want an expiry of %v", duration, held.Messages, repeated.Messages, want)
 		}

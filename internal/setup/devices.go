@@ -15,6 +15,9 @@ type Devices struct {
 	// Runs has the run of each device as the app names it, such as "lamp-Living Room". record.ResolveRun gives the stored name.
 	Runs []string        `json:"runs"`
 	Rest json.RawMessage `json:"rest,omitempty"` // nil: the devices have none
+
+	// Hosted says that the node runs the rules. Otherwise the app does, as with the SDKs of 0.6.0.
+	Hosted bool `json:"hosted,omitempty"`
 }
 
 // DevicesOf returns the devices of an agent, or nil if it is not an agent of app.devices.

@@ -172,7 +172,7 @@ var arrows = map[string][]string{
 	"internal/backups": {"executor", "internal/record", "internal/sqlite"},
 	"internal/builtin": {"agent", "internal/host", "internal/record/ingress", "internal/replay", "node", "internal/trait"},
 	"internal/cli": {
-		"internal/backups", "internal/builtin",
+		"internal/backups", "internal/builtin", "internal/device",
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/cli/bench", "internal/cli/chat",
 		"internal/cli/cmdkit", "internal/cli/config", "internal/cli/demo", "internal/cli/doctor",
 		"internal/cli/starter", "internal/host/app", "internal/host/agenthost", "internal/host/llm",
