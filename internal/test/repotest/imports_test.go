@@ -103,7 +103,7 @@ var arrows = map[string][]string{
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
 		"executor/runner", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
-		"internal/sqlite/idempotency", "internal/sqlite/chain", "executor/internal/inputstate",
+		"internal/sqlite/idempotency", "internal/sqlite/chain", "executor/internal/inputstate", "internal/device",
 	},
 	"executor/internal/callorder": {"internal/sqlite"},
 	"executor/internal/calls": {
@@ -120,6 +120,7 @@ var arrows = map[string][]string{
 		"agent", "executor/internal/runstate", "internal/record/journal", "internal/sqlite/chain",
 		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
 		"internal/sqlite", "outbox", "internal/setup", "executor/internal/restored", "executor/internal/inputstate",
+		"internal/device",
 	},
 	"executor/internal/restored": {
 		"agent", "executor/internal/history", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
