@@ -38,10 +38,12 @@ func (replayRules) State(ctx context.Context, tx *sqlite.Snapshot, checkpoint in
 
 func (replayRules) Input(ctx context.Context, tx *sqlite.Snapshot, row int64) (*agent.Input, error) {
 	var in claimedInput
-	err := tx.QueryRowContext(ctx, `SELECT input_id, type, data, source, arrived_us, COALESCE(attributes, '')
+	err := tx.QueryRowContext(ctx, `SELECT input_id, type, data, source, arrived_us, COALESCE(attributes, ''),
+			`+originColumns+`
 		FROM inbox
 		WHERE id = ?`,
-		row).Scan(&in.ID, &in.Type, (*[]byte)(&in.Data), &in.Source, &in.atUS, &in.attributes)
+		row).Scan(&in.ID, &in.Type, (*[]byte)(&in.Data), &in.Source, &in.atUS, &in.attributes,
+		&in.Origin.Admin, &in.Origin.Operator, &in.Origin.Void)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, fmt.Errorf("%w: input %d is missing", sqlite.ErrDamaged, row)
 	}

@@ -116,8 +116,8 @@ func TestUpgradeFromVersion14LeavesTheLargeTablesAlone(t *testing.T) {
 	path := newPath(t)
 	oldFile(t, path, "node", 14, false)
 	withSQL(tenPagesOfRecords,
-		`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
-			SELECT 't', 'r', 'a', lsn, 't', 's', 0, 0, data FROM outbox`,
+		`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, consumed_branch, data)
+			SELECT 't', 'r', 'a', lsn, 't', 's', 0, 0, 99, data FROM outbox`,
 		`INSERT INTO checkpoint (branch, step, next, lsn, event_lsn, bytes, started_us, committed_us, codec, state)
 			SELECT 99, lsn, 'wait', 0, 0, 0, 0, 0, 1, data FROM outbox`,
 		`INSERT INTO call (ulid, run, branch, step, call_id, tool, status, finished, needs_approval, repeat_risk, next_us,

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"postrider/agent"
 	"postrider/internal/sqlite"
 )
 
@@ -21,6 +22,8 @@ type Arrival struct {
 	Topic      string
 	Data       []byte
 	Attributes string // the stored form of ingress.Attributes
+	// Origin is stored in the columns operator and void. It never travels to another node.
+	Origin agent.Origin
 	// CloudEvent means that a repeat may have its data in another encoding; see ingress.SameContent.
 	CloudEvent bool
 	// Webhook means that a repeat may have any data.

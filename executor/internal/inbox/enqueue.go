@@ -135,6 +135,10 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	if a.CreatedBranch != 0 {
 		branch, step = a.CreatedBranch, a.CreatedStep
 	}
+	var operator any
+	if a.Origin.Admin {
+		operator = a.Origin.Operator
+	}
 	var original string
 	if run == 0 {
 		original = a.originalName()
@@ -148,14 +152,14 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (
 			run, tenant, run_name, agent, node, input_id, type, source, hops, correlation, causation, trace,
 			arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome,
-			reason, data, attributes, topic, received_us, original_name
+			reason, data, attributes, topic, received_us, original_name, operator, void
 		)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		sqlite.NullIfZero(run), a.Tenant, a.Run, a.Agent, sqlite.NullIfZero(a.Node), a.ID, a.Type, a.Source, a.Hops,
 		sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace), tx.NowUS,
 		dueUS, sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step,
 		sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data, sqlite.NullIfZero(a.Attributes),
-		sqlite.NullIfZero(a.Topic), received, sqlite.NullIfZero(original))
+		sqlite.NullIfZero(a.Topic), received, sqlite.NullIfZero(original), operator, sqlite.NullIfZero(a.Origin.Void))
 	if err != nil {
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
 	}
