@@ -22,8 +22,8 @@ const (
 	maxValue = 1024 // characters
 	padding  = " \t\r\n\x00\ufeff"
 
-	// functionTimeout limits how long the app's code can delay a device's other inputs.
-	functionTimeout = 5 * time.Second
+	// FunctionTimeout limits how long the app's code can delay a device's other inputs.
+	FunctionTimeout = 5 * time.Second
 )
 
 var literal = regexp.MustCompile(`^(true|false|-?(0|[1-9][0-9]{0,14})(\.[0-9]+)?)$`)
@@ -166,7 +166,7 @@ func checkTopic(option, template, name string, names []string) error {
 func (d *Driver) encode(ctx context.Context, device string, value Value, seconds int) ([]byte, error) {
 	switch {
 	case d.Payload != nil:
-		ctx, cancel := context.WithTimeout(ctx, functionTimeout)
+		ctx, cancel := context.WithTimeout(ctx, FunctionTimeout)
 		defer cancel()
 		return d.Payload(ctx, device, value, seconds)
 	case d.Field != "":
@@ -198,7 +198,7 @@ func (d *Driver) decode(ctx context.Context, device string, m message) (Value, e
 
 	var meaning any = report
 	if d.Reads != nil {
-		ctx, cancel := context.WithTimeout(ctx, functionTimeout)
+		ctx, cancel := context.WithTimeout(ctx, FunctionTimeout)
 		defer cancel()
 
 		var err error

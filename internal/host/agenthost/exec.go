@@ -167,7 +167,7 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 // that the agent reports is returned as an *agent.Error. Any other error names the agent and the step, and quotes the
 // offending line if there is one.
 func (e *Exec) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
-	eff, err := e.step(ctx, s)
+	eff, err := e.step(ctx, s, e.o.StepTimeout)
 	return eff, stepError(s, err)
 }
 
@@ -184,7 +184,7 @@ func isFromAgent(err error) bool {
 	return ok
 }
 
-func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
+func (e *Exec) step(ctx context.Context, s agent.Step, timeout time.Duration) (agent.Effects, error) {
 	buffer := buffers.Get().(*[]byte)
 	defer buffers.Put(buffer)
 	frame, err := newFrame(*buffer, s, e.ofApp)
@@ -208,14 +208,16 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		return agent.Effects{}, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
 	}
 
-	a := e.exchange(ctx, s, frame, func() (*process, error) {
+	a := e.exchange(ctx, s, frame, timeout, func() (*process, error) {
 		return e.acquire(ctx, true, need{agent: s.Agent, run: runKey{s.Tenant, s.Run}, slow: slow, function: s.Input == nil})
 	})
 	return a.effects, a.err
 }
 
 // exchange sends a step to a process, or to another if that one has retired. A fault is also the result's err.
-func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire func() (*process, error)) result {
+func (e *Exec) exchange(
+	ctx context.Context, s agent.Step, frame []byte, timeout time.Duration, acquire func() (*process, error),
+) result {
 	for ctx.Err() == nil {
 		p, err := acquire()
 		if err != nil {
@@ -227,7 +229,7 @@ func (e *Exec) exchange(ctx context.Context, s agent.Step, frame []byte, acquire
 
 		a := e.confirm(ctx, p, true)
 		if a.fault == nil {
-			a = p.invoke(ctx, &s, frame, e.o.StepTimeout)
+			a = p.invoke(ctx, &s, frame, timeout)
 		}
 		if a.fault == nil && a.err == nil && !p.completed && !e.o.Reload {
 			p.completed = true

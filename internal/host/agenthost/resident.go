@@ -55,7 +55,7 @@ func (s Shared) ResidentStep(ctx context.Context, step agent.Step) (_ agent.Effe
 func (e *Exec) exchangeWithResident(ctx context.Context, step agent.Step, frame []byte) result {
 	for {
 		isNew := false
-		a := e.exchange(context.WithoutCancel(ctx), step, frame, func() (*process, error) {
+		a := e.exchange(context.WithoutCancel(ctx), step, frame, e.o.StepTimeout, func() (*process, error) {
 			if p := e.currentResident(ctx); p != nil {
 				return p, nil
 			}

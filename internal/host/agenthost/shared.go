@@ -1,9 +1,12 @@
 package agenthost
 
 import (
+	"context"
 	"path/filepath"
 	"regexp"
 	"time"
+
+	"postrider/agent"
 )
 
 // Shared is a pool of processes that serves several agents. Its program selects the agent by a field of the request.
@@ -24,6 +27,12 @@ func NewShared(name, command, launch string, o ExecOptions, gate Gate) Shared {
 		e.keepSpare(gate.SeveralAgents)
 	}
 	return Shared{e}
+}
+
+// StepWithin is Step with another limit than StepTimeout. That does not include the wait for a process, or its start.
+func (s Shared) StepWithin(ctx context.Context, step agent.Step, timeout time.Duration) (agent.Effects, error) {
+	effects, err := s.step(ctx, step, timeout)
+	return effects, stepError(step, err)
 }
 
 // reservedSlot returns the slot that an agent has in addition to the shared ones, or nil. Without it, the slow steps of

@@ -28,6 +28,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"postrider/internal/device"
 	"postrider/internal/host/agenthost"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
@@ -68,6 +69,11 @@ type App struct {
 
 	turns sync.Map // lane → chan struct{}, with a token for each call that has its turn
 
+	// open ends with close, which waits for the requests that call functions of devices.
+	open      context.Context
+	endOpen   context.CancelFunc
+	functions sync.WaitGroup
+
 	mu      sync.Mutex
 	current generation
 	hosted  Layout // the layout that the running node was started with
@@ -75,6 +81,9 @@ type App struct {
 	blocked bool   // the files are being checked or were refused, so no process may start from them
 	failure *failure
 	all     []*tool.AppProcess // the current and the retired processes
+
+	// dropped has the last rules of the devices whose agents a reload has removed, so that their holds still end.
+	dropped map[string]*device.Agent
 }
 
 // generation is a tool process and what it has declared.
@@ -121,8 +130,10 @@ func newApp(set *Set, name, command string) *App {
 		log:     set.log.With("app", name),
 		loading: make(chan struct{}, 1),
 		current: generation{Declaration: &Declaration{}, version: -1},
+		dropped: map[string]*device.Agent{},
 	}
 
+	a.open, a.endOpen = context.WithCancel(context.Background())
 	a.pool = &pool{Shared: agenthost.NewShared(name, command, a.launch, set.o.Exec, gate{a}), app: a}
 	return a
 }
@@ -242,6 +253,9 @@ func (a *App) start(ctx context.Context, g *generation) (err error) {
 		a.track(ctx, g.process)
 		g.Declaration, err = parseDeclaration(g.process.Meta, g.process.Tools)
 	}
+	if err == nil {
+		err = a.completeDevices(g.Layout)
+	}
 
 	var files []string
 	if err == nil {
@@ -320,6 +334,11 @@ func (a *App) replace(next generation) {
 	edited := a.blocked || next.version != previous.version
 	if next.former = previous.former; edited {
 		next.former = previous.Layout
+	}
+	for _, declared := range previous.Agents {
+		if !next.HasAgent(declared.Name) {
+			a.dropped[declared.Name] = declared.nodeRules()
+		}
 	}
 	a.current, a.failure, a.blocked = next, nil, false
 	a.mu.Unlock()
@@ -405,6 +424,9 @@ func (a *App) String() string { return a.Name }
 
 // close stops all processes.
 func (a *App) close(ctx context.Context) {
+	a.endOpen()
+	defer a.functions.Wait()
+
 	var closing sync.WaitGroup
 	closing.Go(func() { _ = a.pool.Close(ctx) }) // never fails
 	for _, p := range a.processes() {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"postrider/internal/host/agenthost"
+	"postrider/internal/setup"
 	"postrider/internal/trait"
 )
 
@@ -34,7 +35,7 @@ func agentOf(d *Declaration, name string) *hostedAgent {
 }
 
 func TestReadingTraitsAllocatesNothing(t *testing.T) {
-	lamp := agentOf(&Declaration{Agents: []Agent{{Name: "lamp", Concurrent: true, Devices: &Devices{}}}}, "lamp")
+	lamp := agentOf(&Declaration{Agents: []Agent{{Name: "lamp", Concurrent: true, Devices: &Devices{setup: &setup.Devices{}}}}}, "lamp")
 
 	var s trait.Set
 	if n := testing.AllocsPerRun(100, func() { s = trait.Of(lamp) }); n != 0 || s.Batcher == nil || s.Devices == nil {

@@ -20,6 +20,9 @@ func TestDevicesGetTheRunsOfTheirConnects(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if err := new(App).completeDevices(d.Layout); err != nil {
+			t.Fatal(err)
+		}
 
 		if got, _ := json.Marshal(agentOf(d, "lamp").Traits().Devices); string(got) != want {
 			t.Errorf("%s: got %s, want %s", devices, got, want)
@@ -29,7 +32,8 @@ func TestDevicesGetTheRunsOfTheirConnects(t *testing.T) {
 
 func TestDevicesWithoutLocksAreRefused(t *testing.T) {
 	t.Parallel()
-	_, err := parseDeclaration([]byte(`{"version":1,"agents":[{"name":"lamp","devices":{"rest":false}}]}`), nil)
+	d, _ := parseDeclaration([]byte(`{"version":1,"agents":[{"name":"lamp","devices":{"rest":false}}]}`), nil)
+	err := new(App).completeDevices(d.Layout)
 	if err == nil || !strings.Contains(err.Error(), `"lock": true`) {
 		t.Errorf("got %v, want an error that names the field", err)
 	}

@@ -227,6 +227,9 @@ func (a *App) checkTarget(g generation, name string, ask agent.Func) replay.Targ
 	if declared.Name == "" {
 		ask = nil
 	}
+	if rules := declared.nodeRules(); rules != nil {
+		ask = rules.Step
+	}
 
 	return replay.Target{
 		Missing:       declared.Name == "" && a.hostedLayout().HasAgent(name),

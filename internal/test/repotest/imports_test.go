@@ -228,6 +228,7 @@ var arrows = map[string][]string{
 		"agent", "internal/host/endpoint", "internal/host/subprocess", "internal/record/ingress", "internal/trait",
 	},
 	"internal/host/app": {
+		"internal/device",
 		"agent", "internal/glob", "internal/host/agenthost", "internal/host/subprocess", "internal/host/tool", "internal/record",
 		"internal/record/ingress", "internal/replay", "internal/schedule", "internal/setup",
 		"internal/record/journal", "internal/trait",
