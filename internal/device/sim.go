@@ -137,9 +137,13 @@ func (s *simServer) call(_ context.Context, _ string, in agent.Input) (agent.Eff
 		return agent.Effects{}, reply.Error
 	}
 
-	var forms struct{ Messages []object }
+	// The members stay raw, so that a payload keeps the order of its keys.
+	var forms struct{ Messages []map[string]json.RawMessage }
 	if decodeJSON(line, &forms) == nil && len(forms.Messages) > 0 {
-		s.appMessage = forms.Messages[0]
+		s.appMessage = object{}
+		for name, value := range forms.Messages[0] {
+			s.appMessage[name] = value
+		}
 	}
 	return reply.Effects, nil
 }
