@@ -15,7 +15,7 @@ export { Workflow } from "./lib/workflow/context.js";
 export const version = "0.7.0";
 
 /** @typedef {import("./lib/base/scope.js").Call} Call */
-/** @typedef {import("./lib/devices/step.js").DeviceNotice} DeviceNotice */
+/** @typedef {import("./lib/devices/devices.js").DeviceNotice} DeviceNotice */
 /** @typedef {import("./lib/client/client.js").Status} Status */
 /** @typedef {import("./lib/workflow/undo.js").UndoHandle} Undo */
 /**

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { App, Sim } from "../index.js";
-import { programs } from "../lib/host/program.js";
+import { nodeOf } from "./site.js";
 import { TESTDATA, read } from "./support.js";
 
 const DEVICE = "Shed";
@@ -58,14 +58,11 @@ class Player {
       .on("hold", (state, ctx, args) => devices.hold(ctx, DEVICE, ...args))
       .on("release", (state, ctx) => devices.release(ctx, DEVICE));
 
-    const agent = programs.get(app).agents.get("d");
-    const step = agent.step.bind(agent);
-    agent.step = (request) => step({ ...request, branch: String(this.#branch) });
-
     this.sim = new Sim(new App());
     this.epoch = this.sim.now.getTime();
     await this.sim.stop();
     await this.sim.deploy(app);
+    nodeOf(this.sim).branch = this.#branch;
   }
 
   get now() {
@@ -127,7 +124,13 @@ class Player {
 
     if (this.#running) await this.sim.stop();
     await this.advance(now);
-    this.#branch++;
+    const node = nodeOf(this.sim);
+    node.branch = ++this.#branch;
+    for (const run of node.runs.values()) {
+      if (run.agent !== "d") continue;
+      run.cancellation = { type: "postrider.run.cancel", data: { keep_holds: true, restored: true }, source: "cancel" };
+      node.wake(run);
+    }
     if (retained) await this.#publish(retained);
   }
 }

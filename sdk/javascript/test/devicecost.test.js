@@ -5,6 +5,7 @@ import { Session } from "node:inspector";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { App, Sim } from "../index.js";
+import "./site.js"; // finds the binary
 
 /** Returns how many functions work calls in the SDK's folders for agents and devices. */
 async function callsOf(work) {

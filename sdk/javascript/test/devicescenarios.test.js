@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Sim } from "../index.js";
-import { Site } from "./site.js";
+import { Site, nodeOf } from "./site.js";
 import { read, step as replyTo, warningsOf } from "./support.js";
 
 const TOPICS = { command: "d/{}/set", report: "d/{}", rest: "OFF" };
@@ -59,76 +59,11 @@ for (const [name, [options, ...steps]] of [read("devices.json"), OWN_SCENARIOS].
   });
 }
 
-test("one step can end the most holds", async () => {
-  const site = new Site({});
-  const holds = Array.from({ length: 300 }, (_, i) => `hold r${i} ON 1m`);
-  for (const line of ["boot", ...holds, "stop", "advance 1h", "start"]) await site.act(line);
-
-  assert.equal(site.commands().at(-1), "OFF");
-  assert.deepEqual(site.notices(), [...Array(44).fill("missed:overridden"), ...Array(256).fill("missed:unconfirmed")]);
-});
-
-test("the most holds displace no lock", async () => {
-  const site = new Site({});
-  const holds = Array.from({ length: 300 }, (_, i) => `hold r${i} ON 1h`);
-  for (const line of ["boot", "lock w OFF 1m", ...holds]) await site.act(line);
-  assert.deepEqual(site.commands(), ["OFF"]);
-});
-
-/** Returns the replies of the device's run, for what a Sim neither delays nor shows. */
-async function stepsOf(app, inputs, fields = {}) {
-  const replies = [];
-  for (const [i, [type, data]] of inputs.entries()) {
-    const request = { state: replies.at(-1)?.state ?? null, input: { type, data }, original_name: "d-Bed 2", step: i + 1 };
-    replies.push(await replyTo(app, "d", { ...request, ...fields }));
-  }
-  return replies;
-}
-
-test("the command of a long hold expires soon", async () => {
-  const [reply] = await stepsOf(new Site({}).build(), [["hold", { value: "ON", duration: "1h" }]]);
-  assert.equal(reply.messages[0].expires_in, "5000ms");
-});
-
-test("a queued hold ages although the clock was set back", async () => {
-  const hold = { value: "ON", duration: "1m", until: "2031-01-01T00:00:00Z" };
-  const [reply] = await stepsOf(new Site({}).build(), [["hold", hold]], { late_ms: 60_000 });
-  assert.deepEqual([reply.messages[0].text, reply.events[0].data.reason], ["OFF", "late"]);
-});
-
-test("a replaced call is cancelled and confirms nothing", async () => {
-  const [held, released, answered] = await stepsOf(new Site({ command: "tool" }).build(), [
-    ["hold", { value: "ON", duration: "1m" }],
-    ["release", null],
-    ["postrider.call.result", { id: "command-1", tool: "write", status: "ok" }],
-  ]);
-  assert.deepEqual([held.calls[0].id, released.cancel_calls], ["command-1", ["command-1"]]);
-  assert.equal(answered.state.awaiting, true);
-});
-
-test("a stop sends a confirmed value again", async () => {
-  const [, , cancelled, stopped] = await stepsOf(new Site({}).build(), [
-    ["repeat", null],
-    ["mqtt.message", { topic: "d/Bed 2", text: "OFF", retained: false }],
-    ["postrider.run.cancel", {}],
-    ["postrider.run.cancel", { stop: "pause" }],
-  ]);
-  assert.deepEqual([cancelled.messages, stopped.messages[0].text], [undefined, "OFF"]);
-});
-
 test("silence is not called a confirmation", async () => {
   const site = new Site({ report_on_change: true });
   for (const line of ["boot", "report OFF", "hold a ON 1m", "advance 1m"]) await site.act(line);
   assert.equal(site.sim.events.at(-1).data.text, "d Bed 2 is presumed to be OFF");
 });
-
-for (const { version, options, now, state } of read("device-states.json")) {
-  test(`a stored state of version ${version} opens whole`, async () => {
-    const input = { type: "release", data: null, from: { run: "nobody" } };
-    const reply = await replyTo(new Site(options).build(), "d", { state, input, now, original_name: "d-Bed 2" });
-    assert.deepEqual([reply.state, reply.messages], [state, undefined]);
-  });
-}
 
 test("another tenant cannot hold", async () => {
   const input = { type: "hold", data: ["ON", "1m"] };
@@ -141,8 +76,9 @@ test("a hold takes a time, and its command expires", async () => {
   const app = site.build();
   app.workflow("evening", async (ctx) => site.group.hold(ctx, "Bed 2", "ON", new Date(ctx.now.getTime() + 3000)));
 
-  await new Sim(app).send("evening", "e", "start");
-  assert.deepEqual(site.lastReply.messages, [{ topic: "d/Bed 2/set", text: "ON", expires_in: "3000ms" }]);
+  const sim = new Sim(app);
+  await sim.send("evening", "e", "start");
+  assert.deepEqual(nodeOf(sim).lastReply.messages, [{ topic: "d/Bed 2/set", text: "ON", expires_in: "3000ms" }]);
 });
 
 test("a wrong hold is an error in its caller", async () => {

@@ -1,12 +1,35 @@
 // One device of app.devices in a Sim, and the agents that hold it.
 
 import assert from "node:assert/strict";
+import { delimiter } from "node:path";
+import { fileURLToPath } from "node:url";
 import { App, Failure, Sim } from "../index.js";
+import { DeviceRules } from "../lib/sim/devicerules.js";
 import { SimNode } from "../lib/sim/node.js";
-import { programs } from "../lib/host/program.js";
+
+// Without a binary on the PATH, the tests use the one that make build has written.
+process.env.PATH += delimiter + fileURLToPath(new URL("../../../", import.meta.url));
 
 /** For each Sim, its node and the timers that have not fired. A Sim has no way to set its clock. */
 const clocks = new WeakMap();
+
+/** The node of each Sim, and of each DeviceRules. */
+const nodes = new WeakMap();
+
+const { deploy } = SimNode.prototype;
+SimNode.prototype.deploy = function (program) {
+  deploy.call(this, program);
+  nodes.set(this.sim, this).set(this.devices, this);
+};
+
+const { step } = DeviceRules.prototype;
+DeviceRules.prototype.step = function (request) {
+  const node = nodes.get(this) ?? {};
+  return (node.lastReply = step.call(this, { ...request, branch: String(node.branch ?? 0) }));
+};
+
+/** Returns the node of a Sim. A test can set its branch, and read its lastReply of a device. */
+export const nodeOf = (sim) => nodes.get(sim);
 
 const schedule = SimNode.prototype.at;
 SimNode.prototype.at = function (at, action, input) {
@@ -25,7 +48,6 @@ function timed(value, seconds) {
 export class Site {
   #called = [];
   #works = true;
-  #branch = 0;
   #text = "";
 
   constructor(options) {
@@ -68,9 +90,6 @@ export class Site {
       if (end !== "return") throw end === "fail" ? new Failure("dry") : new RangeError();
     });
 
-    const agent = programs.get(app).agents.get("d");
-    const step = agent.step.bind(agent);
-    agent.step = (request) => (this.lastReply = step({ ...request, branch: String(this.#branch) }));
     return app;
   }
 
@@ -94,7 +113,7 @@ export class Site {
       text: () => assert.equal(this.#text, `d Bed 2 has not confirmed ${text}`),
       releases: () => assert.equal(sim.commands.filter(({ type }) => type === "release").length, Number(text)),
       clock: () => this.#shiftClock(Number(text) * 1000),
-      branch: () => this.#branch++,
+      branch: () => (nodeOf(sim).branch = (nodeOf(sim).branch ?? 0) + 1),
     };
     await (action in actions ? actions[action]() : sim[action](...words));
   }

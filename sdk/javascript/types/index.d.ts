@@ -6,7 +6,7 @@ export { currentCall } from "./lib/agents/tool.js";
 export { Workflow } from "./lib/workflow/context.js";
 export const version: "0.7.0";
 export type Call = import("./lib/base/scope.js").Call;
-export type DeviceNotice = import("./lib/devices/step.js").DeviceNotice;
+export type DeviceNotice = import("./lib/devices/devices.js").DeviceNotice;
 export type Status = import("./lib/client/client.js").Status;
 export type Undo = import("./lib/workflow/undo.js").UndoHandle;
 export type Result<T = any> = import("./lib/agents/handler.js").Result<T>;

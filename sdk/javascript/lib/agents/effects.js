@@ -142,6 +142,17 @@ export function command(agent, run, type, data, reply) {
 }
 
 /**
+ * A string or a Uint8Array is sent as it is, and any other payload as JSON.
+ * @param {string} topic
+ * @param {unknown} payload
+ * @returns {json.Fields}
+ */
+export function messageOf(topic, payload) {
+  const form = payload instanceof Uint8Array ? "base64" : typeof payload === "string" ? "text" : "data";
+  return { topic, [form]: json.encode(payload) };
+}
+
+/**
  * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
  * @typedef {{ field: string, item: json.Fields, action?: string, args?: unknown }} Effect
  */
@@ -153,8 +164,6 @@ export function command(agent, run, type, data, reply) {
  * @property {() => string} now
  * @property {(build: () => Effect) => void} act
  * @property {(release: () => Effect, lock: boolean) => void} [noteHold] Only in a workflow.
- * @property {string} [branch] Only in a handler, as is the step's number.
- * @property {number} [number]
  */
 
 /** @type {(ctx: Effects) => Backend} Gives the SDK's other modules access without a public member of ctx. */
@@ -218,9 +227,7 @@ export class Effects {
         throw new TypeError(`cannot publish to ${topic}, because it has a wildcard or starts with $`);
       }
 
-      const form = payload instanceof Uint8Array ? "base64" : typeof payload === "string" ? "text" : "data";
-      /** @type {json.Fields} */
-      const item = { topic, [form]: json.encode(payload) };
+      const item = messageOf(topic, payload);
       if (retain) item.retain = true;
       if (uplink) item.uplink = true;
       if (expiresIn != null) item.expires_in = time.expiry(expiresIn);

@@ -77,8 +77,6 @@ export class Context extends Effects {
   constructor(request, reply, tools) {
     super(request, {
       reply,
-      branch: request.branch,
-      number: request.step,
       now: () => request.now,
       act: (build) => {
         const { field, item } = build();

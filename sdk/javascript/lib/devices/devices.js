@@ -1,23 +1,18 @@
-// The result of app.devices, and its agent, which keeps each device in its desired state.
+// The options of app.devices, and its result, which requests holds. The node runs the rules.
 
 import { inspect } from "node:util";
 import { Effects, backendOf } from "../agents/effects.js";
-import { HandlerAgent } from "../agents/handler.js";
 import { checkName } from "../agents/tool.js";
 import * as json from "../base/json.js";
 import { MAX_ORIGINAL_NAME } from "../base/names.js";
 import * as time from "../base/time.js";
 import { checkOptions, checkText } from "../values/validators.js";
-import { Driver, checkValue, topicOf } from "./driver.js";
-import { Inputs, TYPES } from "./inputs.js";
-import { DeviceState, checkLock, omitUnset, runOf } from "./state.js";
-import { NOTICES, Step, addSeconds, durationOf } from "./step.js";
+import { runOf } from "./agent.js";
+import { Driver, checkValue, same } from "./driver.js";
 
-/** @import { Context, Linter } from "../agents/handler.js" */
-/** @import { Tools } from "../agents/tool.js" */
+/** @import { Context } from "../agents/handler.js" */
 /** @import { Workflow } from "../workflow/context.js" */
 /** @import { DriverOptions, Value } from "./driver.js" */
-/** @import { Group } from "./state.js" */
 
 /**
  * @typedef {object} GroupOptions
@@ -33,6 +28,32 @@ import { NOTICES, Step, addSeconds, durationOf } from "./step.js";
  */
 
 /** @typedef {DriverOptions & GroupOptions} DeviceOptions */
+
+/**
+ * @typedef {object} Group
+ * @property {string} name
+ * @property {Set<string>} devices
+ * @property {Driver} driver
+ * @property {Value | null} rest
+ * @property {number} byHandMs It is 0 without the option, as are travelMs and tolerance.
+ * @property {number} retryMs
+ * @property {number} travelMs
+ * @property {number} tolerance
+ * @property {string | null} notify
+ * @property {boolean} reportOnChange
+ * @property {boolean} cutOff
+ */
+
+/**
+ * The data of the events of app.devices, and of the inputs for the agent that notify names.
+ * @typedef {object} DeviceNotice
+ * @property {string} devices The name that was given to app.devices.
+ * @property {string} device
+ * @property {Value | null} value
+ * @property {string} text A sentence for a person, such as: valve 2 has not confirmed CLOSE
+ * @property {string} reason Why a hold has not taken effect, such as late or unconfirmed. It is empty in the other
+ *   notices.
+ */
 
 const OPTIONS = [
   ...["command", "report", "rest", "field", "reads", "payload", "byHand", "retry", "notify"],
@@ -65,9 +86,9 @@ export class Devices {
     backend.noteHold?.(() => this.#command(ctx, device, "release"), options?.lock === true);
 
     backend.act(() => {
-      const seconds = secondsOf(duration, ctx.now);
-      const until = addSeconds(backend.now(), seconds);
-      const data = { value: checkValue("the value", value), duration: durationOf(seconds), until };
+      const length = Math.round(lengthOf(duration, ctx.now));
+      const until = time.timestamp(new Date(Date.parse(backend.now()) + length));
+      const data = { value: checkValue("the value", value), duration: `${length}ms`, until };
       const lock = checkLock(this.#group, data.value, checkOptions("hold", options, ["lock"]).lock);
 
       // A replay does not compare the duration or the lock, so an edit of them strands no run.
@@ -100,94 +121,8 @@ export class Devices {
       throw new TypeError(`${name} has no device ${inspect(device)}; it has ${known}`);
     }
 
-    const item = { agent: name, run: runOf(this.#group, device), type, data };
+    const item = { agent: name, run: runOf(name, device), type, data };
     return { field: "commands", item, action: `send ${name} ${type}`, args: [device] };
-  }
-}
-
-export class DeviceAgent extends HandlerAgent {
-  #group;
-  #tools;
-
-  /**
-   * @param {Group} group
-   * @param {Tools} tools
-   * @param {Linter} ignored
-   */
-  constructor(group, tools, ignored) {
-    super(group.name, { state: { ...new DeviceState() }, pure: true, unattended: true }, tools, ignored);
-    this.#group = group;
-    this.#tools = tools;
-
-    const { driver, devices, rest, byHand, reportOnChange } = group;
-    driver.check([...devices], tools);
-    if (driver.report === null && (rest === null || byHand || reportOnChange)) {
-      throw new TypeError("without report, a device needs rest, and cannot have byHand or reportOnChange");
-    }
-
-    /** @type {(state: DeviceState, ctx: Context) => void} */
-    const take = (state, ctx) => new Inputs(new Step(group, state, ctx)).take(ctx.input);
-    const on = (/** @type {unknown} */ trigger) => this.add(trigger, undefined, take);
-    for (const type of [...TYPES, "postrider.call.result"]) on(type);
-
-    // By name, because a restored backup or a new card may lack the run.
-    const retained = rest === null || reportOnChange;
-    for (const device of devices) {
-      const run = runOf(group, device);
-      on({ connect: true, run });
-      if (driver.report !== null) on({ topic: topicOf(driver.report, device), run, retained });
-    }
-  }
-
-  /**
-   * @param {json.Fields} request
-   * @returns {json.Fields}
-   */
-  step(request) {
-    const reply = super.step(request);
-    if (reply.state) omitUnset(reply.state);
-    return { ...reply, cancellable: true }; // a cancellation ends the holds, and the run continues
-  }
-
-  /** Tells the node what an operator may do, and which part of a report is read. Null stands for any part. */
-  describe() {
-    const { driver, rest } = this.#group;
-    return { rest, field: driver.field ?? (typeof driver.reads === "function" ? null : ""), lock: true };
-  }
-
-  /** @returns {json.Fields[]} */
-  inputs() {
-    return []; // they come from Devices
-  }
-
-  /** Also checks what the program may define after the devices. */
-  check() {
-    super.check();
-
-    const { notify, devices, rest } = this.#group;
-    const [types, receiver] = [Object.keys(NOTICES), this.#tools.agents.get(notify ?? "")];
-    if (notify !== null && !(receiver?.kind === "handler" && types.some((type) => receiver.readerOf(type)))) {
-      throw new TypeError(`notify must name an agent of the app that handles one of ${types.join(", ")}`);
-    }
-
-    if (rest !== null) for (const device of devices) this.#checkCommand(device, rest);
-  }
-
-  /**
-   * Keeps an app from starting if it could switch a device on, but not off.
-   * @param {string} device
-   * @param {Value} rest
-   */
-  #checkCommand(device, rest) {
-    const [{ driver }, tools] = [this.#group, this.#tools];
-    try {
-      const payload = driver.encode(rest, 0);
-      if (typeof driver.command === "string") json.encode(payload);
-      else tools.pack(tools.request(driver.command, [device, payload]));
-    } catch (cause) {
-      const reason = cause instanceof Error ? cause.message : inspect(cause);
-      throw new TypeError(`cannot command ${this.name} ${device} to ${inspect(rest)}: ${reason}`, { cause });
-    }
   }
 }
 
@@ -207,12 +142,12 @@ export function readGroup(name, names, options) {
     devices,
     driver: new Driver(options),
     rest: rest == null ? null : checkValue("rest", rest),
-    byHand: byHand == null ? null : readSeconds("byHand", byHand),
-    retry: readSeconds("retry", retry),
+    byHandMs: byHand == null ? 0 : readMilliseconds("byHand", byHand),
+    retryMs: readMilliseconds("retry", retry),
     notify,
     reportOnChange: readFlag("reportOnChange", reportOnChange),
     tolerance: tolerance == null ? 0 : readTolerance(tolerance),
-    travel: travel == null ? 0 : readSeconds("travel", travel),
+    travelMs: travel == null ? 0 : readMilliseconds("travel", travel),
     cutOff: readFlag("cutOff", cutOff),
   };
 }
@@ -243,7 +178,7 @@ function readNames(group, names) {
 
   const unique = [...new Set(names)].map((name) => checkText("name of a device", name)).sort(json.byCodePoint);
   for (const name of unique) {
-    if (/[{}\p{Cc}]/u.test(name) || Buffer.byteLength(`${group}-${name}`) > MAX_ORIGINAL_NAME) {
+    if (/[{}\p{Cc}]/u.test(name) || Buffer.byteLength(runOf(group, name)) > MAX_ORIGINAL_NAME) {
       throw new TypeError(`the device name ${inspect(name)} is too long, or has braces or control characters`);
     }
   }
@@ -254,25 +189,39 @@ function readNames(group, names) {
  * @param {string} option
  * @param {time.Duration} duration
  */
-function readSeconds(option, duration) {
-  let seconds;
+function readMilliseconds(option, duration) {
+  let length;
   try {
-    seconds = time.milliseconds(duration) / 1000;
+    length = time.milliseconds(duration);
   } catch (error) {
     throw new TypeError(`${option}: ${Object(error).message}`);
   }
-  if (seconds < 0.1) throw new RangeError(`${option} must be at least 100ms, not ${inspect(duration)}`);
-  return seconds;
+  if (length < 100) throw new RangeError(`${option} must be at least 100ms, not ${inspect(duration)}`);
+  return Math.round(length);
 }
 
 /**
- * Returns the length of a hold. A time in the past gives zero.
+ * Returns the length of a hold in milliseconds. A time in the past gives zero.
  * @param {time.Duration | Date} duration
  * @param {Date} now
  */
-function secondsOf(duration, now) {
+function lengthOf(duration, now) {
   const isTime = duration instanceof Date && !Number.isNaN(duration.getTime());
-  return time.milliseconds(isTime ? `${Math.max(0, duration.getTime() - now.getTime())}ms` : duration) / 1000;
+  return time.milliseconds(isTime ? `${Math.max(0, duration.getTime() - now.getTime())}ms` : duration);
+}
+
+/**
+ * Refuses a lock that could keep a pump running.
+ * @param {Group} group
+ * @param {Value} value
+ * @param {unknown} lock
+ */
+function checkLock({ name, rest }, value, lock = false) {
+  if (typeof lock !== "boolean") throw new TypeError(`lock must be a boolean, not ${inspect(lock).slice(0, 80)}`);
+  if (lock && rest !== null && !same(value, rest)) {
+    throw new TypeError(`a lock on ${name} must be at its rest ${inspect(rest)}, not at ${inspect(value).slice(0, 80)}`);
+  }
+  return lock;
 }
 
 /** @param {unknown} ctx */

@@ -1,7 +1,7 @@
 // How a group of devices is commanded, and how its reports are read.
 
 import { inspect, types } from "node:util";
-import { Refused } from "../base/errors.js";
+import { messageOf } from "../agents/effects.js";
 import * as json from "../base/json.js";
 
 /** @import { Answer } from "../agents/handler.js" */
@@ -25,7 +25,6 @@ import * as json from "../base/json.js";
 const MAX_VALUE = 1024; // characters
 
 const LITERAL = /^(true|false|-?(0|[1-9][0-9]{0,14})(\.[0-9]+)?)$/;
-const PADDING = " \t\r\n\0\ufeff";
 
 export class Driver {
   /** @param {DriverOptions} options */
@@ -59,39 +58,45 @@ export class Driver {
   }
 
   /**
-   * Returns the payload of a command, or the second argument of the tool.
-   * @param {Value} value
-   * @param {number} secondsLeft
-   * @returns {unknown}
+   * Returns the driver's members of the declaration. The node needs no request for a table.
+   * @param {Tools} tools
+   * @returns {json.Fields}
    */
-  encode(value, secondsLeft) {
-    if (this.payload === null) return this.field && typeof this.command === "string" ? { [this.field]: value } : value;
-
-    const payload = refusePromise("payload", this.payload(value, secondsLeft));
-    if (payload == null) throw new TypeError(`payload returned nothing for ${inspect(value)}`);
-    return payload;
+  describe(tools) {
+    const { command, report, field, reads, payload } = this;
+    return {
+      ...(typeof command === "string" ? { command } : { tool: tools.find(command).name }),
+      report: report ?? undefined,
+      field: field ?? undefined,
+      words: this.#words(),
+      reads: typeof reads === "function",
+      payload: payload !== null,
+    };
   }
 
   /**
-   * Returns the value that a message reports, or null if it has none.
-   * @param {json.Fields} message
+   * Returns a reply whose one message or call is a command. The node chooses the message's topic.
+   * @param {{ device: string, value: Value, seconds: number }} wanted
+   * @param {Tools} tools
+   * @returns {json.Fields}
    */
-  decode(message) {
-    if ("base64" in message) throw new Refused("the report is binary");
-    let value = "json" in message ? message.json : withoutPadding(message.text ?? "");
+  encode({ device, value, seconds }, tools) {
+    const payload = this.payload === null ? value : refusePromise("payload", this.payload(value, seconds));
+    if (payload == null) throw new TypeError(`payload returned nothing for ${inspect(value)}`);
+    if (typeof this.command === "string") return { messages: [messageOf("command", payload)] };
 
-    if (this.field && value !== "") {
-      if (!json.isObject(value)) throw new Refused(`the report is not a JSON object, so it has no field ${this.field}`);
-      value = Object.hasOwn(value, this.field) ? value[this.field] : null;
-    }
-    if (value === null || value === "") return null;
+    const request = tools.request(this.command, [device, payload]);
+    return { calls: [{ tool: request.name, args: tools.pack(request) }] };
+  }
 
-    value = this.#translate(value);
-    try {
-      return value == null ? null : checkValue("a reported value", value);
-    } catch (error) {
-      throw new Refused(`${Object(error).message}; set field or reads`, { summary: "the report has no usable value" });
-    }
+  /**
+   * Returns the meaning of a report according to the function reads, or null to ignore it.
+   * @param {unknown} report
+   */
+  read(report) {
+    const { reads } = this;
+    const meaning = typeof reads === "function" ? refusePromise("reads", reads(report)) : report;
+    return meaning == null ? null : checkValue("the result of reads", meaning);
   }
 
   #checkFormat() {
@@ -111,17 +116,17 @@ export class Driver {
     for (const [option, fn] of Object.entries({ reads, payload })) {
       if (types.isAsyncFunction(fn)) throw asyncOption(option);
     }
+    this.#words();
   }
 
-  /** @param {unknown} value */
-  #translate(value) {
+  /** Returns the entries of a table. */
+  #words() {
     const { reads } = this;
-    if (typeof reads === "function") return refusePromise("reads", reads(value));
+    if (reads === null || typeof reads === "function") return undefined;
 
-    for (const [word, meaning] of types.isMap(reads) ? reads : Object.entries(reads ?? {})) {
-      if (same(word, value)) return meaning;
-    }
-    return value;
+    return (types.isMap(reads) ? [...reads] : Object.entries(reads)).map(([word, meaning]) => {
+      return [json.storable(word) ?? null, meaning == null ? null : checkValue("a value of reads", meaning)];
+    });
   }
 }
 
@@ -132,11 +137,12 @@ export class Driver {
  */
 export function checkValue(what, value) {
   const plain = value instanceof Uint8Array ? null : json.storable(value);
-  if (["number", "bigint", "boolean"].includes(typeof plain)) return plain;
+  if (typeof plain === "boolean") return plain;
+  if (typeof plain === "number" && Math.abs(plain) < 2 ** 53) return plain;
   if (typeof plain === "string" && plain && [...plain].length <= MAX_VALUE) return plain;
 
   const given = inspect(value, { breakLength: Infinity }).slice(0, 80);
-  throw new TypeError(`${what} must be a number, a boolean or 1 to ${MAX_VALUE} characters, not ${given}`);
+  throw new TypeError(`${what} must be a number below 2^53, a boolean or 1 to ${MAX_VALUE} characters, not ${given}`);
 }
 
 /**
@@ -146,16 +152,6 @@ export function checkValue(what, value) {
  */
 export function same(first, second) {
   return parse(first) === parse(second);
-}
-
-/**
- * Returns how far two numbers are apart, without the error of binary fractions. For other values, it is infinite.
- * @param {unknown} first
- * @param {unknown} second
- */
-export function distance(first, second) {
-  const [a, b] = [parse(first), parse(second)];
-  return typeof a === "number" && typeof b === "number" ? Number(Math.abs(a - b).toFixed(9)) : Infinity;
 }
 
 /**
@@ -188,14 +184,6 @@ function topicsOf(option, template, names) {
 /** @param {unknown} value */
 function parse(value) {
   return typeof value === "string" && LITERAL.test(value) ? JSON.parse(value) : value;
-}
-
-/** @param {string} text */
-function withoutPadding(text) {
-  let [start, end] = [0, text.length];
-  while (start < end && PADDING.includes(text[start])) start++;
-  while (start < end && PADDING.includes(text[end - 1])) end--;
-  return text.slice(start, end);
 }
 
 /**

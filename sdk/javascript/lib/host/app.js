@@ -6,7 +6,8 @@ import { resolve as absolute } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Agent, HandlerAgent } from "../agents/handler.js";
 import { Tool, checkName } from "../agents/tool.js";
-import { DeviceAgent, Devices, readGroup } from "../devices/devices.js";
+import { DeviceAgent } from "../devices/agent.js";
+import { Devices, readGroup } from "../devices/devices.js";
 import { checkOptions, checkStrict, checkText, isValidator } from "../values/validators.js";
 import { WorkflowAgent } from "../workflow/agent.js";
 import { Program, inProcess, programs } from "./program.js";
@@ -200,7 +201,7 @@ export class App {
   devices(name, devices, options, ...surplus) {
     const { tools, ignored } = this.#program;
     const group = readGroup(name, devices, options);
-    this.#program.add(new DeviceAgent(group, tools, ignored));
+    this.#program.add(new DeviceAgent(group, tools));
     ignored.declaration(`the device group ${name}`, undefined, surplus.length);
     return new Devices(group);
   }

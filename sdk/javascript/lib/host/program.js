@@ -24,9 +24,11 @@ import { runningLine } from "../base/stack.js";
 import { WorkflowAgent } from "../workflow/agent.js";
 import { Ignored } from "./ignored.js";
 
+/** @import { HandlerAgent } from "../agents/handler.js" */
+/** @import { DeviceAgent } from "../devices/agent.js" */
 /** @import { Cache } from "../workflow/cache/cache.js" */
 
-/** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
+/** @typedef {HandlerAgent | DeviceAgent | WorkflowAgent} AnyAgent */
 
 /** The newest feature of a node that the SDK relies on. */
 export const FEATURES = ["cancel_unstarted"];
@@ -118,7 +120,8 @@ export class Program {
     };
 
     if (!FEATURES.every((feature) => request.features?.includes(feature))) {
-      return answer({ error: { code: "retryable", message: "this SDK needs Postrider 0.7.0 or later" } });
+      const code = unattended ? "broken" : "retryable"; // either keeps the input
+      return answer({ error: { code, message: "this SDK needs Postrider 0.7.0 or later" } });
     }
 
     try {

@@ -8,7 +8,7 @@ import { replace } from "../base/guard.js";
 import * as json from "../base/json.js";
 import { currentScope, within } from "../base/scope.js";
 import { inApplication } from "../base/stack.js";
-import { DeviceAgent } from "../devices/devices.js";
+import { DeviceAgent } from "../devices/agent.js";
 import * as failure from "../values/failure.js";
 import { Cache } from "../workflow/cache/cache.js";
 import { Jobs } from "../workflow/jobs.js";

@@ -7,13 +7,15 @@ import { log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { HASH_LENGTH, MAX_ORIGINAL_NAME, runName } from "../base/names.js";
 import * as time from "../base/time.js";
-import { FEATURES } from "../host/program.js";
+import { DeviceAgent } from "../devices/agent.js";
+import { FEATURES, Program } from "../host/program.js";
 import { Cache } from "../workflow/cache/cache.js";
 import { MESSAGE } from "../workflow/messages.js";
 import { SKIP_UNDO, failedUndo } from "../workflow/undo.js";
 import { Broker } from "./broker.js";
 import { Calls } from "./calls.js";
 import { nextTick, tickTime } from "./cron.js";
+import { DeviceRules } from "./devicerules.js";
 import { readPayload } from "./ingress.js";
 import { Questions } from "./questions.js";
 import { MAX_CONTINUE, checkReply, checkRule, payloadOf, refuse, typesFit } from "./refusals.js";
@@ -21,7 +23,6 @@ import { Resident } from "./resident.js";
 import { MAX_ATTEMPTS, NODE, Run, keyOf } from "./run.js";
 import { Triggers } from "./triggers.js";
 
-/** @import { Program } from "../host/program.js" */
 /** @import { Input } from "./run.js" */
 
 const MAX_STEPS_AT_ONCE = 100_000;
@@ -40,6 +41,8 @@ export class SimNode {
   /** Some overdue timers still wait. */
   starting = false;
   ids = 0;
+  /** @type {DeviceRules} Those of the deployed program. */
+  devices = new DeviceRules(new Program());
   /** @type {Calls} */
   calls = new Calls(this);
 
@@ -85,6 +88,7 @@ export class SimNode {
   deploy(program) {
     program.check();
     program.subscriptions().forEach(checkRule);
+    this.devices = new DeviceRules(program);
     this.program = program;
     this.#cache.clear();
     this.resident.restart();
@@ -113,14 +117,15 @@ export class SimNode {
   async stranded(program) {
     const problems = [];
     const inputs = this.#pending();
+    const devices = new DeviceRules(program);
     for (const [key, run] of this.runs) {
       if (run.ended || run.step === 0) continue;
 
       // One at a time, or an input that both programs refuse would hide the others.
       for (const pending of [[], ...inputs.filter((input) => keyOf(input) === key).map((input) => [input.fields])]) {
         const request = { ...this.#request(run, null), attempt: 1, replay: "check", pending };
-        const { error } = await exchange(program, request);
-        if (error && !(await exchange(this.program, request)).error) {
+        const { error } = await exchange({ program, devices }, request);
+        if (error && !(await exchange(this, request)).error) {
           problems.push(`${run.label}: ${error.message}`);
           break;
         }
@@ -153,6 +158,9 @@ export class SimNode {
    */
   cancel(run, reason) {
     run.cancellation = { type: "postrider.run.cancel", data: { reason }, source: "cancel" };
+    for (const { fields } of this.devices.has(run.agent) ? run.inbox : []) {
+      if (fields.type === "hold") fields.origin = { ...fields.origin, void: "cancelled" };
+    }
     this.resume(run);
   }
 
@@ -493,7 +501,7 @@ export class SimNode {
 
     let error;
     for (let attempt = 1; attempt <= attempts; attempt++) {
-      const reply = await exchange(this.program, { ...request, attempt }, this.#cache, this.resident.jobs);
+      const reply = await exchange(this, { ...request, attempt }, this.#cache, this.resident.jobs);
       const early = awaitsResults(run, reply, input);
       const mayWait = input && input.source !== "call" && !cancelled;
       if (early && mayWait && (run.calls.length === 0 || (await this.calls.performNext(run)))) {
@@ -544,6 +552,12 @@ export class SimNode {
   /** @param {Run} run */
   isWorkflow(run) {
     return this.program.agents.get(run.agent)?.kind === "workflow";
+  }
+
+  /** @param {Run} run */
+  isDeclaredDevice(run) {
+    const agent = this.program.agents.get(run.agent);
+    return agent instanceof DeviceAgent && agent.declares(run.label);
   }
 
   /** @param {Run} run */
@@ -645,12 +659,14 @@ export class SimNode {
 }
 
 /**
- * @param {Program} program
+ * @param {{ program: Program, devices: DeviceRules }} code
  * @param {json.Fields} request
  * @param {Cache} [cache]
  * @param {import("../workflow/jobs.js").Jobs} [jobs]
  */
-async function exchange(program, request, cache, jobs) {
+async function exchange({ program, devices }, request, cache, jobs) {
+  if (devices.has(request.agent)) return devices.step(request);
+
   const line = json.stringify(request);
   const reply = await program.step(cache ? cache.parse(Buffer.from(line)) : json.parse(line), undefined, cache, jobs);
   return json.parse(typeof reply === "string" ? reply : Buffer.concat(reply).toString());

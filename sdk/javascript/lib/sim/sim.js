@@ -1,12 +1,12 @@
 // An in-memory node for tests.
 
+import { messageOf } from "../agents/effects.js";
 import { Paused, log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { overlap } from "../base/topics.js";
 import { TRANSPORT } from "../client/client.js";
-import { DeviceAgent } from "../devices/devices.js";
 import { App } from "../host/app.js";
 import { Program, programs } from "../host/program.js";
 import { checkOptions } from "../values/validators.js";
@@ -89,8 +89,9 @@ export class Sim {
     return this.#act(() => {
       const { form } = checkOptions("sim.send", options, ["form"]);
       this.#node.checkAgent(agent);
-      const origin = form ? { source: "http", form: true } : { source: "cli" };
-      const fields = { type, data: json.encode(data), ...origin };
+      const source = form ? { source: "http", form: true } : { source: "cli" };
+      const origin = this.#node.devices.has(agent.split("@")[0]) ? { origin: { admin: true } } : {};
+      const fields = { type, data: json.encode(data), ...source, ...origin };
       checkInput({ agent, run, ...fields });
       this.#node.arrive({ agent, run, fields });
     });
@@ -115,8 +116,7 @@ export class Sim {
         throw new Error(`no handler of the app subscribes to ${topic}`);
       }
 
-      const kind = typeof payload === "string" ? "text" : payload instanceof Uint8Array ? "base64" : "data";
-      this.#node.publish(topic, payloadOf({ [kind]: json.encode(payload) }), retain, qos);
+      this.#node.publish(topic, payloadOf(messageOf(topic, payload)), retain, qos);
     });
   }
 
@@ -212,26 +212,24 @@ export class Sim {
 
   /**
    * Cancels a workflow, as postrider runs cancel does. With force, it ends any run at once, without its undo.
+   * The run of a declared device never ends: a cancellation ends its holds, but not its locks.
    * @param {string} run
    * @param {string} [reason]
    * @param {{ force?: boolean }} [options]
    */
   cancel(run, reason = "", options = {}) {
-    return this.#act(async () => {
+    return this.#act(() => {
       const { force } = checkOptions("sim.cancel", options, ["force"]);
       if (typeof reason !== "string") throw new TypeError("the reason must be a string; options come third");
       const found = this.#find(run);
-      if (found.ended || !(found.cancellable || force)) {
+      const isDevice = this.#node.isDeclaredDevice(found);
+      const mayCancel = found.cancellable || force || isDevice;
+      if (found.ended || !mayCancel) {
         throw new Error(`the run ${run} ${force ? "has ended" : "is not an unfinished workflow"}`);
       }
 
-      if (!force) return this.#node.cancel(found, reason);
-
-      if (this.#node.program.agents.get(found.agent) instanceof DeviceAgent) {
-        this.#node.cancel(found, reason); // it is first sent to rest
-        await this.#node.settle();
-      }
-      this.#node.forceCancel(found, reason);
+      if (force && !isDevice) this.#node.forceCancel(found, reason);
+      else this.#node.cancel(found, reason);
     });
   }
 

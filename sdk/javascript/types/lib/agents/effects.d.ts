@@ -13,6 +13,13 @@ export function askerOf(input: json.Fields): json.Fields | undefined;
  * @returns {json.Fields}
  */
 export function command(agent: string, run: string, type: string, data: unknown, reply: Reply): json.Fields;
+/**
+ * A string or a Uint8Array is sent as it is, and any other payload as JSON.
+ * @param {string} topic
+ * @param {unknown} payload
+ * @returns {json.Fields}
+ */
+export function messageOf(topic: string, payload: unknown): json.Fields;
 /** @typedef {{ agent: string, type?: string }} Receiver An answer has no type. */
 export const ASK_PREFIX: "ask:";
 export const ANSWER: "reply";
@@ -77,8 +84,6 @@ export class Reply {
  * @property {() => string} now
  * @property {(build: () => Effect) => void} act
  * @property {(release: () => Effect, lock: boolean) => void} [noteHold] Only in a workflow.
- * @property {string} [branch] Only in a handler, as is the step's number.
- * @property {number} [number]
  */
 /** @type {(ctx: Effects) => Backend} Gives the SDK's other modules access without a public member of ctx. */
 export let backendOf: (ctx: Effects) => Backend;
@@ -160,11 +165,6 @@ export type Backend = {
      * Only in a workflow.
      */
     noteHold?: ((release: () => Effect, lock: boolean) => void) | undefined;
-    /**
-     * Only in a handler, as is the step's number.
-     */
-    branch?: string | undefined;
-    number?: number | undefined;
 };
 import * as json from "../base/json.js";
 import { ValueRules } from "./rules.js";

@@ -32,21 +32,6 @@ export class Devices {
     release(ctx: Context | Workflow, device: string): void;
     #private;
 }
-export class DeviceAgent extends HandlerAgent {
-    /**
-     * @param {Group} group
-     * @param {Tools} tools
-     * @param {Linter} ignored
-     */
-    constructor(group: Group, tools: Tools, ignored: Linter);
-    /** Tells the node what an operator may do, and which part of a report is read. Null stands for any part. */
-    describe(): {
-        rest: Value | null;
-        field: string | null;
-        lock: boolean;
-    };
-    #private;
-}
 export type GroupOptions = {
     /**
      * The value outside a hold. Without it, a device returns to what it reported before.
@@ -83,12 +68,45 @@ export type GroupOptions = {
     cutOff?: boolean | undefined;
 };
 export type DeviceOptions = DriverOptions & GroupOptions;
-import type { Group } from "./state.js";
+export type Group = {
+    name: string;
+    devices: Set<string>;
+    driver: Driver;
+    rest: Value | null;
+    /**
+     * It is 0 without the option, as are travelMs and tolerance.
+     */
+    byHandMs: number;
+    retryMs: number;
+    travelMs: number;
+    tolerance: number;
+    notify: string | null;
+    reportOnChange: boolean;
+    cutOff: boolean;
+};
+/**
+ * The data of the events of app.devices, and of the inputs for the agent that notify names.
+ */
+export type DeviceNotice = {
+    /**
+     * The name that was given to app.devices.
+     */
+    devices: string;
+    device: string;
+    value: Value | null;
+    /**
+     * A sentence for a person, such as: valve 2 has not confirmed CLOSE
+     */
+    text: string;
+    /**
+     * Why a hold has not taken effect, such as late or unconfirmed. It is empty in the other
+     * notices.
+     */
+    reason: string;
+};
 import type { Context } from "../agents/handler.js";
 import type { Workflow } from "../workflow/context.js";
 import type { Value } from "./driver.js";
 import * as time from "../base/time.js";
-import { HandlerAgent } from "../agents/handler.js";
-import type { Tools } from "../agents/tool.js";
-import type { Linter } from "../agents/handler.js";
 import type { DriverOptions } from "./driver.js";
+import { Driver } from "./driver.js";

@@ -11,12 +11,6 @@ export function checkValue(what: string, value: unknown): Value;
  */
 export function same(first: unknown, second: unknown): boolean;
 /**
- * Returns how far two numbers are apart, without the error of binary fractions. For other values, it is infinite.
- * @param {unknown} first
- * @param {unknown} second
- */
-export function distance(first: unknown, second: unknown): number;
-/**
  * @param {string} template
  * @param {string} device
  */
@@ -35,17 +29,27 @@ export class Driver {
      */
     check(names: string[], tools: Tools): void;
     /**
-     * Returns the payload of a command, or the second argument of the tool.
-     * @param {Value} value
-     * @param {number} secondsLeft
-     * @returns {unknown}
+     * Returns the driver's members of the declaration. The node needs no request for a table.
+     * @param {Tools} tools
+     * @returns {json.Fields}
      */
-    encode(value: Value, secondsLeft: number): unknown;
+    describe(tools: Tools): json.Fields;
     /**
-     * Returns the value that a message reports, or null if it has none.
-     * @param {json.Fields} message
+     * Returns a reply whose one message or call is a command. The node chooses the message's topic.
+     * @param {{ device: string, value: Value, seconds: number }} wanted
+     * @param {Tools} tools
+     * @returns {json.Fields}
      */
-    decode(message: json.Fields): Value | null;
+    encode({ device, value, seconds }: {
+        device: string;
+        value: Value;
+        seconds: number;
+    }, tools: Tools): json.Fields;
+    /**
+     * Returns the meaning of a report according to the function reads, or null to ignore it.
+     * @param {unknown} report
+     */
+    read(report: unknown): Value | null;
     #private;
 }
 export type Value = string | number | bigint | boolean;

@@ -1,5 +1,7 @@
+/** @import { HandlerAgent } from "../agents/handler.js" */
+/** @import { DeviceAgent } from "../devices/agent.js" */
 /** @import { Cache } from "../workflow/cache/cache.js" */
-/** @typedef {import("../agents/handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
+/** @typedef {HandlerAgent | DeviceAgent | WorkflowAgent} AnyAgent */
 /** The newest feature of a node that the SDK relies on. */
 export const FEATURES: string[];
 /** @type {WeakMap<object, Program>} */
@@ -44,9 +46,11 @@ export class Program {
     step(request: json.Fields, heartbeat?: () => void, cache?: Cache, jobs?: import("../workflow/jobs.js").Jobs): string | Promise<string | Buffer[]>;
     #private;
 }
-export type AnyAgent = import("../agents/handler.js").HandlerAgent | WorkflowAgent;
+export type AnyAgent = HandlerAgent | DeviceAgent | WorkflowAgent;
 import { Ignored } from "./ignored.js";
 import { Tools } from "../agents/tool.js";
 import * as json from "../base/json.js";
 import type { Cache } from "../workflow/cache/cache.js";
+import type { HandlerAgent } from "../agents/handler.js";
+import type { DeviceAgent } from "../devices/agent.js";
 import { WorkflowAgent } from "../workflow/agent.js";

@@ -20,6 +20,8 @@ export class SimNode {
     /** Some overdue timers still wait. */
     starting: boolean;
     ids: number;
+    /** @type {DeviceRules} Those of the deployed program. */
+    devices: DeviceRules;
     /** @type {Calls} */
     calls: Calls;
     sim: import("./sim.js").Sim;
@@ -101,6 +103,8 @@ export class SimNode {
     /** @param {Run} run */
     isWorkflow(run: Run): boolean;
     /** @param {Run} run */
+    isDeclaredDevice(run: Run): boolean;
+    /** @param {Run} run */
     isUnattended(run: Run): boolean;
     /** @param {string} text */
     warn(text: string): void;
@@ -113,8 +117,9 @@ export class SimNode {
     #private;
 }
 import { Run } from "./run.js";
+import { DeviceRules } from "./devicerules.js";
 import { Calls } from "./calls.js";
-import type { Program } from "../host/program.js";
+import { Program } from "../host/program.js";
 import { Resident } from "./resident.js";
 import type { Input } from "./run.js";
 import * as json from "../base/json.js";

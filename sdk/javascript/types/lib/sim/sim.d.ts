@@ -113,6 +113,7 @@ export class Sim {
     }): Promise<void>;
     /**
      * Cancels a workflow, as postrider runs cancel does. With force, it ends any run at once, without its undo.
+     * The run of a declared device never ends: a cancellation ends its holds, but not its locks.
      * @param {string} run
      * @param {string} [reason]
      * @param {{ force?: boolean }} [options]
