@@ -28,7 +28,7 @@ func (n *Node) consoleOptions() console.Options {
 	o := console.Options{Logger: n.o.Logger, Node: &console.Node{
 		Name:   n.Name(),
 		Store:  n.db.store,
-		Submit: n.executor.Submit,
+		Submit: n.submitAsOperator,
 		Steps:  n.executor.Committed,
 		Wake:   n.wakeAfterAction,
 		Tools:  n.o.Tools,

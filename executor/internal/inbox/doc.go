@@ -8,6 +8,7 @@
 //	submit.go, receive.go, commands.go     the sources of inputs; results.go adds the results of calls
 //	admission.go                           the limits at which inputs are refused
 //	arrival.go, enqueue.go, dedup.go       storing an input once, or as a dead letter
+//	audit.go                               the audit entries of operators' locks
 //	order.go, order_release.go             received commands that wait for a predecessor
 //	runs.go, timers.go                     starting runs, and following the wall clock
 //	destination.go, unassigned.go          finding the inputs that belong to another node

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"postrider/agent"
 	"postrider/executor/internal/validate"
 	"postrider/internal/errcode"
 	"postrider/internal/record"
@@ -38,6 +39,9 @@ type Input struct {
 	Webhook    bool
 	Attributes string // the stored form of ingress.Attributes
 	ExpiresUS  int64  // by the wall clock; 0: never
+
+	// Origin says whether the sender has admin access. Its zero value grants none. It is no API.
+	Origin agent.Origin
 }
 
 // Submitted is the result of Submit.
@@ -101,8 +105,13 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 		}
 	}
 
+	node, err := readSetupForAudit(ctx, store, arrivals)
+	if err != nil {
+		return nil, err
+	}
+
 	out := make([]Submitted, len(batch))
-	err := write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err = write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for i, a := range arrivals {
 			a.expireAt(tx, batch[i].ExpiresUS)
 			row, duplicate, err := accept(ctx, tx, a)
@@ -111,6 +120,11 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 			}
 			if err != nil {
 				return err
+			}
+			if !duplicate {
+				if err := AuditLock(ctx, tx, &node, a, row); err != nil {
+					return err
+				}
 			}
 			out[i] = Submitted{Tenant: a.Tenant, Run: a.Run, ID: a.ID, Duplicate: duplicate, Row: row}
 		}
@@ -153,6 +167,7 @@ func (in Input) arrival() Arrival {
 		Attributes:  in.Attributes,
 		CloudEvent:  in.CloudEvent,
 		Webhook:     in.Webhook,
+		Origin:      in.Origin,
 
 		OriginalName: record.OriginalName(run, in.Run),
 	}

@@ -63,6 +63,10 @@ var newExports = map[string]string{
 // ownExports has the names that an API package exports only for our own packages, with the reason why an internal package
 // cannot have them. They are never pinned, and their comments say that they are no API.
 var ownExports = map[string]string{
+	"agent.Origin":       "The node tells the rules of devices who has sent an input, and those rules are an agent.",
+	"agent.Input.Origin": "See agent.Origin.",
+	"admin.Input.Origin": "The type is that of every submitted input, and the node's entry points say who has sent it.",
+
 	"durable.App.Build": "The command line and durabletest host an app's agents, and only durable can read its declarations.",
 
 	"node.Options.WithApps":      "The command line and durable give a node the declarations and the checker of their apps.",

@@ -308,7 +308,7 @@ var arrows = map[string][]string{
 	},
 	"internal/web/console/browsertest": {},
 	"internal/web/httpapi": {
-		"executor", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
+		"agent", "executor", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
 		"internal/secret", "internal/sqlite", "internal/web/postbody",
 		"internal/sqlite/idempotency",
 	},

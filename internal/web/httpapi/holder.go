@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"postrider/agent"
 	"postrider/internal/operator"
 )
 
@@ -17,6 +18,16 @@ type holderKey struct{}
 func HolderOf(ctx context.Context) Holder {
 	h, _ := ctx.Value(holderKey{}).(Holder)
 	return h
+}
+
+// originOf says whether a request has a full admin token. Open access does not count: a webhook that a tunnel brings to
+// a node without tokens looks like any local program.
+func originOf(r *http.Request) agent.Origin {
+	h, hasToken := r.Context().Value(holderKey{}).(Holder)
+	if !hasToken || h.ReadOnly {
+		return agent.Origin{}
+	}
+	return agent.Origin{Admin: true, Operator: h.Name}
 }
 
 // LogAction logs a successful action of a named holder. This is the only record of the name where no audit entry is written,
