@@ -69,6 +69,9 @@ func (r recording) play(t *testing.T, steps []string) {
 			backup = p.clone()
 		case "restore":
 			p.disk, p.branch = backup.clone(), p.branch+1
+			if _, exists := p.runs["d-Shed"]; exists {
+				p.control("d-Shed", device.Control{KeepHolds: true, Restored: true})
+			}
 		default:
 			t.Fatalf("unknown action in %s", step)
 		}

@@ -14,6 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/durable"
 	"postrider/internal/builtin"
+	"postrider/internal/device"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 )
@@ -90,8 +91,10 @@ func (p *player) send(to, run, typ string, data any) {
 	p.settle()
 }
 
-func (p *player) cancel(name string) {
-	in := agent.Input{Type: agent.TypeCancel, Data: json.RawMessage(`{"reason":""}`), At: p.now, Source: "cancel"}
+func (p *player) cancel(name string) { p.control(name, device.Control{}) }
+
+func (p *player) control(name string, c device.Control) {
+	in := agent.Input{Type: agent.TypeCancel, Data: c.Encode(), At: p.now, Source: "cancel"}
 	p.inbox = slices.Insert(p.inbox, 0, &input{Input: in, agent: p.runs[name].agent, run: name})
 	p.settle()
 }

@@ -34,21 +34,3 @@ def test_declaring_grows_no_faster_than_the_devices():
 
     declare(1)
     assert declare(1000) < 11 * declare(100)
-
-
-def test_a_step_does_not_grow_with_the_devices():
-    def step(devices, type, data):
-        agent = start(devices)._program.agents["lamp"]
-        request = {
-            "tenant": "default",
-            "agent": "lamp",
-            "run": "lamp-0",
-            "now": "2027-01-01T00:00:00Z",
-            "state": None,
-            "input": {"type": type, "data": data},
-        }
-        assert agent.step(request, None)["messages"][0]["topic"] == "lamps/0/set"
-        return lines_run(lambda: agent.step(request, None))
-
-    for input in [("mqtt.connected", {}), ("mqtt.message", {"topic": "lamps/0/state", "text": "ON"})]:
-        assert step(1000, *input) < 1.1 * step(10, *input)

@@ -1,1 +1,1 @@
-"""The agent behind app.devices, which keeps each device in its desired state."""
+"""Declares devices, and requests holds. The node runs their rules."""

@@ -78,6 +78,8 @@ class Home:
         self._act("backup")
 
     def restore(self):
+        """A restore ends the holds, whether or not the backup has them."""
+        self.judge.hold(None, 0)
         self._act("restore")
 
     # The device and the network

@@ -7,6 +7,7 @@ from postrider import App, Sim, on
 
 DEVICE = "Shed"
 MILLISECOND = timedelta(milliseconds=1)
+RESTORED = {"type": "postrider.run.cancel", "data": {"keep_holds": True, "restored": True}, "source": "cancel"}
 
 
 def text_of(payload):
@@ -97,6 +98,8 @@ class Player:
             self._sim.stop()
         self.advance(now)
         self._branch += 1
+        for run in filter(self._sim._node.is_device, self._sim._node.runs.values()):
+            run.cancellation = RESTORED
         if retained:
             self._publish(retained)
 

@@ -205,7 +205,6 @@ def a_backup_from_before_a_hold_is_restored(home):
     home.backup()
     hold(home, 9, wait=1)
     restore(home)
-    home.judge.hold(None, 0)  # the backup does not have it
     home.start()
     home.wait(3 * home.unit)
 
@@ -217,7 +216,9 @@ def a_backup_from_within_a_hold_is_restored(home):
     home.backup()
     home.wait(0.5 * home.unit)
     restore(home)
+    home.judge.expect("missed:restored")
     home.start()
+    home.judge.check_notices()
     home.wait(3 * home.unit)
 
     restore(home)  # again, after the deadline
@@ -231,7 +232,6 @@ def the_node_gets_a_new_card_during_a_hold(home):
     settle_in(home)
     hold(home, 9, wait=1)
     restore(home)
-    home.judge.hold(None, 0)
     home.start()
     home.wait(3 * home.unit)
 
