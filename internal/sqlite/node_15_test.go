@@ -135,3 +135,29 @@ func TestUpgradeFromVersion14LeavesTheLargeTablesAlone(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestUpgradeKeepsThePendingLocksOfOperators(t *testing.T) {
+	t.Parallel()
+	path := newPath(t)
+	oldFile(t, path, "node", 14, false)
+	withSQL(`INSERT INTO inbox (tenant, run_name, agent, arrived_us, due_us, data, input_id, type, source, consumed_branch)
+		SELECT 't', 'r', 'a', 0, 0, x'31', * FROM (VALUES
+			('a', 'hold', 'cli', NULL), ('b', 'release', 'console', NULL), ('c', 'hold', 'go', NULL),
+			('d', 'hold', 'http', NULL), ('e', 'release', '/button', NULL), ('f', 'unlock', 'http', NULL),
+			('g', 'hold', 'cli', 1))`)(t, path)
+
+	for _, o := range []Options{{ReadOnly: true}, {}} {
+		s, err := openNode(t, path, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got string
+		err = s.Get(t.Context(), "SELECT group_concat(input_id, '' ORDER BY id) FROM inbox WHERE operator = ''", nil, &got)
+		if err != nil || got != "abcd" {
+			t.Errorf("read-only %t: the operator's inputs are %q, %v; want abcd", o.ReadOnly, got, err)
+		}
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}

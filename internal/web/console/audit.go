@@ -41,7 +41,7 @@ func (c *Console) auditPage(ctx context.Context, r *http.Request) (view, error) 
 	}))
 	if len(entries) == 0 {
 		content = emptyState("No operator actions yet",
-			g.Text("Every rewind, pause, resume, cancellation, requeue, drop, reload and decision about a call is recorded here."))
+			g.Text("Every rewind, pause, resume, cancellation, requeue, drop, reload, lock and decision about a call is recorded here."))
 	}
 
 	return view{title: "Audit log", section: "/audit", body: g.Group{
