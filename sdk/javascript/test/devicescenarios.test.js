@@ -33,6 +33,11 @@ const OWN_SCENARIOS = {
   "a promise from payload is refused": [{ payload: () => Promise.resolve(1) }, "refused payload must not be async"],
   "an async reads is refused": [{ reads: async () => "OFF" }, "refused reads must not be async"],
   "a promise from reads is a dead letter": [{ reads: () => Promise.resolve(1) }, "boot => OFF", "report 1 => dead"],
+  "a meaning that is no value is refused": [{ reads: { ON: [] } }, "refused a value of reads must be"],
+  "a key that no report can have is ignored": [
+    { reads: new Map([[NaN, "ON"]]).set(2n ** 60n, "ON").set(0n, "OFF") },
+    ...["boot => OFF", "report 0", "advance 1h"],
+  ],
   "a list as reads is refused": [{ reads: ["OFF"] }, "refused reads must be"],
   "a workflow to notify is refused": [{ notify: "flow" }, "refused notify must name"],
 };
@@ -85,6 +90,8 @@ test("a wrong hold is an error in its caller", async () => {
   for (const [args, message] of [
     [[2, "ON", "1m"], /d has no device 2; it has \["2"\]/],
     [["2", NaN, "1m"], /the value must be/],
+    [["2", 2n ** 53n, "1m"], /the value must be a number below 2\^53/],
+    [["2", 2 ** 53, "1m"], /the value must be a number below 2\^53/],
     [["2", "ON", 60], /needs a unit/],
     [["2", "ON", "1m", { lock: true }], /a lock on d must be at its rest 'OFF'/],
     [["2", "OFF", "1m", true], /options of hold must be an object/],

@@ -1,7 +1,8 @@
 // Finds the postrider binary, and exchanges lines with a process of it.
 //
-// The exchange is synchronous: a worker thread owns the process, while this thread blocks. So no timer, function or other
-// Sim runs in the middle of a step, fake timers cannot affect the deadline, and nothing needs to keep the event loop alive.
+// The exchange is synchronous: a worker thread owns the process, while this thread blocks. So no timer, function or
+// other Sim runs in the middle of a step, fake timers cannot affect the deadline, and nothing needs to keep the event
+// loop alive.
 
 import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
@@ -9,7 +10,9 @@ import { fileURLToPath } from "node:url";
 
 const TIMEOUT_MS = 30_000;
 
-export const REMEDY = "install the npm package of this SDK's version, which has the binary, or put the binary on the PATH";
+export const NEEDS = "a Sim with devices needs the postrider binary";
+export const REMEDY =
+  "install the npm package of this SDK's release, or put the directory of its binary first on the PATH";
 
 // This is text, because a bundler or a coverage tool would lose a file, and change a function.
 const WORKER = `
@@ -22,20 +25,17 @@ const WORKER = `
     Atomics.add(sent, 0, 1);
     Atomics.notify(sent, 0);
   }
-  process.on("uncaughtException", (error) => post({ ended: error.message }));
+  process.on("uncaughtException", (error) => post({ failure: error.code ?? error.message }));
 
-  const child = spawn(path, args, { env });
-  let stderr = "";
-  child.stderr.on("data", (text) => (stderr += text));
+  const child = spawn(path, args, { env, stdio: ["pipe", "pipe", "ignore"] });
   child.stdin.on("error", () => {}); // close follows
-  child.on("close", (code, signal) => post({ ended: stderr.trim() || signal || "exit status " + code }));
+  child.on("close", (code, signal) => post({ ended: signal ?? "exit status " + code }));
 
   createInterface({ input: child.stdout }).on("line", (line) => post({ line }));
   port.on("message", (line) => child.stdin.write(line));
   port.on("close", () => child.kill("SIGKILL"));
 `;
 
-/** The process has ended, or could not start. */
 export class Ended extends Error {}
 
 export class Binary {
@@ -74,8 +74,9 @@ export class Binary {
     this.#received++;
 
     const { receiveMessageOnPort } = process.getBuiltinModule("node:worker_threads");
-    const { line, ended } = Object(receiveMessageOnPort(this.#port)).message;
-    if (line === undefined) throw new Ended(`${this.path} has ended: ${ended}`);
+    const { line, ended, failure } = Object(receiveMessageOnPort(this.#port)).message;
+    if (failure) throw new Error(`${NEEDS}, but cannot start ${this.path}: ${failure}; ${REMEDY}`);
+    if (ended) throw new Ended(`${this.path} has ended unexpectedly with ${ended}`);
     return line;
   }
 
@@ -95,7 +96,7 @@ export function findBinary() {
 
   const other = paths.find((path) => existsSync(path));
   const detail = other ? ` (${other} is not an executable file)` : "";
-  throw new Error(`a Sim with devices needs the postrider binary, but cannot find it${detail}; ${REMEDY}`);
+  throw new Error(`${NEEDS}, but cannot find it${detail}; ${REMEDY}`);
 }
 
 /** @param {string} path */

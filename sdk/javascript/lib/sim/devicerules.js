@@ -3,7 +3,7 @@
 import { log } from "../base/errors.js";
 import * as json from "../base/json.js";
 import { DeviceAgent } from "../devices/agent.js";
-import { Binary, Ended, REMEDY, findBinary } from "./binary.js";
+import { Binary, Ended, NEEDS, REMEDY, findBinary } from "./binary.js";
 
 /** @import { Program } from "../host/program.js" */
 
@@ -82,14 +82,17 @@ function withServer(exchange) {
 /** @returns {Server} */
 function start() {
   const binary = new Binary(findBinary(), ["device-rules"]);
+  let greeting;
   try {
-    if (binary.read() !== GREETING) throw new Error(`${binary.path} is of another version`);
+    greeting = binary.read();
   } catch (error) {
-    binary.kill();
-    const problem = Object(error).message.split("\n", 1)[0];
-    throw new Error(`a Sim with devices needs the postrider binary of 0.7.0 or later, but ${problem}; ${REMEDY}`);
+    if (!(error instanceof Ended)) throw error; // an older binary does not know the command
+  } finally {
+    if (greeting !== GREETING) binary.kill();
   }
-  return { binary, keys: new Map() };
+
+  if (greeting === GREETING) return { binary, keys: new Map() };
+  throw new Error(`${NEEDS} of the SDK's release, but ${binary.path} is older or newer; ${REMEDY}`);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Returns the binary of the SDK's own npm package, or else the first one on the PATH. */
 export function findBinary(): string;
-export const REMEDY: "install the npm package of this SDK's version, which has the binary, or put the binary on the PATH";
-/** The process has ended, or could not start. */
+export const NEEDS: "a Sim with devices needs the postrider binary";
+export const REMEDY: "install the npm package of this SDK's release, or put the directory of its binary first on the PATH";
 export class Ended extends Error {
 }
 export class Binary {
