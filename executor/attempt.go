@@ -11,7 +11,6 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
-	"postrider/executor/internal/inbox"
 	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -116,15 +115,11 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 	}
 
 	effects = e.withoutHoldCommands(c, effects)
-	if c.stop().IsLast() {
-		effects = withoutExpiry(effects)
-	}
 	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
 	if err != nil {
 		return nil, invalidEffects(c, err)
 	}
 	plan.restoreRules = restoreRules
-	plan.aborts = c.stop().Kind == inbox.StopForce && !plan.endsRun()
 	if a.traits.unattended {
 		if err := e.planUnattended(a, plan); err != nil {
 			return nil, err

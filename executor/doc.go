@@ -82,7 +82,7 @@
 //	traits.go       combines the traits of an agent with the options
 //	trace.go        decides which trace a step belongs to
 //	cancel.go       the step that an operator requests to cancel a run, even if its workflow is gone
-//	device_stop.go  makes that step leave a device at rest before its run pauses or ends
+//	device_start.go makes the stopped runs of declared devices work again, with the devices paused
 //	drain.go        lets holds end while a node that stops waits for its calls
 //	deferral.go     lets a run take inputs while its step without input waits for the agent
 //	clock.go        reschedules timers when the wall clock is set

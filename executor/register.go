@@ -35,6 +35,9 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 	if err := e.ticker.Register(ctx, tx); err != nil {
 		return err
 	}
+	if err := e.restartDevices(ctx, tx); err != nil {
+		return err
+	}
 
 	return wakeUnhosted(ctx, tx)
 }

@@ -59,7 +59,7 @@ func (replayRules) Input(ctx context.Context, tx *sqlite.Snapshot, row int64) (*
 }
 
 func (replayRules) Resolve(node string, s agent.Step, e agent.Effects) (agent.Effects, error) {
-	if s.Cancelled && s.Input != nil && inbox.ParseStop(s.Input.Data).IsLast() {
+	if s.Cancelled && s.Input != nil && inbox.OldStop(s.Input.Data) != "" {
 		e = withoutExpiry(e)
 	}
 
@@ -92,4 +92,17 @@ func (replayRules) Resolve(node string, s agent.Step, e agent.Effects) (agent.Ef
 		}
 	}
 	return e, nil
+}
+
+// withoutExpiry returns what 0.6.0 has recorded for the last step of a device's run that an operator had stopped.
+func withoutExpiry(e agent.Effects) agent.Effects {
+	e.Messages = slices.Clone(e.Messages)
+	e.Calls = slices.Clone(e.Calls)
+	for i := range e.Messages {
+		e.Messages[i].ExpiresIn = 0
+	}
+	for i := range e.Calls {
+		e.Calls[i].ExpiresIn = 0
+	}
+	return e
 }

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -22,33 +21,26 @@ var ErrNotCancellable = fmt.Errorf("%w: the agent has not declared that it handl
 //
 // It replaces a cancellation that is still pending. Errors: ErrInvalid, ErrNotFound, ErrNotCancellable,
 // ErrConflict (the run has ended).
+//
+// The run of a declared device continues. Its holds end, including those that are still queued, and its locks stay.
 func Cancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
-	return stopRun(ctx, store, tenant, run, reason, func(ctx context.Context, tx *sqlite.Tx, run *stopping, _ *Stopped) error {
-		if run.step == 0 && !run.cancellable {
-			return fmt.Errorf("%w: run %s %w", ErrNotCancellable, run.name, errcode.ErrNoStep)
+	cancel := func(ctx context.Context, tx *sqlite.Tx, run *liveRun, out *Stopped) (err error) {
+		switch {
+		case run.device != nil:
+			out.Warning, err = run.cancelDevice(ctx, tx, reason)
+		case run.step == 0 && !run.cancellable:
+			err = fmt.Errorf("%w: run %s %w", ErrNotCancellable, run.name, errcode.ErrNoStep)
+		case !run.cancellable:
+			err = fmt.Errorf("%w: no reply of %s in run %s had \"cancellable\": true", ErrNotCancellable, run.agent, run.name)
+		default:
+			err = inbox.CancelRun(ctx, tx, run.id, inbox.Arrival{Tenant: run.tenant, Run: run.name, Agent: run.agent}, reason)
 		}
-		if !run.cancellable {
-			return fmt.Errorf("%w: no reply of %s in run %s had \"cancellable\": true", ErrNotCancellable, run.agent, run.name)
-		}
-
-		if err := run.cancel(ctx, tx, reason); err != nil {
+		if err != nil {
 			return err
 		}
 		return audit(ctx, tx, "cancel", run.subject(), reason)
-	})
-}
-
-// cancel stores the cancellation. For a device, it keeps the promise of a pause or of the Stop that it replaces.
-func (run *stopping) cancel(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	if run.stop == inbox.StopForce {
-		reason = withReason("cancelled "+byOperator, reason)
 	}
-
-	pausedDevice := run.isDevice && run.operatorPause != ""
-	if run.stop != "" || pausedDevice {
-		return run.requestRest(ctx, tx, cmp.Or(run.stop, inbox.StopPause), reason)
-	}
-	return inbox.CancelRun(ctx, tx, run.id, inbox.Arrival{Tenant: run.tenant, Run: run.name, Agent: run.agent}, reason)
+	return stopRun(ctx, store, tenant, run, reason, cancel)
 }
 
 // ForceCancel ends a run as failed at once, without its agent, in a step that leaves the state unchanged. It cancels the
@@ -58,8 +50,7 @@ func (run *stopping) cancel(ctx context.Context, tx *sqlite.Tx, reason string) e
 // Other inputs and the results of the calls stay pending, for Reopen or a rewind. Its pending messages are still sent,
 // and are listed in Stopped.Unsent; see DropMessages. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has ended).
 //
-// The run of a device of app.devices first takes a step that ends its holds and commands its rest, as for Pause, and ends
-// with that step. While the step is pending, a second ForceCancel ends the run without it.
+// For the run of a declared device, ForceCancel is Cancel. For a device on an SDK of 0.6.0, it returns ErrConflict.
 func ForceCancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
 	node, err := sqlite.ReadNode(ctx, store)
 	if err != nil {
@@ -71,17 +62,15 @@ func ForceCancel(ctx context.Context, store *sqlite.Store, tenant, run, reason s
 		return Stopped{}, err
 	}
 
-	force := func(ctx context.Context, tx *sqlite.Tx, run *stopping, out *Stopped) (err error) {
-		published := withReason("cancelled "+byOperator, reason)
-		if run.isDevice && run.stop != inbox.StopForce {
-			run.awaited = inbox.StopForce
-			if err := run.requestRest(ctx, tx, inbox.StopForce, published); err != nil {
+	force := func(ctx context.Context, tx *sqlite.Tx, run *liveRun, out *Stopped) (err error) {
+		if run.isHostedDevice() {
+			if out.Warning, err = run.cancelDevice(ctx, tx, reason); err != nil {
 				return err
 			}
 			return audit(ctx, tx, "force-cancel", run.subject(), reason)
 		}
-		if run.stop != "" {
-			out.Warning = "device " + run.name + " was not commanded to rest, and nothing now watches it; switch it yourself"
+		if run.device != nil {
+			return run.refuseOldSDK("a forced cancellation")
 		}
 
 		complete, err := search.Continue(ctx, tx)
@@ -93,6 +82,7 @@ func ForceCancel(ctx context.Context, store *sqlite.Store, tenant, run, reason s
 		if out.CancelledCalls, err = calls.CancelAll(ctx, tx, run.id, node.Older != ""); err != nil {
 			return err
 		}
+		published := withReason("cancelled "+byOperator, reason)
 		if out.CancelledTimers, err = inbox.AbortRun(ctx, tx, run.id, run.branchID, run.step+1, published); err != nil {
 			return err
 		}

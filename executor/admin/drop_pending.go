@@ -46,6 +46,8 @@ func DropPending(ctx context.Context, store *sqlite.Store, tenant, run, reason s
 
 // DropAndResume is DropPending for the inputs of a paused run that arrived at least older ago, followed by Resume. The
 // run stays paused until the last of them is dropped. It has the errors of Resume.
+//
+// A paused device has consumed its inputs, so all its holds end instead, as with Cancel.
 func DropAndResume(
 	ctx context.Context, store *sqlite.Store, tenant, run, reason string, older time.Duration,
 ) (Resumed, error) {
@@ -58,16 +60,31 @@ func DropAndResume(
 		return Resumed{}, err
 	}
 
+	if declared := devices.find(tenant, run); declared != nil && declared.hosted {
+		return restartRun(ctx, store, tenant, run, reason, resumeWithoutHolds)
+	}
+
 	d := queueDrop{tenant: tenant, run: run, reason: reason, older: older, check: (*liveRun).checkPaused}
 	return dropThen(ctx, store, d, func(ctx context.Context, tx *sqlite.Tx, d queueDrop) (Resumed, error) {
-		out, err := resume(ctx, tx, tenant, run, reason)
+		run, err := devices.readRun(ctx, tx, tenant, run)
+		if err != nil {
+			return Resumed{}, err
+		}
+		out, err := resume(ctx, tx, run, reason)
 		if err != nil {
 			return Resumed{}, err
 		}
 
 		out.Dropped = d.dropped
-		return out, devices.afterRestart(ctx, tx, &out)
+		return out, devices.afterRestart(ctx, tx, run)
 	})
+}
+
+func resumeWithoutHolds(ctx context.Context, tx *sqlite.Tx, run *liveRun, reason string) (Resumed, error) {
+	if run.device == nil {
+		return Resumed{}, run.conflict("has the name of a device, but belongs to agent %s; resume it without dropping", run.agent)
+	}
+	return run.resumeDevice(ctx, tx, cmp.Or(reason, byOperator), true)
 }
 
 // DropAndResumeAll applies DropAndResume to the runs that ResumeAll selects. It has the results of ResumeAll.

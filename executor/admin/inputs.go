@@ -34,7 +34,7 @@ func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason s
 // deduplication. Both last for at least the deduplication window, counted from the input's arrival. A step in flight
 // for a dropped input is fenced, and a run that is paused at it resumes, unless Pause has paused it. Selection.Run and
 // All select only dead letters. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or
-// handed over, is the result of a call of a run that has not ended, or returns a device of app.devices to rest).
+// handed over, is the result of a call of a run that has not ended, or is a device's timer or cancellation).
 func Drop(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	devices, err := readDevices(ctx, store)
 	if err != nil {

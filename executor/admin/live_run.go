@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -30,35 +29,33 @@ type liveRun struct {
 	tenant, name, agent   string
 	status, operatorPause string
 	cancellable           bool
-	claimInput            int64  // inbox.id of the claimed input; 0: none
-	stop                  string // the kind of its pending inbox.Stop; "": none
+	claimInput            int64 // inbox.id of the claimed input; 0: none
 	branch                string
 	branchID              int64
 	step, oldest          int64 // the last step, and the first that a rewind can reach
+
+	device *declaredDevice // set by devices.readRun; nil: the run is not that of a declared device
 }
 
 // readLiveRun reads a run by its name. It returns ErrNotFound if there is none, and for the reserved run ~node.
 func readLiveRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (*liveRun, error) {
 	run := liveRun{tenant: tenant, name: name}
-	var cancellation []byte
 	err := tx.Get(ctx, `
 		SELECT
 			r.id, r.agent, r.status, COALESCE(r.hold, ''), r.cancellable IS 1, COALESCE(r.claim_input, 0),
-			b.ulid, b.id, b.head_step, r.oldest, (SELECT data FROM inbox WHERE id = r.cancel_input)
+			b.ulid, b.id, b.head_step, r.oldest
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
 		[]any{tenant, name, record.NodeRun},
 		&run.id, &run.agent, &run.status, &run.operatorPause, &run.cancellable, &run.claimInput,
-		&run.branch, &run.branchID, &run.step, &run.oldest, &cancellation)
+		&run.branch, &run.branchID, &run.step, &run.oldest)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look up run %s: %w", name, err)
 	}
-
-	run.stop = inbox.ParseStop(cancellation).Kind
 	return &run, nil
 }
 

@@ -41,7 +41,7 @@ type Stopped struct {
 	// Unsent is set only by ForceCancel, and only if the run has pending messages.
 	Unsent *Unsent `json:"unsent,omitempty"`
 
-	// Warning is set if the run is that of a device. It says whether the device has been commanded to rest.
+	// Warning is set if the run is that of a device. It says what happens to the device.
 	Warning string `json:"warning,omitempty"`
 }
 
@@ -64,45 +64,30 @@ func (s Stopped) MarshalJSON() ([]byte, error) {
 // not. A run that is failing, or is paused for another reason, can be paused too, and keeps its error. Errors: ErrInvalid,
 // ErrNotFound, ErrConflict (the run has ended, or Pause has paused it already).
 //
-// The run of a device of app.devices first takes a step that ends its holds and commands its rest. Pause waits for that
-// step for up to 12 seconds if the node is running, and sets Stopped.Warning.
+// The run of a declared device never pauses. Its device is locked at rest until Resume instead, and its holds keep running. For
+// a device without rest, Pause is Cancel. For a device on an SDK of 0.6.0, it returns ErrConflict.
 func Pause(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
-	return stopRun(ctx, store, tenant, run, reason, func(ctx context.Context, tx *sqlite.Tx, run *stopping, _ *Stopped) error {
-		pausedOrPausing := run.status == "paused" || run.stop == inbox.StopPause
+	pause := func(ctx context.Context, tx *sqlite.Tx, run *liveRun, out *Stopped) (err error) {
 		switch {
-		case run.stop == inbox.StopForce:
-			return run.conflict("is being cancelled by force")
-		case run.operatorPause != "" && pausedOrPausing:
-			return run.conflict("is already paused by an operator")
+		case run.device != nil:
+			out.Warning, err = run.pauseDevice(ctx, tx, reason)
+		case run.operatorPause != "" && run.status == runstate.Paused:
+			err = run.conflict("is already paused by an operator")
+		default:
+			err = runstate.PauseByOperator(ctx, tx, run.id, withReason("paused "+byOperator, reason))
 		}
-
-		pause := runstate.PauseByOperator
-		if run.isDevice {
-			pause = runstate.PauseAfterCancellation
-			run.awaited = inbox.StopPause
-			if err := run.requestRest(ctx, tx, inbox.StopPause, reason); err != nil {
-				return err
-			}
-		}
-		if err := pause(ctx, tx, run.id, withReason("paused "+byOperator, reason)); err != nil {
+		if err != nil {
 			return err
 		}
 		return audit(ctx, tx, "pause", run.subject(), reason)
-	})
-}
-
-// stopping is the run to which stopRun applies an action.
-type stopping struct {
-	*liveRun
-	isDevice bool
-	// The action sets awaited to the kind of the inbox.Stop that stopRun must wait for.
-	awaited string
+	}
+	return stopRun(ctx, store, tenant, run, reason, pause)
 }
 
 // stopRun applies an action to a run that has not ended, and reports what the run has left afterwards.
 func stopRun(
 	ctx context.Context, store *sqlite.Store, tenant, name, reason string,
-	action func(context.Context, *sqlite.Tx, *stopping, *Stopped) error,
+	action func(context.Context, *sqlite.Tx, *liveRun, *Stopped) error,
 ) (Stopped, error) {
 	if err := validate.Reason(reason); err != nil {
 		return Stopped{}, err
@@ -113,9 +98,8 @@ func stopRun(
 		return Stopped{}, err
 	}
 
-	var target stopping
-	out, err := idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Stopped, error) {
-		run, err := readLiveRun(ctx, tx, tenant, name)
+	return idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Stopped, error) {
+		run, err := devices.readRun(ctx, tx, tenant, name)
 		if err != nil {
 			return Stopped{}, err
 		}
@@ -123,38 +107,22 @@ func stopRun(
 			return Stopped{}, run.conflict("has ended as %s", run.status)
 		}
 
-		target = stopping{liveRun: run, isDevice: devices.has(run, run.step)}
 		out := Stopped{Tenant: tenant, Run: name, Was: run.status}
-		if err := action(ctx, tx, &target, &out); err != nil {
+		if err := action(ctx, tx, run, &out); err != nil {
 			return Stopped{}, err
 		}
-		if target.awaited != "" {
-			out.Warning = warnNotAtRest(name, target.awaited, "")
-		}
 
-		err = out.read(ctx, tx, store, tx.SteadyUS)
+		err = out.read(ctx, tx, store)
 		return out, err
 	})
-	if err != nil {
-		return out, err
-	}
-	if target.awaited == "" {
-		return out, nil
-	}
-	return devices.awaitRest(ctx, store, out, target.awaited), nil
-}
-
-// getter is a store or a transaction.
-type getter interface {
-	Get(ctx context.Context, query string, args []any, dest ...any) error
 }
 
 // read fills in the fields that describe the run after the action.
-func (s *Stopped) read(ctx context.Context, from getter, store *sqlite.Store, steadyUS int64) error {
+func (s *Stopped) read(ctx context.Context, tx *sqlite.Tx, store *sqlite.Store) error {
 	const unfinished = "(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND status IN "
 	const queued = "FROM inbox i WHERE i.run = r.id AND " + inbox.PendingSQL + " AND NOT " + inbox.ResultSQL +
 		" AND i.id IS NOT r.cancel_input"
-	err := from.Get(ctx, `
+	err := tx.Get(ctx, `
 		SELECT
 			r.status,
 			b.head_step,
@@ -168,7 +136,7 @@ func (s *Stopped) read(ctx context.Context, from getter, store *sqlite.Store, st
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.tenant = ?1 AND r.name = ?3`,
-		[]any{s.Tenant, steadyUS, s.Run},
+		[]any{s.Tenant, tx.SteadyUS, s.Run},
 		&s.Status, &s.Step, &s.Input, &s.Held, &s.Pending, &s.OldestDueUS,
 		&s.WaitingCalls, &s.StartedCalls, &s.UncertainCalls)
 	if err != nil {

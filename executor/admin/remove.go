@@ -48,8 +48,8 @@ func (k *Kept) Unwrap() error { return validate.ErrConflict }
 // overwrite what they delete. If they are interrupted, the node finishes the work. Errors: ErrInvalid, ErrNotFound,
 // ErrConflict (the run has not ended, or has an unfinished call), *Kept.
 //
-// If the node no longer hosts the run's agent, the dead letters for other agents are kept. If a running node
-// declares a device whose run has that name, the device gets a new run.
+// If the node no longer hosts the run's agent, the dead letters for other agents are kept. The run of a declared
+// device has ended only after a salvage, or under 0.6.0. If the node is running, that device gets a new run.
 func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason string) (out RemovedRun, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return RemovedRun{}, err
@@ -60,10 +60,18 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 		return RemovedRun{}, err
 	}
 
+	declared := devices.find(tenant, name)
+
 	// The action is complete once the run is removed, so this transaction stores the response. The node can do the
 	// rest.
 	var run int64
 	out, err = idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (out RemovedRun, err error) {
+		if declared != nil {
+			if err := declared.checkRemoval(ctx, tx); err != nil {
+				return out, err
+			}
+		}
+
 		err = sqlite.Erasing(ctx, tx, func() (err error) {
 			out, run, err = removeRun(ctx, tx, tenant, name, reason)
 			return err

@@ -20,17 +20,23 @@ type Resumed struct {
 	Run    string `json:"run"`
 	Branch string `json:"branch"`
 	Step   int64  `json:"step"` // the last committed step
-	LSN    int64  `json:"lsn"`  // the LSN of postrider.run.resumed
+	LSN    int64  `json:"lsn"`  // the LSN of postrider.run.resumed; 0 for a device, whose run was not paused
 	Was    string `json:"was"`  // the previous status
 
 	Dropped int64 `json:"dropped,omitempty"` // inputs that DropAndResume dropped
 
 	SkippedUndo string `json:"skipped_undo,omitempty"` // the undo that SkipUndo skipped
+
+	// Warning is set if the run is that of a device. It says what happens to the device.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Resume continues a paused run and emits postrider.run.resumed. The counts of attempts and of steps without input
 // restart from 0. It also ends the pause of Pause, and releases the calls that this held.
 // Errors: ErrInvalid, ErrNotFound, ErrConflict (the run is not paused).
+//
+// For a declared device, it ends the lock of Pause, after the inputs that are queued. The holds that remain then apply again.
+// For a device without rest, it changes nothing.
 func Resume(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
 	return restartRun(ctx, store, tenant, run, reason, resume)
 }
@@ -125,7 +131,11 @@ func resumeBatch(
 			return nil, fmt.Errorf("read run %d: %w", id, err)
 		}
 
-		out, err := resume(ctx, tx, tenant, name, reason)
+		run, err := readLiveRun(ctx, tx, tenant, name)
+		if err != nil {
+			return nil, err
+		}
+		out, err := resume(ctx, tx, run, reason)
 		if err != nil {
 			return nil, err
 		}
@@ -137,14 +147,14 @@ func resumeBatch(
 
 // Reopen lets a done or failed run consume inputs again, including those it left pending, and emits
 // postrider.run.resumed. A rewind to the step that ended the run ends it again. Errors: ErrInvalid, ErrNotFound,
-// ErrConflict (the run has not ended, or is a workflow that has returned or failed by itself). The run of a device of
-// app.devices first ends its holds and commands its rest.
+// ErrConflict (the run has not ended, or is a workflow that has returned or failed by itself). The run of a declared
+// device first ends its holds.
 func Reopen(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
 	return restartRun(ctx, store, tenant, run, reason, reopen)
 }
 
-func restartRun(ctx context.Context, store *sqlite.Store, tenant, run, reason string,
-	do func(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error)) (Resumed, error) {
+func restartRun(ctx context.Context, store *sqlite.Store, tenant, name, reason string,
+	do func(ctx context.Context, tx *sqlite.Tx, run *liveRun, reason string) (Resumed, error)) (Resumed, error) {
 	if err := validate.Reason(reason); err != nil {
 		return Resumed{}, err
 	}
@@ -155,18 +165,22 @@ func restartRun(ctx context.Context, store *sqlite.Store, tenant, run, reason st
 	}
 
 	return idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Resumed, error) {
-		out, err := do(ctx, tx, tenant, run, reason)
+		run, err := devices.readRun(ctx, tx, tenant, name)
 		if err != nil {
 			return Resumed{}, err
 		}
-		return out, devices.afterRestart(ctx, tx, &out)
+
+		out, err := do(ctx, tx, run, reason)
+		if err != nil {
+			return Resumed{}, err
+		}
+		return out, devices.afterRestart(ctx, tx, run)
 	})
 }
 
-func resume(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Resumed, error) {
-	run, err := readLiveRun(ctx, tx, tenant, name)
-	if err != nil {
-		return Resumed{}, err
+func resume(ctx context.Context, tx *sqlite.Tx, run *liveRun, reason string) (Resumed, error) {
+	if run.isHostedDevice() && !run.ended() {
+		return run.resumeDevice(ctx, tx, cmp.Or(reason, byOperator), false)
 	}
 
 	if err := run.checkPaused(); err != nil {
@@ -185,25 +199,12 @@ func (run *liveRun) checkPaused() error {
 	return nil
 }
 
-func reopen(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Resumed, error) {
-	run, err := readLiveRun(ctx, tx, tenant, name)
-	if err != nil {
-		return Resumed{}, err
-	}
-
-	// A forced cancellation of a device's run may still wait for its step. The reopening commands the rest in its place.
-	if run.stop == inbox.StopForce {
-		if _, err := inbox.AbortRun(ctx, tx, run.id, run.branchID, run.step+1, "cancelled "+byOperator); err != nil {
-			return Resumed{}, err
-		}
-		run.status = runstate.Failed
-		run.step++
-	}
+func reopen(ctx context.Context, tx *sqlite.Tx, run *liveRun, reason string) (Resumed, error) {
 	if !run.ended() {
 		return Resumed{}, run.conflict("is %s, not done", run.status)
 	}
 
-	finished, err := inbox.WorkflowEnded(ctx, tx, tenant, name)
+	finished, err := inbox.WorkflowEnded(ctx, tx, run.tenant, run.name)
 	if err != nil {
 		return Resumed{}, err
 	}

@@ -30,6 +30,9 @@ including the one at which the run paused. Timers, commands, cancellations and c
 inputs that a workflow waits for. If the command
 is interrupted, the run stays paused.
 
+For a device, the command ends the lock of runs pause, and the holds that remain apply again. With --drop-older, all
+its holds end instead.
+
 With --skip-undo, a workflow that has paused at a failed undo gives up that undo, and performs the rest of its list. The
 exit code is 4 if the run has paused for another reason. The run may pause again at the next undo, so a script that can
 repeat the command must add --expect-step.

@@ -44,7 +44,8 @@ If a call of the abandoned steps was or may have been performed, the run is left
 again. Check the listed calls, and then use postrider runs resume. With --inputs the run continues, and so do devices
 and unattended agents.
 
-The run of a device first ends its holds and commands its rest, whatever the target step.
+A device keeps the locks that it has now, and its other holds end, whatever the target step. Its inputs cannot be
+redelivered.
 
 The output lists what happens to each affected input, the commands and messages that were already sent and cannot be
 recalled, and the calls that were or may have been performed and cannot be undone. Tables show at most 50 rows; -o json

@@ -279,6 +279,7 @@ func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, 
 			if err != nil {
 				return withRemedy(err)
 			}
+			defer a.warn(out.Warning)
 
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))

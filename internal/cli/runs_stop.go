@@ -27,8 +27,8 @@ committed records are still shipped. The node may be running.
 Only postrider runs resume RUN ends this pause; runs resume --all, inbox drop and rewind do not. The exit code is 4 if
 the run has ended, or if an operator has already paused it.
 
-The run of a device first ends its holds and commands its rest, and nothing watches the device afterwards. The command
-waits up to 12 seconds for that. A stopped node does it at its next start.`,
+The run of a declared device never pauses. The device is locked at rest instead, until runs resume, when the holds that
+remain apply again. For a device without rest, the command only ends the holds.`,
 		Example:           "  postrider runs pause run-1\n  postrider runs pause run-1 --reason 'the valve is being replaced'",
 		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn(openStatuses...),
@@ -60,10 +60,8 @@ With --force, the run fails at once, without the agent. The timers that it has s
 are cancelled. A started call finishes, and nothing is compensated. Its unsent messages will still be sent, so the
 command lists them, and shows how to drop them.
 
-On the run of a device, the command ends all holds but an operator's lock, and the run continues. With --force, the run
-first ends its holds and commands its rest, and nothing watches the device afterwards. The command waits up to 12
-seconds for that. A stopped node does it at its next start. If the app cannot take that step, a second --force ends the
-run and leaves the device as it is.`,
+The run of a declared device continues, also with --force. Its holds end, including the queued ones, and its locks
+stay. To give up a device, remove its declaration while it is at rest.`,
 		Example:           "  postrider runs cancel order-1 --reason 'the customer called'\n  postrider runs cancel order-1 --force",
 		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn(openStatuses...),

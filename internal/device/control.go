@@ -27,6 +27,7 @@ type Control struct {
 	Restored bool `json:"restored,omitzero"`
 
 	// Locks is not nil if the run's state or timers are out of date, as after a rewind. They replace the state's locks.
+	// Other holds among them end like those of the state, which answers their followers.
 	Locks []*Hold `json:"locks,omitzero"`
 }
 

@@ -28,6 +28,9 @@ type Unlock struct {
 	Until  time.Time `json:"until"`
 }
 
+// EndOfPause is the data of the unlock that ends an operator's pause, whatever its deadline.
+const EndOfPause = `{"holder":"` + pause + `"}`
+
 func (s *step) dispatch(in *agent.Input) error {
 	switch in.Type {
 	case TypeHold:
@@ -180,6 +183,11 @@ func (s *step) unlock(in *agent.Input) error {
 	var named Unlock
 	if err := jsonv2.Unmarshal(in.Data, &named, jsonv2.RejectUnknownMembers(true)); err != nil {
 		return refusal("invalid unlock", "its data needs the holder and the until of a lock in the device's state")
+	}
+
+	if named == (Unlock{Holder: pause}) {
+		s.setPause(false)
+		return nil
 	}
 
 	h := s.findHold(named.Holder)

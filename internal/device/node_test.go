@@ -10,7 +10,6 @@ import (
 
 	"postrider/durable"
 	"postrider/durable/durabletest"
-	"postrider/executor/admin"
 	"postrider/internal/setup"
 	"postrider/node"
 )
@@ -110,34 +109,6 @@ func TestLockOutranksANewerHold(t *testing.T) {
 		b.Send("rain", "rain", "raining", false)
 		b.answer("OPEN")
 	})
-}
-
-func TestOperatorLeavesTheDeviceAtRest(t *testing.T) {
-	for status, action := range map[string]func(context.Context, *node.Store) (any, error){
-		"paused": func(ctx context.Context, s *node.Store) (any, error) {
-			return admin.Pause(ctx, s, "default", "valve-2", "")
-		},
-		"failed": func(ctx context.Context, s *node.Store) (any, error) {
-			return admin.ForceCancel(ctx, s, "default", "valve-2", "")
-		},
-		"waiting": func(ctx context.Context, s *node.Store) (any, error) {
-			return admin.Rewind(ctx, s, "default", "valve-2", 3, "") // to the hold
-		},
-	} {
-		t.Run(status, func(t *testing.T) {
-			inGarden(t, func(b *bed) {
-				b.Operate(func(ctx context.Context, s *node.Store) error {
-					_, err := action(ctx, s)
-					return err
-				})
-
-				messages := b.Messages()
-				if got := b.Show("valve-2").Status; got != status || messages[len(messages)-1] != "valves/2/set CLOSE" {
-					b.T.Errorf("the run is %s after the messages %q", got, messages)
-				}
-			})
-		})
-	}
 }
 
 func TestSilentDeviceIsReportedOnce(t *testing.T) {

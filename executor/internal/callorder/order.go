@@ -26,18 +26,8 @@ const BlocksSQL = `(
 	b.id < c.id AND (b.undone OR b.parallel IS NULL AND c.parallel IS NULL)
 	OR b.id > c.id AND b.undone AND (b.status = 'started' OR b.status = 'uncertain'))`
 
-// SuspendedSQL is true if an operator's pause or cancellation suspends the calls of run r. A pause spares the call with
-// which a device's run has just commanded its rest.
-const SuspendedSQL = "(r.cancel_input IS NOT NULL OR r.hold IS NOT NULL AND NOT " + stoppedDeviceSQL + ")"
-
-// stoppedDeviceSQL is true if the last step of run r has taken an inbox.Stop.
-const stoppedDeviceSQL = `EXISTS (
-	SELECT 1
-	FROM branch live
-	CROSS JOIN checkpoint head ON head.id = live.head_id AND head.cancelled = 1
-	CROSS JOIN inbox taken ON taken.id = head.input
-	WHERE live.id = r.live
-		AND iif(json_valid(CAST(taken.data AS TEXT)), CAST(taken.data AS TEXT), '{}') ->> 'stop' IS NOT NULL)`
+// SuspendedSQL is true if an operator's pause or cancellation suspends the calls of run r.
+const SuspendedSQL = "(r.cancel_input IS NOT NULL OR r.hold IS NOT NULL)"
 
 // Tail is what decides whether a new call of a run is blocked.
 type Tail struct{ suspended, hasUndone, hasOrdered bool }

@@ -151,24 +151,6 @@ func WriteBatch[T any](
 	return result, nil
 }
 
-// Revise replaces the response that Write has stored, for an action that has waited for its effect since. It does nothing
-// unless ctx has a key.
-func Revise[T any](ctx context.Context, store *sqlite.Store, result T) error {
-	p := pendingOf(ctx)
-	if p == nil {
-		return nil
-	}
-
-	r, err := p.render(result)
-	if err != nil {
-		return err
-	}
-	return store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "UPDATE response SET status = ?, body = ? WHERE request = ?", r.Status, r.Body, p.key[:])
-		return err
-	})
-}
-
 func lookUp(ctx context.Context, db *sql.DB, key Key) (r Response, err error) {
 	err = db.QueryRowContext(ctx, "SELECT status, body FROM response WHERE request = ?", key[:]).Scan(&r.Status, &r.Body)
 	if err != nil {
