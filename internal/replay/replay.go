@@ -155,6 +155,10 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 		p.report.addGap(GaveUp, r.agent, r.at(0), r.head)
 	case r.state == nil: // it may be a journal, so no step is safe to repeat
 		p.report.addGap(Damaged, r.agent, r.at(0), r.head)
+	case hasNodeRules(code.Agent): // its steps are not the user's code, and the rules may have changed since
+		if err = p.check(ctx, r, code, Stranded); err == nil {
+			p.report.Checked++
+		}
 	case code.Workflow || journal.Is(r.state):
 		if err = p.check(ctx, r, code, Journal); err == nil {
 			p.report.Checked++
@@ -169,6 +173,11 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 	p.report.Runs++
 	p.showProgress()
 	return err
+}
+
+func hasNodeRules(a agent.Agent) bool {
+	devices := trait.Of(a).Devices
+	return devices != nil && devices.Hosted
 }
 
 // checkHandlers checks a run if its agent has an app's handlers. A raw agent could mistake that for a step.
