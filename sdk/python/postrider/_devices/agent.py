@@ -12,7 +12,6 @@ from .._base.json import Object
 from .group import Group, Value, check_value, topic_of
 from .notice import NOTICES
 
-NEEDS_NODE = "the devices of this SDK need Postrider 0.7.0 or later, which runs their rules"
 _EDITED = "an edit has removed the function since the node read the declaration"
 
 
@@ -85,7 +84,7 @@ class DeviceAgent:
         if input.get("type") == "postrider.device.reads":
             return {"state": self._read(input["data"])}
         if input.get("type") != "postrider.device.payload":
-            raise Broken(NEEDS_NODE)
+            raise Broken("this SDK needs Postrider 0.7.0 or later, which runs the rules of its devices")
 
         device = input["data"]["device"]
         payload = self._payload(input["data"]["value"], input["data"]["seconds"])
