@@ -65,6 +65,12 @@ build_binary() {
 	[[ -x $TEST_BINARY ]] || run make build BINARY="$TEST_BINARY"
 }
 
+# A Sim with devices looks for the binary on the PATH.
+put_binary_on_path() {
+	build_binary
+	PATH=${TEST_BINARY%/*}:$PATH
+}
+
 # The suite
 
 stage_demo() {
@@ -111,7 +117,7 @@ RELEASED_SDK_TESTS='^Test((Framework)?Released|AppSurvivesTheUpdateOfItsSDK$)'
 
 stage_sdk() {
 	run .ci/install python js
-	build_binary
+	put_binary_on_path
 	together test_python_sdk test_javascript_sdk_and_binary
 }
 
@@ -157,11 +163,11 @@ create_vercel_project() {
 
 stage_recipes() {
 	run .ci/install python js
+	put_binary_on_path
 	PYTHONPATH=sdk/python pytest .ci/python/venv {examples,internal/cli/starter/templates}/*/test_*.py
 	run node --test {examples,internal/cli/starter/templates}/*/*.test.mjs
 
 	run .ci/install traces
-	build_binary
 	pytest .ci/traces/venv testdata/traces
 }
 

@@ -74,6 +74,32 @@ func TestDistPackageRunsAnApp(t *testing.T) {
 	}
 }
 
+// The binary is not on the PATH of an environment that nobody has activated.
+func TestDistSimFindsTheBinaryOfItsPackage(t *testing.T) {
+	const (
+		python = `/python -c 'from postrider import App, Sim
+app = App()
+app.devices("valve", ["1"], command="set", report="state", rest="CLOSE")
+print(Sim(app).messages)'`
+		node = `node --input-type=module -e 'import { App, Sim } from "postrider";
+const app = new App();
+app.devices("valve", ["1"], { command: "set", report: "state", rest: "CLOSE" });
+const sim = new Sim(app);
+await sim.advance("1s");
+console.log(sim.messages);'`
+	)
+
+	t.Parallel()
+	for name, i := range installers(t) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newTerminal(t)
+			s.run(i.install)
+			s.expect(map[string]string{"python": i.bin + python, "node": node}[i.lang], "CLOSE")
+		})
+	}
+}
+
 func TestDistPackageIntoTheProjectOfInit(t *testing.T) {
 	t.Parallel()
 	s, p := newTerminal(t), native(t)

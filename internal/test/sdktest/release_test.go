@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/released"
 )
 
@@ -156,12 +157,14 @@ func removeProbes(t *testing.T, apps string) {
 	}
 }
 
-// runTool runs a program in a source tree, with that tree's Python SDK, and returns its stdout.
+// runTool runs a program in a source tree, with that tree's Python SDK, and returns its stdout. A Sim with devices finds
+// the current binary.
 func runTool(t *testing.T, tree, name string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	cmd.Dir, cmd.Stderr = tree, t.Output()
-	cmd.Env = append(cmd.Environ(), "PYTHONPATH=sdk/python", "MYPYPATH=sdk/python", "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Env = append(cmd.Environ(), "PYTHONPATH=sdk/python", "MYPYPATH=sdk/python", "PYTHONDONTWRITEBYTECODE=1",
+		"PATH="+filepath.Dir(bintest.Release(t))+":"+os.Getenv("PATH"))
 
 	out, err := cmd.Output()
 	if err != nil {
