@@ -62,6 +62,7 @@ var differences = []struct{ since, language, text string }{
 	{"0.7.0", "", "In a Sim, a result beyond the size limit makes any call uncertain."},
 	{"0.7.0", "", "With retry, an exception in a function of ctx.run becomes a Failure in any workflow, instead of pausing it."},
 	{"0.7.0", "", "A failure's text is cut after 16 KiB. An undo list of more than 8 MiB pauses its run."},
+	{"0.7.0", "", "The node runs the rules of devices, so a Sim with devices needs the postrider binary on the PATH."},
 }
 
 // Differences returns the behaviors in which the SDK differs from an earlier version, each as a line of text.
