@@ -344,3 +344,18 @@ func TestStoppedRunBecomesAPauseWhenItsDeviceIsDeclared(t *testing.T) {
 		})
 	}
 }
+
+func TestRewindOfALostStatePausesTheDevice(t *testing.T) {
+	inGarden(t, func(b *bed) {
+		held := b.Show(valveRun).Step
+		b.do(lock)
+		b.answer("CLOSE")
+		b.Stop()
+
+		b.do(execute(`UPDATE checkpoint SET codec = 1, state = CAST('{"holds": 1}' AS BLOB)
+			WHERE id = (SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.name = ?)`), rewindTo(held))
+		b.Deploy(garden)
+		b.wantClosed()
+		b.wantHolders("a pause")
+	})
+}

@@ -3,19 +3,21 @@
 package sdktest
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -73,6 +75,10 @@ type yard struct {
 	*node
 	link *mqtttest.Proxy
 
+	// offline makes the valve miss its commands, and missed counts them.
+	offline atomic.Bool
+	missed  atomic.Int64
+
 	mu       sync.Mutex
 	commands []string
 }
@@ -83,15 +89,23 @@ type device struct {
 	commands             func() []string // that it has got
 }
 
-// inYard runs a test in both languages, with the current SDKs and with those of the last release.
+// inYard runs a test in both languages.
 func inYard(t *testing.T, test func(*testing.T, *yard)) {
-	t.Parallel()
-	for name, s := range releasedStack(t).upgrades() {
-		s.apps = currentStack().apps
-		t.Run(name, func(t *testing.T) {
-			s.inBothLanguages(t, func(t *testing.T, p *project) { test(t, p.newYard()) })
-		})
-	}
+	inBothLanguages(t, func(t *testing.T, p *project) { test(t, p.newYard()) })
+}
+
+// inReleasedYard is inYard with the binary and the SDKs of 0.6.0, in which a device's run could stop.
+func inReleasedYard(t *testing.T, test func(*testing.T, *yard)) {
+	s := stack{released.V060.Binary, filepath.Join(released.V060.Extract(t, "sdk"), "sdk"), currentStack().apps}
+	s.inBothLanguages(t, func(t *testing.T, p *project) { test(t, p.newYard()) })
+}
+
+// updateSDK makes the next start use the current SDK.
+func (y *yard) updateSDK() {
+	link := filepath.Join(y.dir, "..", "..", "..", "sdk")
+	y.sdk = currentStack().sdk
+	must(y.t, os.Remove(link))
+	must(y.t, os.Symlink(y.sdk, link))
 }
 
 func (p *project) newYard() *yard {
@@ -114,6 +128,11 @@ func (p *project) newYard() *yard {
 				return
 			case message := <-receiver.C():
 				message.Ack()
+				if y.offline.Load() {
+					y.missed.Add(1)
+					continue
+				}
+
 				y.mu.Lock()
 				y.commands = append(y.commands, string(message.Payload))
 				y.mu.Unlock()
@@ -177,11 +196,6 @@ func (y *yard) switchOn(d device) {
 	y.awaitSettled(d, d.on)
 }
 
-func (y *yard) awaitStatus(d device, status string) {
-	y.t.Helper()
-	testkit.Eventually(y.t, d.run+" is "+status, func() bool { return y.run(d.run).Status == status })
-}
-
 // failures returns the detail of the health check of that name.
 func (y *yard) failures() string {
 	y.t.Helper()
@@ -207,148 +221,93 @@ func (y *yard) awaitWatched(d device, want bool) {
 	})
 }
 
-// stops are the commands that stop a run, by its status afterwards.
-var stops = map[string]struct {
-	args []string
-	undo string
-}{
-	"paused": {[]string{"runs", "pause"}, "resume"},
-	"failed": {[]string{"runs", "cancel", "--force"}, "reopen"},
+var (
+	pauseRun = []string{"runs", "pause"}
+	forceRun = []string{"runs", "cancel", "--force"}
+)
+
+// stopDevice applies pauseRun or forceRun to a device, and returns the output.
+func (y *yard) stopDevice(code int, command []string, d device) string {
+	y.t.Helper()
+	return y.operate(code, append(slices.Clip(command), d.run)...)
 }
 
-func TestStoppedRunLeavesItsDeviceAtRest(t *testing.T) {
+func (y *yard) awaitHolders(d device, want ...string) {
+	y.t.Helper()
+	testkit.Eventually(y.t, fmt.Sprintf("%s has the holders %q", d.run, want), func() bool {
+		var got []string
+		holds, _ := y.state(d.run)["holds"].([]any)
+		for _, h := range holds {
+			got = append(got, h.(map[string]any)["holder"].(string))
+		}
+		slices.Sort(got)
+		return slices.Equal(got, want)
+	})
+}
+
+// awaitMissedCommand waits until the valve, which is offline, has missed one more command.
+func (y *yard) awaitMissedCommand() {
+	y.t.Helper()
+	missed := y.missed.Load()
+	testkit.Eventually(y.t, "a missed command", func() bool { return y.missed.Load() > missed })
+}
+
+func TestOfflineValveClosesAfterAPauseAndAForcedCancellation(t *testing.T) {
 	inYard(t, func(t *testing.T, y *yard) {
-		for _, d := range y.devices() {
-			for status, stop := range stops {
-				y.switchOn(d)
+		valve := y.valve()
+		for _, restart := range []bool{false, true} {
+			for _, command := range [][]string{forceRun, pauseRun} {
+				y.switchOn(valve)
+				y.offline.Store(true)
+				wantText(t, "the output", y.stopDevice(0, command, valve), "warning: ", "device valve-2")
+				y.awaitMissedCommand()
+				if restart {
+					y.stop(syscall.SIGKILL)
+					y.start()
+					y.awaitMissedCommand()
+				}
 
-				var stdout, stderr bytes.Buffer
-				cmd := y.postrider(append(stop.args, d.run, "--db", y.db(), "-o", "json")...)
-				cmd.Stdout, cmd.Stderr = &stdout, &stderr
-				must(t, cmd.Run())
-				wantText(t, "stdout", stdout.String(), `"status":"`+status+`"`, `"input":0`, `"warning":`)
-				wantText(t, "stderr", stderr.String(), "warning: ", "nothing now watches the device")
-
-				y.awaitValue(d, d.rest)
-				y.awaitWatched(d, false)
-				remedy := "postrider runs " + stop.undo + " " + d.run
-				wantText(t, "health", y.failures(), remedy)
-				wantText(t, "status", y.operate(0, "status"), remedy)
-				y.operate(4, append(stop.args, d.run)...)
-
-				got := len(d.commands())
-				y.operate(0, "runs", stop.undo, d.run)
-				testkit.Eventually(t, "another command", func() bool { return len(d.commands()) > got })
-				y.awaitSettled(d, d.rest)
-				y.awaitWatched(d, true)
+				y.offline.Store(false)
+				y.awaitSettled(valve, valve.rest)
 			}
+
+			wantText(t, "the output", y.operate(0, "runs", "resume", valve.run), "its remaining holds apply again")
+			y.awaitSettled(valve, valve.on)
 		}
 
 		y.operate(0, "replay", "--all", "--app", y.program("yard"))
 	})
 }
 
-func TestStopOutlastsAStoppedNodeAndAKill(t *testing.T) {
+func TestPauseOutlastsAStoppedNodeAndARestore(t *testing.T) {
 	inYard(t, func(t *testing.T, y *yard) {
-		for status, stop := range stops {
-			for _, d := range y.devices() {
-				y.switchOn(d)
-			}
-
-			y.stop(syscall.SIGKILL)
-			for _, d := range y.devices() {
-				wantText(t, "the output", y.operate(0, append(stop.args, d.run)...), "has not been commanded to rest yet")
-				y.operate(4, "runs", "pause", d.run)
-				y.operate(0, "runs", "cancel", d.run) // replaces the cancellation, but not its purpose
-			}
-
-			y.start()
-			for _, d := range y.devices() {
-				y.awaitValue(d, d.rest)
-				y.awaitStatus(d, status)
-			}
-
-			y.stop(syscall.SIGKILL)
-			doctor, _ := y.postrider("doctor", "--db", y.db(), "--broker", y.link.Addr()).CombinedOutput() // it only warns
-			wantText(t, "doctor", string(doctor), "nothing watches device valve-2")
-			y.start()
-			for _, d := range y.devices() {
-				y.awaitWatched(d, false)
-				y.operate(0, "runs", stop.undo, d.run)
-				y.awaitSettled(d, d.rest)
-			}
+		for _, d := range y.devices() {
+			y.switchOn(d)
 		}
-	})
-}
 
-func TestStopOnAStoppedNodeCanBeUndone(t *testing.T) {
-	inYard(t, func(t *testing.T, y *yard) {
-		for _, stop := range stops {
-			for _, d := range y.devices() {
-				y.switchOn(d)
-			}
-
-			y.stop(syscall.SIGTERM)
-			for _, d := range y.devices() {
-				y.operate(0, append(stop.args, d.run)...)
-				y.operate(0, "runs", stop.undo, d.run)
-			}
-
-			y.start()
-			for _, d := range y.devices() {
-				y.awaitSettled(d, d.rest)
-			}
-		}
-	})
-}
-
-// A call that the restore made uncertain would be the run's last one.
-func TestStopOutlastsARestore(t *testing.T) {
-	inYard(t, func(t *testing.T, y *yard) {
-		for status, stop := range stops {
-			pump, backup := y.pump(), filepath.Join(t.TempDir(), "backup")
-			y.switchOn(pump)
-			y.stop(syscall.SIGTERM)
-
-			if status == "paused" { // the stop is in the backup
-				y.operate(0, append(stop.args, pump.run)...)
-			}
-			y.operate(0, "backup", backup)
-			y.operate(0, "restore", backup)
-			if status == "failed" {
-				y.operate(0, append(stop.args, pump.run)...)
-			}
-
-			y.start()
-			y.awaitStatus(pump, status)
-			y.awaitValue(pump, pump.rest)
-			y.operate(0, "runs", stop.undo, pump.run)
-			y.awaitSettled(pump, pump.rest)
-		}
-	})
-}
-
-// The run already wants rest when it is stopped.
-func TestRestOutlastsABrokerOutage(t *testing.T) {
-	inYard(t, func(t *testing.T, y *yard) {
-		valve := y.valve()
-		y.switchOn(valve)
-
-		y.link.Refuse(true)
-		y.link.Cut()
-		y.send("valve", valve.run, "release", nil)
-		testkit.Eventually(t, "the release", func() bool { return y.state(valve.run)["wanted"] == valve.rest })
-
-		// The command waits for longer than the SDK's messages last.
-		wantText(t, "the output", y.operate(0, "runs", "pause", valve.run), "still waits for the broker")
 		y.stop(syscall.SIGKILL)
-		y.link.Refuse(false)
+		for _, d := range y.devices() {
+			y.stopDevice(0, pauseRun, d)
+			y.stopDevice(4, pauseRun, d)
+			y.operate(4, "runs", "rm", d.run)
+			y.operate(0, "rewind", d.run, "--to", "0")
+		}
+		backup := filepath.Join(t.TempDir(), "backup")
+		y.operate(0, "backup", backup)
+		y.operate(0, "restore", backup)
+
 		y.start()
-		y.awaitValue(valve, valve.rest)
+		for _, d := range y.devices() {
+			y.awaitSettled(d, d.rest)
+			y.awaitHolders(d, "a pause")
+			y.operate(0, "runs", "resume", d.run)
+			y.operate(4, "runs", "resume", d.run)
+			y.switchOn(d)
+		}
 	})
 }
 
-func TestStopOvertakesRenewals(t *testing.T) {
+func TestPauseOutranksRenewals(t *testing.T) {
 	inYard(t, func(t *testing.T, y *yard) {
 		valve := y.valve()
 		y.send("renewer", "r", "renew", nil)
@@ -357,53 +316,20 @@ func TestStopOvertakesRenewals(t *testing.T) {
 		path := runPath("valve", valve.run)
 		first := fetch[object](y.node, path+"/pause", object{}, "Idempotency-Key: k")
 		repeat := fetch[object](y.node, path+"/pause", object{}, "Idempotency-Key: k")
-		if first["status"] != "paused" || !sameJSON(first, repeat) {
+		if first["warning"] == nil || !sameJSON(first, repeat) {
 			t.Fatalf("the pause has returned %v, and its repeat %v", first, repeat)
 		}
 		y.awaitValue(valve, valve.rest)
 
-		if forced := fetch[object](y.node, path+"/cancel", object{"force": true}); forced["status"] != "failed" {
-			t.Fatalf("the forced cancellation has returned %v", forced)
-		}
+		fetch[object](y.node, path+"/cancel", object{"force": true})
+		step := y.run(valve.run).Step
+		testkit.Eventually(t, "more renewals", func() bool { return y.run(valve.run).Step > step+5 })
 		if commands := valve.commands(); commands[len(commands)-1] != valve.rest {
 			t.Fatalf("the valve has got %v", commands)
 		}
-	})
-}
 
-func TestRemovedRunOfADeviceStartsAgain(t *testing.T) {
-	inYard(t, func(t *testing.T, y *yard) {
-		for _, d := range y.devices() {
-			y.switchOn(d)
-			y.operate(0, "runs", "cancel", "--force", d.run)
-			y.awaitValue(d, d.rest)
-			testkit.Eventually(t, "the run's events are shipped, and it is removed", func() bool {
-				return y.postrider("runs", "rm", d.run, "--db", y.db()).Run() == nil
-			})
-			y.awaitSettled(d, d.rest)
-			y.awaitWatched(d, true)
-		}
-	})
-}
-
-func TestFailedStopSaysSoAndCanBeForced(t *testing.T) {
-	inYard(t, func(t *testing.T, y *yard) {
-		valve, pump := y.valve(), y.pump()
-		y.switchOn(valve)
-		y.switchOn(pump)
-
-		y.write("jammed", "")
-		wantText(t, "the output", y.operate(0, "runs", "pause", pump.run), "but that call has")
-
-		y.stop(syscall.SIGTERM)
-		wantText(t, "the output", y.operate(0, "runs", "cancel", "--force", valve.run), "repeating the forced cancellation")
-		wantText(t, "the output", y.operate(0, "runs", "cancel", "--force", valve.run), "failed", "was not commanded to rest")
-
-		// The run has lost the timers that would end its hold.
-		y.start()
-		y.awaitWatched(valve, false)
-		y.operate(0, "runs", "reopen", valve.run)
-		y.awaitSettled(valve, valve.rest)
+		fetch[object](y.node, path+"/resume", object{})
+		y.awaitValue(valve, valve.on)
 	})
 }
 
@@ -413,7 +339,7 @@ func TestRewoundRunLeavesItsDeviceAtRest(t *testing.T) {
 			rewind := func(to int, flags ...string) {
 				t.Helper()
 				out := y.operate(0, append([]string{"rewind", d.run, "--to", fmt.Sprint(to)}, flags...)...)
-				wantText(t, "the output", out, "warning: a rewind of "+d.run+" ends all holds")
+				wantText(t, "the output", out, "warning: a rewind of "+d.run+" ends the holds")
 			}
 
 			before := y.run(d.run).Step
@@ -430,29 +356,91 @@ func TestRewoundRunLeavesItsDeviceAtRest(t *testing.T) {
 			y.awaitSettled(d, d.rest)
 			rewind(held)
 			y.awaitSettled(d, d.rest)
-
-			// To the step that ended the run.
-			y.operate(0, "runs", "cancel", "--force", d.run)
-			y.awaitStatus(d, "failed")
-			ended := y.run(d.run).Step
-			y.operate(0, "runs", "reopen", d.run)
-			y.switchOn(d)
-			rewind(ended)
-			y.awaitValue(d, d.rest)
-			y.awaitStatus(d, "failed")
-
-			// To the start, and a pause before the run has taken a step.
-			y.operate(0, "runs", "reopen", d.run)
-			y.switchOn(d)
-			y.stop(syscall.SIGTERM)
-			rewind(0)
-			y.operate(0, "runs", "pause", d.run)
-			rewind(0)
-			y.start()
-			y.awaitValue(d, d.rest)
-			y.awaitStatus(d, "paused")
+			y.awaitHolders(d)
 		}
 	})
+}
+
+// stopWithRelease stops the valve's run with a command of 0.6.0 while the valve is open and offline, and the pump's run while
+// the node is stopped. Then it upgrades the binary.
+func (y *yard) stopWithRelease(command []string) {
+	valve, pump := y.valve(), y.pump()
+	y.switchOn(valve)
+	y.switchOn(pump)
+
+	y.offline.Store(true)
+	y.stopDevice(0, command, valve)
+	testkit.Eventually(y.t, "the last command", func() bool { return y.missed.Load() > 0 })
+	y.stop(syscall.SIGTERM)
+	y.offline.Store(false)
+
+	y.stopDevice(0, command, pump)
+	y.operate(0, "send", pump.agent, pump.run, "--type", "hold", "--data", `{"value": "ON", "duration": "1h"}`)
+	y.binary = currentStack().binary
+}
+
+func TestRunThatWasStoppedBecomesAPauseAtTheUpgrade(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		command []string
+		restore bool
+	}{"pause": {pauseRun, false}, "force": {forceRun, false}, "restored pause": {pauseRun, true}, "restored force": {forceRun, true}} {
+		t.Run(name, func(t *testing.T) {
+			inReleasedYard(t, func(t *testing.T, y *yard) {
+				y.stopWithRelease(c.command)
+				if c.restore {
+					backup := filepath.Join(t.TempDir(), "backup")
+					y.binary = released.V060.Binary
+					y.operate(0, "backup", backup)
+					y.binary = currentStack().binary
+					y.operate(0, "restore", backup)
+				}
+
+				y.updateSDK()
+				y.start()
+				y.awaitNodeLog("the device is paused until runs resume")
+				for _, d := range y.devices() {
+					y.awaitSettled(d, d.rest)
+					y.awaitHolders(d, "a pause")
+					y.operate(0, "runs", "resume", d.run)
+					y.awaitHolders(d)
+					y.switchOn(d)
+				}
+			})
+		})
+	}
+}
+
+func TestDeviceOnAnOldSDKCannotBeStopped(t *testing.T) {
+	t.Parallel()
+	for undo, command := range map[string][]string{"resume": pauseRun, "reopen": forceRun} {
+		t.Run(undo, func(t *testing.T) {
+			inReleasedYard(t, func(t *testing.T, y *yard) {
+				valve, pump := y.valve(), y.pump()
+				y.stopWithRelease(command)
+				y.start()
+				y.awaitSettled(pump, pump.rest)
+
+				y.awaitWatched(valve, false)
+				wantText(t, "health", y.failures(), "postrider runs "+undo+" "+valve.run)
+				y.operate(0, "runs", undo, valve.run)
+				y.awaitSettled(valve, valve.rest)
+				y.awaitWatched(valve, true)
+
+				y.switchOn(valve)
+				for _, refused := range [][]string{pauseRun, forceRun, {"rewind", "--to", "1"}} {
+					wantText(t, "the refusal", y.stopDevice(4, refused, valve), "postrider runs cancel valve-2", "update the app's SDK")
+				}
+
+				y.stop(syscall.SIGTERM)
+				y.operate(0, "send", "valve", valve.run, "--type", "hold", "--data", `{"value": "OPEN", "duration": "1h"}`)
+				y.operate(0, "runs", "cancel", valve.run)
+				y.start()
+				y.awaitSettled(valve, valve.rest)
+				y.operate(0, "replay", "--all", "--app", y.program("yard"))
+			})
+		})
+	}
 }
 
 func TestTimersOfAHoldCannotBeDropped(t *testing.T) {

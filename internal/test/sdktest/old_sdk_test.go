@@ -99,13 +99,11 @@ func TestOldSDKsWorkOrAreRefused(t *testing.T) {
 			n.reload(0)
 			n.wantOrder("reloaded")
 
-			// Only the run of a device takes a step before it pauses, in which it drops its holds.
 			n.send("lamp", "lamp-hall", "hold", object{"value": "ON", "duration": "1h"})
 			testkit.Eventually(t, "the lamp is held", func() bool { return n.state("lamp-hall")["wanted"] == "ON" })
-			p.cli(0, "runs", "pause", "--db", n.db(), "lamp-hall")
-			if state := n.state("lamp-hall"); state["wanted"] != "OFF" {
-				t.Errorf("the paused device has the state %v, which is not its rest", state)
-			}
+			wantText(t, "the refusal", p.cli(4, "runs", "pause", "--db", n.db(), "lamp-hall"), "postrider runs cancel lamp-hall")
+			p.cli(0, "runs", "cancel", "--db", n.db(), "lamp-hall")
+			testkit.Eventually(t, "the lamp is at rest", func() bool { return n.state("lamp-hall")["wanted"] == "OFF" })
 		})
 	})
 }

@@ -308,6 +308,7 @@ paths:
       operationId: resumeRun
       tags: [runs]
       summary: Resume a paused run
+      description: For a device, it ends the lock of the pause. The holds that remain apply again.
       parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:
@@ -367,7 +368,9 @@ paths:
       operationId: pauseRun
       tags: [runs]
       summary: Pause a run and hold its calls, until it is resumed by name
-      description: The run of a device first ends its holds and commands its rest. The response waits up to 12 seconds for that.
+      description: >-
+        The run of a declared device continues. The device is locked at rest until the run is resumed, when the holds that
+        remain apply again. For a device without rest, the request only ends the holds.
       parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:
@@ -380,14 +383,13 @@ paths:
       tags: [runs]
       summary: Give a run's agent a step to clean up, or end the run by force
       description: >-
-        With force, the run of a device first ends its holds and commands its rest. The response waits up to 12 seconds for
-        that. While that step is pending, a second request with force ends the run without it.
+        The run of a declared device continues, also with force. Its holds end, including the queued ones, and its locks stay.
       parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Cancel"}}}}
       responses:
         <<: *actionErrors
         "200":
-          description: The cancellation was stored for the run's next step. With force, the run has failed.
+          description: The cancellation was stored for the run's next step. With force, the run has failed, unless it is that of a device.
           content: {application/json: {schema: {$ref: "#/components/schemas/Stopped"}}}
   /v1/tenants/{tenant}/agents/{agent}/runs/{run}/reopen:
     parameters: [*tenant, *agent, *run]
@@ -407,6 +409,7 @@ paths:
       operationId: rewindRun
       tags: [runs]
       summary: Rewind a run to an earlier step
+      description: A device keeps the locks that it has now, and its other holds end. Its inputs cannot be redelivered.
       parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Rewind"}}}}
       responses:

@@ -474,11 +474,11 @@ Rewound:
     resumes: {type: boolean, description: "The run was paused, and now consumes its queued inputs."}
     paused: {type: boolean, description: "The run is left paused until it is resumed, because it could repeat the calls."}
     previous_branch: {type: string, description: "The live branch before the rewind. After a dry run, pass it as expect_branch."}
-    warning: {type: string, description: "Only for the run of a device, which the rewind sends to rest."}
+    warning: {type: string, description: Only for the run of a device. It says what happens to the device.}
 
 Resumed:
   description: A run that was resumed or reopened. The field was has its previous status. The field dropped counts the inputs that drop_older dropped, if any.
-  optional: [dropped, skipped_undo]
+  optional: [dropped, skipped_undo, warning]
   properties:
     tenant: *text
     run: *text
@@ -488,6 +488,7 @@ Resumed:
     was: *runStatus
     dropped: *integer
     skipped_undo: {type: string, description: The name of the undo that was skipped.}
+    warning: {type: string, description: "Only for the run of a device, for which lsn is 0. It says what happens to the device."}
 
 DroppedInputs:
   description: The number of inputs that were dropped, and of those that the run still has.
@@ -512,7 +513,7 @@ Stopped:
     cancelled_calls: *integer
     cancelled_timers: *integer
     unsent: {$ref: "#/components/schemas/Unsent"}
-    warning: {type: string, description: Only for the run of a device. It says whether the device has been commanded to rest.}
+    warning: {type: string, description: Only for the run of a device. It says what happens to the device.}
 
 Unsent:
   description: >-
