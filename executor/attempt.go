@@ -120,6 +120,7 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 		return nil, invalidEffects(c, err)
 	}
 	plan.restoreRules = restoreRules
+	e.passOnVoid(c, plan)
 	if a.traits.unattended {
 		if err := e.planUnattended(a, plan); err != nil {
 			return nil, err

@@ -61,6 +61,7 @@
 //	recovery.go          finds the step that has caused a crash
 //	isolation.go         schedules the retries for that
 //	restore.go           forks runs after a restore, and asks package restored which steps may repeat the lost history
+//	restore_devices.go   ends the holds of a backup, and withdraws its commands for devices
 //	damage.go            stops a run if the database is damaged
 //	reserve.go           chooses the runs that may use the last disk space
 //

@@ -39,7 +39,10 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 		return err
 	}
 
-	return wakeUnhosted(ctx, tx)
+	if err := wakeUnhosted(ctx, tx); err != nil {
+		return err
+	}
+	return e.endRestoredHolds(ctx, tx)
 }
 
 func (e *Executor) registerLimits(ctx context.Context, tx *sqlite.Tx) error {

@@ -28,6 +28,9 @@ func reportedFailureOf(a *attempt, r *record.Record) reportedFailure {
 	return reportedFailure{cause: cause, log: "workflow did not succeed"}
 }
 
+// unintendedMisses are the reasons for a missed hold that nobody has chosen.
+var unintendedMisses = []string{"late", "restored", "unconfirmed", "unknown_value"}
+
 // deviceFailure reads the notices of app.devices. They name their agent, unlike an app's own events of these types.
 func deviceFailure(c *claim, r *record.Record) reportedFailure {
 	notice, ok := strings.CutPrefix(r.Type, "device.")
@@ -46,7 +49,7 @@ func deviceFailure(c *claim, r *record.Record) reportedFailure {
 	switch {
 	case notice == "unconfirmed", f.resolved:
 		f.cause.Text = "no confirmation"
-	case notice == "hold_missed" && slices.Contains([]string{"late", "unconfirmed", "unknown_value"}, data.Reason):
+	case notice == "hold_missed" && slices.Contains(unintendedMisses, data.Reason):
 		f.cause.Text = "a hold did not take effect: " + data.Reason
 	}
 	return f

@@ -29,6 +29,11 @@ func TestHealthNamesADeviceUntilItConfirms(t *testing.T) {
 		}
 	}
 
+	got := notice("a-3", "hold_missed", `{"devices": "a", "reason": "restored"}`)
+	if !strings.Contains(got, "device a-3: a hold did not take effect: restored") {
+		t.Fatalf("after a restored hold, the health is %q", got)
+	}
+
 	for i := range 20 { // more than the causes of one agent
 		run := fmt.Sprint("a-bed", i)
 		if got := notice(run, "unconfirmed", `{"devices": "a"}`); !strings.Contains(got, run+":") {

@@ -53,6 +53,7 @@
 //	expiry.go        finds the records that expire unsent
 //	lease.go         the relay lock, the lease and its fence
 //	nodestate.go     the database's identity and epoch
+//	restore.go       lets the messages expire that a restored database must not send
 //	rewind.go        the records that a rewind withholds or cannot undo
 //	subscription.go  the filters of the node's persistent MQTT session
 package outbox

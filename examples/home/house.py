@@ -17,7 +17,7 @@ class Notices:
     @on("device.cut_off")
     @on("device.hold_missed")
     def tell(self, ctx: Context, notice: DeviceNotice) -> None:
-        if notice.reason in ("", "late", "unknown_value"):  # the other reasons are intended or already reported
+        if notice.reason in ("", "late", "restored", "unknown_value"):  # the others are intended or already reported
             ctx.publish(NOTIFY, notice.text)
 
 

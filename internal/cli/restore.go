@@ -17,6 +17,7 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	"postrider/internal/ops"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -116,7 +117,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	}
 
 	flush()
-	uncertain, err := a.countUncertain(context.WithoutCancel(ctx))
+	uncertain, hasDevices, err := a.inspectRestored(context.WithoutCancel(ctx))
 	if err != nil { // the restore itself has succeeded
 		a.Log.Warn("cannot count the uncertain calls; list them with postrider calls ls", "err", err)
 	}
@@ -146,6 +147,9 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		fields = append(fields, "uncertain calls", number(uncertain)+
 			a.named("; list them with postrider calls ls --tenant '' --status uncertain"))
 	}
+	if hasDevices {
+		fields = append(fields, "devices", "the holds of the backup end; its locks stay, but newer locks are lost")
+	}
 	return a.fields(append(fields, "next", "run "+a.name()+" doctor, start the node, then resend any inputs that it received "+
 		"after the backup; their calls will be performed again, or be uncertain in a restored workflow")...)
 }
@@ -172,14 +176,16 @@ func restoreSpaceHint(file, db string) string {
 		shellQuote(db), programName(), shellQuote(file), shellQuote(filepath.Base(db)))
 }
 
-// countUncertain counts the uncertain calls in the restored database.
-func (a *app) countUncertain(ctx context.Context) (int64, error) {
+// inspectRestored counts the uncertain calls in the restored database, and reports whether it declares devices.
+func (a *app) inspectRestored(ctx context.Context) (uncertain int64, hasDevices bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true})
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
+
 	stuck, err := query.CountStuck(ctx, store)
-	return stuck.UncertainCalls, errors.Join(err, store.Close())
+	agents, agentsErr := setup.HostedDeviceAgents(ctx, store)
+	return stuck.UncertainCalls, len(agents) > 0, errors.Join(err, agentsErr, store.Close())
 }

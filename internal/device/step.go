@@ -113,6 +113,12 @@ func (s *step) tell(typ string, value Value, reason, detail string) {
 	}
 }
 
+// ReportsRestore reports whether a command of a device's run is the notice of a hold that a restore has ended or dropped.
+func ReportsRestore(typ string, data []byte) bool {
+	var notice struct{ Reason string }
+	return typ == holdMissed && decodeJSON(data, &notice) == nil && notice.Reason == reasonRestored
+}
+
 // timer replaces the timer of that name.
 func (s *step) timer(name string, d time.Duration, data any) {
 	s.setTimer(agent.Command{Type: name, ID: name, In: milliseconds(d), Data: jsonOf(data)})

@@ -30,6 +30,15 @@ func (n *Node) DevicesOf(agent string) *Devices {
 	return nil
 }
 
+// HostedDeviceAgents returns the agents whose devices are Hosted according to the node's last report. A report that is not
+// JSON has none.
+func HostedDeviceAgents(ctx context.Context, from sqlite.Querier) ([]string, error) {
+	return sqlite.Column[string](ctx, from, "list the agents of devices", `SELECT a.value ->> 'name'
+		FROM setup s, json_each(iif(json_valid(CAST(s.report AS TEXT)), CAST(s.report AS TEXT), '{}'), '$.agents') a
+		WHERE s.process = ? AND a.value ->> '$.devices.hosted'`,
+		processNode)
+}
+
 // WantsRest reports whether the state of a device's run commands its rest. A device without a declared rest returns to its
 // previous value once it has no holds.
 func (d *Devices) WantsRest(state []byte) bool {

@@ -23,8 +23,8 @@ type CallRules struct {
 	repeatsUpTo int64
 	// undos has the IDs of the calls that reverse an action of the backup, which the lost history may have reversed
 	// too.
-	undos       []string
-	restsDevice bool // Step.RestsDevice
+	undos          []string
+	commandsDevice bool // Step.CommandsDevice
 }
 
 // Call is a call that a step is about to store.
@@ -37,7 +37,7 @@ type Call struct {
 
 // NewCall returns the mark and the risk of a new call. With any risk, it starts as uncertain.
 func (r CallRules) NewCall(ctx context.Context, tx *sqlite.Tx, c Call) (mark, risk int64, err error) {
-	if r.restsDevice {
+	if r.commandsDevice {
 		return 0, NoRisk, nil
 	}
 

@@ -40,7 +40,7 @@
 //	  belongs to a marked step                            marked, uncertain, RiskOtherKey      CallRules.NewCall
 //	  repeats one that an unattended agent has given up   unmarked and performed, unless its   CallRules.NewCall
 //	                                                      step's input was in the backup
-//	  commands a device's rest for an operator            unmarked and performed               CallRules.NewCall
+//	  commands a device                                   unmarked and performed               CallRules.NewCall
 //	  undoes an action of the backup, unattended          uncertain, RiskOtherKey              CallRules.NewCall
 //	  has RiskOtherKey, or an attended workflow's risk    no automatic retry                   MayRetry
 //	  starts after an operator's retry                    unmarked, as are the run's timers    StartCall
@@ -48,9 +48,27 @@
 //	A run of an agent that declares NoticeType
 //	  was in the backup                                   gets that input                      Restore.Notices
 //
+//	A device
+//	  has holds in the backup                             ends them, except for its locks      DeviceRuns
+//	  has an unsent message or an unfinished call         that command is withdrawn            DeviceRuns
+//
+//	A hold that is no lock
+//	  was queued in the backup                            void                                 Note
+//	  is a remote command from before the restore         void                                 MarkInput
+//	  is requested by a void step                         void                                 Void.OfCommand
+//
+//	A step of any other run
+//	  has an input of the backup, or a remote command     void                                 Restore.InputVoid
+//	  or tick from before the restore
+//	  has no input, and is next in a run of the backup    void                                 Restore.VoidWithoutInput
+//	  follows a void step at once, without input or       void, up to maxVoid steps in a row   Void.Next
+//	  through a local command
+//
 //	Retention reaches
 //	  a step of an unfinished, restored workflow          kept, up to maxKeptSteps             PruneLimit
 //	  a call that was given up                            kept until its mark has run out      RemovableCallSQL
+//
+// A device drops a void hold, and reports it as missed.
 //
 // A workflow is restored if its journal began before the restore, or with a marked input. docs/reference/restore.md
 // describes these rules for operators.

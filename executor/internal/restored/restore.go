@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"postrider/internal/device"
 	"postrider/internal/sqlite"
 )
 
@@ -19,7 +20,7 @@ type Restore struct {
 }
 
 // Note records that the database was restored or copied now. It also marks the runs that may take a step without
-// input.
+// input, and the queued holds.
 func Note(ctx context.Context, tx *sqlite.Tx) error {
 	_, _, err := tx.Exec(ctx, `UPDATE meta SET
 			restored_us = ?,
@@ -36,7 +37,7 @@ func Note(ctx context.Context, tx *sqlite.Tx) error {
 	if err != nil {
 		return fmt.Errorf("record the restore: %w", err)
 	}
-	return nil
+	return voidQueuedHolds(ctx, tx)
 }
 
 // getter is a Store or a Tx.
@@ -71,23 +72,26 @@ type Input struct {
 	OriginUS int64
 }
 
-// MarkInput stores the mark of a new input, if it has one.
+// MarkInput stores the mark of a new input, if it has one. An input from before the restore also becomes void.
 func MarkInput(ctx context.Context, tx *sqlite.Tx, in Input) error {
 	mark := Delayed(in.Mark, in.DueUS-tx.SteadyUS)
+	var void any
 	if in.OriginUS != 0 {
 		r, err := Last(ctx, tx)
 		if err != nil {
 			return err
 		}
-		if r.steadyUS != 0 {
-			mark = max(mark, r.steadyUS+tx.WallUS-tx.SteadyUS-in.OriginUS)
+		if ageUS := r.steadyUS + tx.WallUS - tx.SteadyUS - in.OriginUS; r.steadyUS != 0 && ageUS > 0 {
+			mark = max(mark, ageUS)
+			void = device.VoidRestored
 		}
 	}
 	if mark == 0 {
 		return nil
 	}
 
-	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET replay_us = ? WHERE id = ?", mark, in.Row); err != nil {
+	_, _, err := tx.Exec(ctx, "UPDATE inbox SET replay_us = ?, void = COALESCE(void, ?) WHERE id = ?", mark, void, in.Row)
+	if err != nil {
 		return fmt.Errorf("store the restore mark of input %d: %w", in.Row, err)
 	}
 	return nil

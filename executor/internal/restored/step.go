@@ -25,9 +25,9 @@ type Step struct {
 	// OpenTx is set if the step has started before its claim was committed.
 	OpenTx *sqlite.Hold
 
-	// RestsDevice is set if the step commands a device's rest for an operator. That call is safe to repeat, and the run may
-	// take no further step.
-	RestsDevice bool
+	// CommandsDevice is set if the step's call is a device's command that follows from no hold of the backup. That call is
+	// safe to repeat.
+	CommandsDevice bool
 }
 
 // Affects reports whether a step whose cause has this mark needs Decide.
@@ -36,7 +36,7 @@ func (r Restore) Affects(mark int64) bool { return r != Restore{} || mark != 0 }
 // Decide returns the mark of a step, and the rules for its calls.
 func (r Restore) Decide(ctx context.Context, store *sqlite.Store, s *Step) (mark int64, rules CallRules, err error) {
 	mark = s.Mark
-	rules.restsDevice = s.RestsDevice
+	rules.commandsDevice = s.CommandsDevice
 	passesMark := len(s.Effects.Calls)+len(s.Effects.Commands) > 0 || s.Effects.Next == agent.Continue
 	unmarkedAfterRestore := r != (Restore{}) && mark == 0
 	if unmarkedAfterRestore && !s.Grouped && passesMark {

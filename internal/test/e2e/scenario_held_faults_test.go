@@ -88,7 +88,6 @@ func (g *garden) scripts() []gardenScript {
 			g.node.run("backup", held)
 			g.killNode()
 			g.node.run("restore", held)
-			g.pass(2 * time.Hour)
 			g.startNode()
 		}},
 		{"a new card", func() { g.killNode(); g.node.db = filepath.Join(g.t.TempDir(), "new.db"); g.startNode() }},

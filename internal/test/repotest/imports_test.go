@@ -91,7 +91,7 @@ var arrows = map[string][]string{
 	"internal/device":        {"agent", "internal/record", "internal/record/ingress", "internal/setup", "internal/trait"},
 	"durable/internal/value": {"internal/delta"},
 	"executor": {
-		"executor/internal/runstate", "internal/setup", "executor/internal/restored",
+		"executor/internal/runstate", "internal/setup", "executor/internal/restored", "internal/device",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
@@ -124,6 +124,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/restored": {
 		"agent", "executor/internal/history", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
+		"internal/device",
 	},
 	"executor/internal/inputstate": {"internal/sqlite"},
 	"executor/internal/retention": {
@@ -173,7 +174,7 @@ var arrows = map[string][]string{
 	"internal/backups": {"executor", "internal/record", "internal/sqlite"},
 	"internal/builtin": {"agent", "internal/host", "internal/record/ingress", "internal/replay", "node", "internal/trait"},
 	"internal/cli": {
-		"internal/backups", "internal/builtin", "internal/device",
+		"internal/backups", "internal/builtin", "internal/device", "internal/setup",
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/cli/bench", "internal/cli/chat",
 		"internal/cli/cmdkit", "internal/cli/config", "internal/cli/demo", "internal/cli/doctor",
 		"internal/cli/starter", "internal/host/app", "internal/host/agenthost", "internal/host/llm",

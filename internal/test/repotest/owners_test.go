@@ -100,7 +100,7 @@ func TestOnlyInputstateWritesTheInbox(t *testing.T) {
 		// A restore renames branches and commands, and marks the inputs that the lost history may have consumed.
 		"executor/internal/history/rekey.go": "created_branch consumed_branch cancelled_branch",
 		inbox + "qualify.go":                 "input_id",
-		"executor/internal/restored/":        "replay_us",
+		"executor/internal/restored/":        "replay_us void",
 	})
 }
 
