@@ -11,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/durable/internal/value"
 	"postrider/internal/rawjson"
+	"postrider/internal/record/ingress"
 	"postrider/internal/record/journal"
 )
 
@@ -39,6 +40,8 @@ func (x *execution) readInput(refused bool) *entry {
 		return &entry{Kind: journal.Cancel, Reason: new(reasonOf(in))}
 	case in.Type == journal.TypeTimer:
 		return x.readTimer(in)
+	case in.Type == ingress.TypeHoldAnswer && in.ReplyTo != "":
+		return x.readHoldAnswer(in)
 	case in.Type == agent.TypeCallResult || in.ReplyTo != "":
 		return x.readResult(in)
 	case rawjson.Depth(in.Data) > maxDepth:
@@ -232,6 +235,8 @@ func (x *execution) apply(e *entry, live bool) {
 		x.endChild(op, e)
 	case e.Kind == kindTimer:
 		x.deliverTimer(op)
+	case op.Kind == journal.OpDevice:
+		x.deliverHoldAnswer(op, e)
 	case e.Status != journal.OK:
 		x.deliverError(op, e)
 	default:

@@ -133,6 +133,7 @@ func (x *execution) releaseHolds() {
 		x.ops = append(x.ops, op)
 		h.release.ID = askPrefix + op.ID
 		x.command(h.release)
+		x.noteReleased(h.release.Run)
 		x.setTimer(op, releaseTimeout, "")
 		return true
 	})

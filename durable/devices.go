@@ -197,6 +197,32 @@ func (d Devices[V]) Release(h Holder, device string) {
 		e.sink.misuse(err)
 	}
 	e.sink.act(d.command("release", device, nil))
+
+	if w, ok := h.(*Workflow); ok {
+		w.x.noteReleased(d.group.RunOf(device))
+	}
+}
+
+// Confirmed waits until a device has the value of this run's hold or lock, which it may already have. If the hold ends
+// first, the error is a [*Failure] whose Code is the reason, as [Devices.Ended] returns it.
+func (d Devices[V]) Confirmed(w *Workflow, device string, timeout time.Duration) error {
+	_, err := d.follow(w, device, "confirmed", "confirm", timeout)
+	return err
+}
+
+// Ended waits until this run's hold or lock on a device has ended, which it may already have. A renewal with the same value
+// is no end. To wait for something else as well, call Ended in a branch of [Go], and use [First].
+//
+// The reason is "expired", "released", "cancelled", "cut_off" or "restored". If the hold has not taken effect, it can also
+// be "late", "locked", "unconfirmed", "overridden", "by_hand" or "unknown_value".
+func (d Devices[V]) Ended(w *Workflow, device string, timeout time.Duration) (reason string, err error) {
+	return d.follow(w, device, "ended", "end", timeout)
+}
+
+func (d Devices[V]) follow(w *Workflow, name, typ, event string, timeout time.Duration) (reason string, err error) {
+	x := w.enter()
+	x.check(d.group.CheckHolder(x.request.Tenant, name))
+	return x.awaitHold(*d.command(typ, name, nil).command, event, timeout)
 }
 
 func (d Devices[V]) hold(h Holder, name string, v V, duration time.Duration, lock bool) {

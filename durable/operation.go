@@ -46,6 +46,9 @@ type operation struct {
 	// match is set if the operation waits for a message.
 	match func(content) (bool, error)
 
+	// hold is set if the operation waits for a device; see device.Question.
+	hold int64
+
 	// These are set for an operation of Run.
 	function   func(context.Context) (any, error)
 	resultType reflect.Type

@@ -105,9 +105,13 @@ func (s *step) replaceLocks(locks []*Hold) {
 		s.cancelEndTimers(h.Holder)
 	}
 	s.Holds = slices.DeleteFunc(s.Holds, func(h *Hold) bool { return h.Lock })
+	for _, h := range s.Holds {
+		h.Followers = nil // locks has those that still wait
+	}
 
 	for _, h := range locks {
 		s.endHold(h.Holder, reasonCancelled)
+		s.forgetEnding(h.Holder)
 		s.Holds = append(s.Holds, h)
 		s.setEndTimers(h, s.timeLeft(h))
 	}

@@ -43,6 +43,7 @@ var garden = durable.App{
 // bed is the node of garden.
 type bed struct {
 	*durabletest.Node
+	app  durable.App
 	seen int
 }
 

@@ -24,11 +24,12 @@ const typeCancelAnswer = "reply.cancel"
 var unneededAnswer = inputstate.Reason{Text: "its run no longer waits for this answer", Code: errcode.UnneededAnswer}
 
 func (a *Arrival) isAnswer() bool {
-	if a.Type != ingress.TypeAnswer && a.Type != ingress.TypeFailedAnswer && a.Type != typeCancelAnswer {
-		return false
+	switch a.Type {
+	case ingress.TypeAnswer, ingress.TypeFailedAnswer, ingress.TypeHoldAnswer, typeCancelAnswer:
+		attributes, _ := ingress.ParseAttributes(a.Attributes) // invalid attributes have no reply_to
+		return ingress.IsQuestion(attributes.ReplyTo)
 	}
-	attributes, _ := ingress.ParseAttributes(a.Attributes) // invalid attributes have no reply_to
-	return ingress.IsQuestion(attributes.ReplyTo)
+	return false
 }
 
 // fail answers the question with a failure.

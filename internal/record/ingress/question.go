@@ -12,6 +12,9 @@ const QuestionPrefix = "ask:"
 const (
 	TypeAnswer       = "reply"
 	TypeFailedAnswer = "reply.failure"
+
+	// TypeHoldAnswer tells a workflow of its hold on a device. The question has changed nothing, so it may go unread.
+	TypeHoldAnswer = "reply.hold"
 )
 
 // IsQuestion reports whether the ID that an agent has given to a command makes it a question.

@@ -30,6 +30,10 @@ const (
 	OpPass    = "pass"    // the losers of races are the last to be offered the entry's input
 )
 
+// OpDevice waits for the workflow's own hold. Its name is worded for an operator: "valve-2 to end the hold". A result
+// also ends the older operations of the same name, and the list of waits has that name once.
+const OpDevice = "device"
+
 // Types of the SDKs' events that the node reads.
 const (
 	TypeFailed            = "workflow.failed"

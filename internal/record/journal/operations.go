@@ -27,7 +27,7 @@ const Deadline = "timeout"
 // Operation is something that a workflow has done or waits for. Its start, cancellation and abort count as operations too.
 type Operation struct {
 	ID      string
-	Kind    string   // start, cancel, abort, call, run, sleep, receive, select, message, ask, send, publish, release, resume or turn
+	Kind    string   // start, cancel, abort, call, run, sleep, receive, select, message, ask, device, send, publish, release, resume or turn
 	Name    string   // a tool, a function, an input's type, a topic, or an agent and a type
 	Types   []string // the input types of a receive, a select or a message
 	Timed   bool     // the operation has a timer
@@ -125,7 +125,7 @@ func (r *reader) abandonUnlisted(listed []string) {
 			case r.unmatched[op.ID] != timed:
 			case i >= 0:
 				listed[i] = ""
-			case op.Types != nil || op.Kind == "sleep" || op.Kind == "run":
+			case op.Types != nil || slices.Contains([]string{"sleep", "run", OpDevice}, op.Kind):
 				op.Status = Abandoned
 			}
 		}
@@ -162,8 +162,21 @@ func (r *reader) apply(e *Entry) {
 		r.finish(op, OK, e)
 	case e.Kind == "timer" || e.Status == "expired":
 		r.finish(op, TimedOut, e)
+	case op.Kind == OpDevice:
+		r.finishOlder(op, e)
+		r.finish(op, e.Status, e)
 	default:
 		r.finish(op, e.Status, e)
+	}
+}
+
+// finishOlder gives the result of an operation to the older ones of its kind and name.
+func (r *reader) finishOlder(op *Operation, e *Entry) {
+	older := r.open[:max(0, slices.Index(r.open, op))]
+	for _, other := range slices.Clone(older) {
+		if other.Kind == op.Kind && other.Name == op.Name {
+			r.finish(other, e.Status, e)
+		}
 	}
 }
 
@@ -316,6 +329,8 @@ func parseOperation(recorded string) *Operation {
 	case "select":
 		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
 		_ = json.Unmarshal([]byte(op.Name), &op.Types) // a malformed list matches no input
+	case OpDevice:
+		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
 	case "unsent":
 		op.Kind, op.Name, _ = strings.Cut(op.Name, " ")
 		op.Status = NotSent

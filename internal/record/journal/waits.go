@@ -151,6 +151,8 @@ func (w *Waits) Describe() (list []string) {
 		case "ask":
 			agent, _, _ := strings.Cut(op.Name, " ")
 			list = append(list, "answer of "+agent)
+		case OpDevice:
+			list = append(list, "device "+op.Name)
 		case "sleep":
 			list = append(list, "timer")
 		case "run":

@@ -54,6 +54,9 @@ var newExports = map[string]string{
 
 	"durable.Failure.Is": "A workflow tests for a declared Failure with errors.Is.",
 
+	"durable.Devices.Confirmed": "A workflow waits until a device has the value that it holds.",
+	"durable.Devices.Ended":     "A workflow waits for the end of its hold, and learns the reason.",
+
 	"admin.Rewound.Paused":       "A program that rewinds a run must know whether the run waits for Resume.",
 	"query.CallInfo.Version":     "A program needs it for admin.Deciding.ExpectVersion.",
 	"query.CallInfo.Replaceable": "A program that has resolved a call learns that the result did not fit.",

@@ -76,6 +76,8 @@ func (w *workflow) wait(op *journal.Operation) g.Node {
 		if op.Cancelling {
 			status = tonedBadge("warn", "being cancelled")
 		}
+	case journal.OpDevice:
+		subject = g.Text("The device " + record.Shorten(op.Name, 200))
 	case "run":
 		subject = g.Group{g.Text("The result of the function "), g.If(op.Name != "", name)}
 	case "resume":

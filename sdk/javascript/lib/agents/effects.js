@@ -163,7 +163,9 @@ export function messageOf(topic, payload) {
  * @property {Reply} reply
  * @property {() => string} now
  * @property {(build: () => Effect) => void} act
- * @property {(release: () => Effect, lock: boolean) => void} [noteHold] Only in a workflow.
+ * @property {(release: () => Effect, lock: boolean) => void} [noteHold] Only in a workflow, as are the next two.
+ * @property {(run: string) => void} [noteRelease]
+ * @property {(build: () => [question: json.Fields, timeout?: time.Duration | Date]) => Promise<any>} [follow]
  */
 
 /** @type {(ctx: Effects) => Backend} Gives the SDK's other modules access without a public member of ctx. */

@@ -102,7 +102,49 @@ export class Devices {
    * @param {string} device
    */
   release(ctx, device) {
-    backendOf(checkContext(ctx)).act(() => this.#command(ctx, device, "release"));
+    const backend = backendOf(checkContext(ctx));
+    backend.act(() => this.#command(ctx, device, "release"));
+    backend.noteRelease?.(runOf(this.#group.name, device));
+  }
+
+  /**
+   * Waits until a device has the value of this run's hold, which it may already have.
+   *
+   * If the hold ends first, it throws a Failure whose code is the reason, as ended returns it.
+   * @param {Workflow} ctx
+   * @param {string} device
+   * @param {{ timeout?: time.Duration | Date }} [options]
+   * @returns {Promise<void>}
+   */
+  confirmed(ctx, device, options = {}) {
+    return this.#follow(ctx, device, "confirmed", options);
+  }
+
+  /**
+   * Waits until this run's hold on a device has ended, which it may already have, and returns the reason.
+   *
+   * That is expired, released, cancelled, cut_off or restored. If the hold has not taken effect, it can also be late,
+   * locked, unconfirmed, overridden, by_hand or unknown_value. A renewal with the same value is no end.
+   * @param {Workflow} ctx
+   * @param {string} device
+   * @param {{ timeout?: time.Duration | Date }} [options]
+   * @returns {Promise<string>}
+   */
+  ended(ctx, device, options = {}) {
+    return this.#follow(ctx, device, "ended", options);
+  }
+
+  /**
+   * @param {Workflow} ctx
+   * @param {string} device
+   * @param {string} type
+   * @param {{ timeout?: time.Duration | Date }} options
+   */
+  #follow(ctx, device, type, options) {
+    const follow = ctx instanceof Effects ? backendOf(ctx).follow : undefined;
+    if (!follow) throw new TypeError(`the first argument of ${type} is the ctx of a workflow; a handler cannot wait`);
+
+    return follow(() => [this.#command(ctx, device, type).item, checkOptions(type, options, ["timeout"]).timeout]);
   }
 
   /**

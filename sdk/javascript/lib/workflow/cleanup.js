@@ -110,6 +110,7 @@ export class Cleanup {
       if (!execution.journal.decide(`release ${run}`, !lock && !running(block))) continue;
 
       this.#holds.delete(run);
+      execution.follows.noteRelease(run);
       const { id, operation } = execution.start({ kind: "release", name: run, compensation: true, brief: true });
       if (id === undefined) continue;
 

@@ -114,6 +114,8 @@ export class Workflow extends Effects {
       now: () => journal.entry.now,
       act: (build) => this.#act(build),
       noteHold: (build, lock) => this.#noteHold(build, lock),
+      noteRelease: (run) => execution.follows.noteRelease(run),
+      follow: (build) => this.#operation(() => execution.follows.start(...build())),
     });
     this.#execution = execution;
     this.#tools = tools;
@@ -533,6 +535,7 @@ export class Workflow extends Effects {
     this.#guard(() => {
       const { field, item, action, args } = build();
       this.#execution.cleanup.noteHold(item, lock);
+      this.#execution.follows.noteHold(item.run);
       const undo = { field, effect: item, name: String(action), checksum: json.checksum(args) };
       if (this.#execution.undo.some(({ name, checksum }) => name === undo.name && checksum === undo.checksum)) return;
       this.#register(undo, { followsAction: false });

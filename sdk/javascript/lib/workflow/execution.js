@@ -29,6 +29,7 @@ import { decodeEntry } from "./edits/defaults.js";
 import { Fingerprints } from "./edits/fingerprints.js";
 import { Signatures } from "./edits/signatures.js";
 import { TIMER, cancellationText } from "./entries.js";
+import { Follows } from "./follow.js";
 import { Gathers, INTERRUPTED, WILL_FAIL, WITHDRAW, failureOf } from "./gathers.js";
 import { Inputs } from "./inputs.js";
 import { deliver } from "./messages.js";
@@ -49,14 +50,19 @@ const TOO_MANY_OPEN = "at most 10000 calls, and as many questions and timers, ca
 const MAX_BACKOFF = 300; // in seconds
 const LONG_SLEEP_MS = 60_000;
 
+/** The operations that are useless without await. */
+const WAITS = ["sleep", "receive", "select", "message", "device"];
+
 /**
  * @typedef {object} Wait
- * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "release" | "resume" | "turn"} kind
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "device" | "release" | "resume"
+ *   | "turn"} kind
  * @property {string} name
  * @property {import("../values/validators.js").Validator} [validator] Validates the result.
  * @property {boolean} [compensation]
  * @property {(value: any) => unknown} [match] Only for a receive or a message.
  * @property {boolean} [withTopic] Only for a message.
+ * @property {number} [hold] Only for a device: the number of the hold.
  * @property {import("../agents/tool.js").AnyFunction} [fn] The function of a run.
  * @property {unknown[]} [args] The arguments of a run.
  * @property {boolean} [retried] The operation is a run with the option retry.
@@ -83,6 +89,7 @@ export class Execution {
   inputs = new Inputs(this);
   takes = new Takes(this);
   cleanup = new Cleanup(this);
+  follows = new Follows(this);
   children = new Children(this);
   branches = new Branches(this);
   /** @type {string | undefined} Why new operations throw Cancelled. */
@@ -272,7 +279,7 @@ export class Execution {
     const id = this.record(`${label} ${detail}`.trimEnd(), undefined, effect);
     if (id !== undefined) this.open.set(id, { label, operation, block, ...wait });
     if (this.journal.live) operation.origin = this.noteSite(wait.call || wait.fn ? label : wait.kind, operation.origin);
-    if (["sleep", "receive", "select", "message"].includes(wait.kind)) this.branches.waits.push({ label, operation });
+    if (WAITS.includes(wait.kind)) this.branches.waits.push({ label, operation });
     else if (wait.kind !== "run" && this.stopped === undefined) this.races.act(this.inputs.unread);
     return { id, operation };
   }
@@ -508,7 +515,9 @@ export class Execution {
     if (waiting.cancelling && entry.status !== "ok") {
       return this.children.end(entry.op, entry.status !== "unconfirmed", entry.failure);
     }
-    if (entry.kind !== "timer") return this.#finish(entry, waiting);
+    if (entry.kind !== "timer") {
+      return waiting.kind === "device" ? this.#finishFollowers(entry) : this.#finish(entry, waiting);
+    }
 
     waiting.timer = false;
     this.races.tick();
@@ -581,6 +590,14 @@ export class Execution {
       if (mayBeRequeued && hasOtherWait) throw this.inputs.rejection(error);
       const problem = `the result of ${waiting.name} does not have its declared type: ${error.message}`;
       throw new Stuck(`${this.scheduler.waitingAt()}: ${problem}`);
+    }
+  }
+
+  /** @param {Fields} entry */
+  #finishFollowers(entry) {
+    for (const id of this.follows.endedBy(entry)) {
+      if (entry.status === "ok") this.close(id).resolve(entry.data ?? undefined);
+      else this.#reject(id, this.#failure(this.get(id), entry));
     }
   }
 

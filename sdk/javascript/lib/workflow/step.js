@@ -13,6 +13,7 @@ import { changesCaller, seeds } from "./cache/isolation.js";
 import { CHILDREN } from "./children.js";
 import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
 import { Execution } from "./execution.js";
+import { HOLD_ANSWER } from "./follow.js";
 import { WITHDRAW, isWithdrawal } from "./gathers.js";
 import { execute, failureOf } from "./job.js";
 import { Journal } from "./journal.js";
@@ -329,6 +330,7 @@ export class Step {
     if (type === TIMER)
       return execution.open.get(data)?.timer || data === CHILDREN ? { kind: "timer", op: data } : undefined;
     if (type === MESSAGE) return offer(execution, input);
+    if (type === HOLD_ANSWER && input.reply_to) return execution.follows.read(data);
     if (isWithdrawal(input, this.lifecycle.asker)) return { kind: WITHDRAW, no_approvals: true };
 
     const result = readResult({ ...input, types }, this.agent.tools);
@@ -428,8 +430,12 @@ export class Step {
   #waiting() {
     if (!this.lifecycle.started) return ["start"];
 
+    /** @type {string[]} */
     const labels = [];
-    for (const { abandoned, label } of this.execution.open.values()) if (!abandoned) labels.push(label);
+    for (const { abandoned, kind, label } of this.execution.open.values()) {
+      const isListed = kind === "device" && labels.includes(label); // the losers of a loop's races have the same label
+      if (!abandoned && !isListed) labels.push(label);
+    }
     return labels;
   }
 

@@ -106,6 +106,7 @@ class Cleanup:
                 continue
 
             del self._holds[run]
+            execution.follows.note_release(run)
             id, operation = execution.start("release", run, compensation=True, in_finally=True, brief=True)
             if id is not None:
                 execution.reply.add("commands", {**release, "id": ASK_PREFIX + id})

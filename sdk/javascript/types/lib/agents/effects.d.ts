@@ -83,7 +83,9 @@ export class Reply {
  * @property {Reply} reply
  * @property {() => string} now
  * @property {(build: () => Effect) => void} act
- * @property {(release: () => Effect, lock: boolean) => void} [noteHold] Only in a workflow.
+ * @property {(release: () => Effect, lock: boolean) => void} [noteHold] Only in a workflow, as are the next two.
+ * @property {(run: string) => void} [noteRelease]
+ * @property {(build: () => [question: json.Fields, timeout?: time.Duration | Date]) => Promise<any>} [follow]
  */
 /** @type {(ctx: Effects) => Backend} Gives the SDK's other modules access without a public member of ctx. */
 export let backendOf: (ctx: Effects) => Backend;
@@ -162,9 +164,11 @@ export type Backend = {
     now: () => string;
     act: (build: () => Effect) => void;
     /**
-     * Only in a workflow.
+     * Only in a workflow, as are the next two.
      */
     noteHold?: ((release: () => Effect, lock: boolean) => void) | undefined;
+    noteRelease?: ((run: string) => void) | undefined;
+    follow?: ((build: () => [question: json.Fields, timeout?: time.Duration | Date]) => Promise<any>) | undefined;
 };
 import * as json from "../base/json.js";
 import { ValueRules } from "./rules.js";

@@ -30,6 +30,31 @@ export class Devices {
      * @param {string} device
      */
     release(ctx: Context | Workflow, device: string): void;
+    /**
+     * Waits until a device has the value of this run's hold, which it may already have.
+     *
+     * If the hold ends first, it throws a Failure whose code is the reason, as ended returns it.
+     * @param {Workflow} ctx
+     * @param {string} device
+     * @param {{ timeout?: time.Duration | Date }} [options]
+     * @returns {Promise<void>}
+     */
+    confirmed(ctx: Workflow, device: string, options?: {
+        timeout?: time.Duration | Date;
+    }): Promise<void>;
+    /**
+     * Waits until this run's hold on a device has ended, which it may already have, and returns the reason.
+     *
+     * That is expired, released, cancelled, cut_off or restored. If the hold has not taken effect, it can also be late,
+     * locked, unconfirmed, overridden, by_hand or unknown_value. A renewal with the same value is no end.
+     * @param {Workflow} ctx
+     * @param {string} device
+     * @param {{ timeout?: time.Duration | Date }} [options]
+     * @returns {Promise<string>}
+     */
+    ended(ctx: Workflow, device: string, options?: {
+        timeout?: time.Duration | Date;
+    }): Promise<string>;
     #private;
 }
 export type GroupOptions = {

@@ -1,11 +1,13 @@
 /**
  * @typedef {object} Wait
- * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "release" | "resume" | "turn"} kind
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "device" | "release" | "resume"
+ *   | "turn"} kind
  * @property {string} name
  * @property {import("../values/validators.js").Validator} [validator] Validates the result.
  * @property {boolean} [compensation]
  * @property {(value: any) => unknown} [match] Only for a receive or a message.
  * @property {boolean} [withTopic] Only for a message.
+ * @property {number} [hold] Only for a device: the number of the hold.
  * @property {import("../agents/tool.js").AnyFunction} [fn] The function of a run.
  * @property {unknown[]} [args] The arguments of a run.
  * @property {boolean} [retried] The operation is a run with the option retry.
@@ -38,6 +40,7 @@ export class Execution {
     inputs: Inputs;
     takes: Takes;
     cleanup: Cleanup;
+    follows: Follows;
     children: Children;
     branches: Branches;
     /** @type {string | undefined} Why new operations throw Cancelled. */
@@ -240,7 +243,7 @@ export class Execution {
     #private;
 }
 export type Wait = {
-    kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "release" | "resume" | "turn";
+    kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "device" | "release" | "resume" | "turn";
     name: string;
     /**
      * Validates the result.
@@ -255,6 +258,10 @@ export type Wait = {
      * Only for a message.
      */
     withTopic?: boolean | undefined;
+    /**
+     * Only for a device: the number of the hold.
+     */
+    hold?: number | undefined;
     /**
      * The function of a run.
      */
@@ -317,6 +324,7 @@ export type Open = Wait & {
 import { Inputs } from "./inputs.js";
 import { Takes } from "./takes.js";
 import { Cleanup } from "./cleanup.js";
+import { Follows } from "./follow.js";
 import { Children } from "./children.js";
 import { Branches } from "./branches.js";
 import { Gathers } from "./gathers.js";
