@@ -62,10 +62,11 @@ func (s *step) dispatch(in *agent.Input) error {
 	return nil
 }
 
-// holderOf never looks at the input's source, which a CloudEvent can choose.
+// holderOf never looks at the input's source, which a CloudEvent can choose. Another node's command can name any
+// sender, so only the name of a run counts.
 func holderOf(in *agent.Input) string {
 	switch {
-	case in.From != nil:
+	case in.From != nil && isRun(in.From.Run):
 		return in.From.Run
 	case !in.Origin.Admin:
 		return outsider
@@ -82,7 +83,8 @@ func read[T any](in *agent.Input) (data T) {
 }
 
 func (s *step) takeTimer(in *agent.Input) error {
-	if holderOf(in) != s.request.Run {
+	// A run of the same name on another node cannot choose this source, and a CloudEvent has no sending run.
+	if holderOf(in) != s.request.Run || in.Source != "timer" {
 		return refusal("only the device's own run can send "+in.Type, "send hold or release")
 	}
 

@@ -64,6 +64,7 @@ func TestCommandOfAHoldExpiresSoon(t *testing.T) {
 		held := take(t, d, request(nil, "hold", `{"value":"ON","duration":`+duration+`}`))
 		timer := request(held.State, "repeat", "null")
 		timer.Input.From = &agent.Sender{Run: timer.Run}
+		timer.Input.Source = "timer"
 		repeated := take(t, d, timer)
 		if held.Messages[0].ExpiresIn != want || repeated.Messages[0].ExpiresIn != want {
 			t.Errorf("%s: got %+v and %+v, want an expiry of %v", duration, held.Messages, repeated.Messages, want)
