@@ -40,8 +40,13 @@ type Input struct {
 	Attributes string // the stored form of ingress.Attributes
 	ExpiresUS  int64  // by the wall clock; 0: never
 
-	// Origin says whether the sender has admin access. Its zero value grants none. It is no API.
-	Origin agent.Origin
+	origin agent.Origin // only FromOperator grants admin access
+}
+
+// FromOperator returns in as the input of a sender with admin access. name is that of the sender's token, or "".
+func FromOperator(in Input, name string) Input {
+	in.origin = agent.Origin{Admin: true, Operator: name}
+	return in
 }
 
 // Submitted is the result of Submit.
@@ -167,7 +172,7 @@ func (in Input) arrival() Arrival {
 		Attributes:  in.Attributes,
 		CloudEvent:  in.CloudEvent,
 		Webhook:     in.Webhook,
-		Origin:      in.Origin,
+		Origin:      in.origin,
 
 		OriginalName: record.OriginalName(run, in.Run),
 	}

@@ -202,7 +202,7 @@ func (a *api) addMembers(name string, t *types.Named) {
 func (a *api) addFields(name string, s *types.Struct) {
 	for i := range s.NumFields() {
 		f := s.Field(i)
-		if f.Exported() {
+		if isAPI(name, f) {
 			kind := map[bool]string{false: "field", true: "embedded"}[f.Embedded()]
 			a.add("%s %s.%s %s %s", kind, name, f.Name(), a.describe(f.Type()), s.Tag(i))
 			continue

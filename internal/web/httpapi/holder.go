@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/http"
 
-	"postrider/agent"
+	"postrider/executor"
 	"postrider/internal/operator"
 )
 
@@ -20,14 +20,14 @@ func HolderOf(ctx context.Context) Holder {
 	return h
 }
 
-// originOf says whether a request has a full admin token. Open access does not count: a webhook that a tunnel brings to
-// a node without tokens looks like any local program.
-func originOf(r *http.Request) agent.Origin {
+// withSender makes in an operator's input if its request has a full admin token. Open access does not count: a webhook
+// that a tunnel brings to a node without tokens looks like any local program.
+func withSender(r *http.Request, in executor.Input) executor.Input {
 	h, hasToken := r.Context().Value(holderKey{}).(Holder)
 	if !hasToken || h.ReadOnly {
-		return agent.Origin{}
+		return in
 	}
-	return agent.Origin{Admin: true, Operator: h.Name}
+	return executor.FromOperator(in, h.Name)
 }
 
 // LogAction logs a successful action of a named holder. This is the only record of the name where no audit entry is written,

@@ -36,9 +36,7 @@ func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) *Probl
 // receive reads a POST request and passes it to store. The body counts against the budget until store returns, so store
 // must not write to the client.
 func (i *inputAPI) receive(w http.ResponseWriter, r *http.Request, t target, store func(context.Context, contentMode, executor.Input) *Problem) *Problem {
-	in := executor.Input{
-		Tenant: t.tenant, Agent: t.agent, Run: t.run, Source: "http", Trace: traceparent(r.Header), Origin: originOf(r),
-	}
+	in := executor.Input{Tenant: t.tenant, Agent: t.agent, Run: t.run, Source: "http", Trace: traceparent(r.Header)}
 	mode, p := contentModeOf(r.Header)
 	if p != nil {
 		return p
@@ -82,7 +80,7 @@ func (i *inputAPI) receive(w http.ResponseWriter, r *http.Request, t target, sto
 
 	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
 	defer cancel()
-	return store(ctx, mode, in)
+	return store(ctx, mode, withSender(r, in))
 }
 
 // submit stores the single input of a request.
