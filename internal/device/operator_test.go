@@ -294,7 +294,7 @@ func TestRewindKeepsExactlyTheLocksOfNow(t *testing.T) {
 	})
 }
 
-func TestNothingElseEndsALock(t *testing.T) {
+func TestNoOtherAdminActionEndsALock(t *testing.T) {
 	drop := func(condition string) action {
 		return func(ctx context.Context, s *node.Store, _ string) error {
 			rows, err := sqlite.RowIDs(ctx, s, "list inputs", `SELECT id FROM inbox
