@@ -77,6 +77,9 @@ var (
 	holdOpen = send("hold", `{"value": "OPEN", "duration": "1h"}`)
 	lock     = send("hold", `{"value": "CLOSE", "duration": "2h", "lock": true}`)
 	release  = send("release", "null")
+
+	// undeclare makes the run an ordinary one until the next start.
+	undeclare = execute("DELETE FROM setup WHERE process <> ?")
 )
 
 func (b *bed) do(actions ...action) {
@@ -238,7 +241,6 @@ func TestCancellationEndsAHoldThatIsRequeuedLater(t *testing.T) {
 			}
 			return err
 		})
-		b.DeadLetters()
 		b.Deploy(garden)
 		b.wantClosed()
 	})
@@ -329,9 +331,7 @@ func TestStoppedRunBecomesAPauseWhenItsDeviceIsDeclared(t *testing.T) {
 				b.answer("CLOSE")
 				b.Stop()
 
-				// Without the declaration, the run is an ordinary one.
-				b.do(holdOpenByWebhook, execute("DELETE FROM setup WHERE process <> ?"), stop)
-				b.Errors()
+				b.do(holdOpenByWebhook, undeclare, stop)
 				b.Deploy(garden)
 				b.wantClosed()
 				b.wantHolders("a pause", "an operator")
@@ -352,10 +352,45 @@ func TestRewindOfALostStatePausesTheDevice(t *testing.T) {
 		b.answer("CLOSE")
 		b.Stop()
 
-		b.do(execute(`UPDATE checkpoint SET codec = 1, state = CAST('{"holds": 1}' AS BLOB)
-			WHERE id = (SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.name = ?)`), rewindTo(held))
+		// This is what a salvage leaves.
+		b.do(execute(`UPDATE checkpoint SET codec = 3, base_id = NULL, state = CAST('lost' AS BLOB)
+			WHERE id = (SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.name = ?)`))
+		b.do(execute("UPDATE run SET status = 'paused', wake_us = NULL, last_error = 'lost' WHERE name = ?"))
 		b.Deploy(garden)
+		b.want()
+
+		b.do(rewindTo(held))
 		b.wantClosed()
 		b.wantHolders("a pause")
+	})
+}
+
+func TestRewindToTheStepThatEndedTheRunContinues(t *testing.T) {
+	inGarden(t, func(b *bed) {
+		b.Stop()
+		b.do(undeclare, force)
+		ended := b.Show(valveRun).Step
+		b.Deploy(garden)
+		b.do(resume, rewindTo(ended))
+		b.wantClosed()
+
+		b.do(holdOpen)
+		b.answer("OPEN")
+	})
+}
+
+func TestRewindAnswersAWorkflowThatWaitsForALaterHold(t *testing.T) {
+	wait := durable.NewWorkflow("wait", func(w *durable.Workflow, _ struct{}) (string, error) {
+		valves.Hold(w, "2", "OPEN", time.Hour)
+		return valves.Ended(w, "2", durable.Forever)
+	})
+
+	inGarden(t, func(b *bed) {
+		b.Deploy(append(durable.App{wait}, garden...))
+		b.Send("wait", "w", "start", struct{}{})
+		b.do(rewindTo(1))
+		if got := b.Show("w").Result; got != `"cancelled"` {
+			b.T.Errorf("the workflow has the result %q", got)
+		}
 	})
 }

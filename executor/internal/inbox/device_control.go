@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/device"
@@ -165,16 +166,22 @@ const StoppedSQL = "(r.status IN ('paused', 'done', 'failed') OR r.hold IS NOT N
 // VoidHolds makes the device discard the holds that have been requested so far, also if they are dead letters and an operator
 // requeues them. The device still takes those that are locks.
 func VoidHolds(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival) error {
-	_, _, err := tx.Exec(ctx, `UPDATE inbox SET void = ?7
-		WHERE type = '`+device.TypeHold+`' AND id IN (
-			SELECT id FROM (`+queuedSQL+`)
-			UNION ALL
-			SELECT id FROM inbox INDEXED BY inbox_ended WHERE run = ?1 AND outcome = 'dead'
-			UNION ALL
-			SELECT id FROM inbox INDEXED BY inbox_ended WHERE run IS NULL AND outcome = 'dead' AND tenant = ?2 AND run_name = ?3)`,
-		append(queuedArgs(tx, run, to), device.VoidCancelled)...)
+	const dead = "SELECT id, type FROM inbox INDEXED BY inbox_ended WHERE outcome = 'dead' AND "
+	rows, err := sqlite.RowIDs(ctx, tx, "list the queued holds of a device", `SELECT id
+		FROM (
+			SELECT id, type FROM (`+queuedSQL+`)
+			UNION ALL `+dead+`run = ?1
+			UNION ALL `+dead+`run IS NULL AND tenant = ?2 AND run_name = ?3)
+		WHERE type = '`+device.TypeHold+`'`,
+		queuedArgs(tx, run, to)...)
 	if err != nil {
-		return fmt.Errorf("void the queued holds of run %s: %w", to.Run, err)
+		return err
+	}
+
+	for _, row := range rows {
+		if err := inputstate.Void(ctx, tx, row, device.VoidCancelled); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -21,6 +21,7 @@
 //	qualify.go                             the IDs of commands after a rollback
 //	series.go, rearm.go                    the runs that one schedule or topic starts; timers that are set again
 //	topic_wait.go, device.go               waits for a topic; the connect inputs of devices
+//	device_control.go                      the cancellation and the pause of a device, and its queued holds
 //	original_name.go, stall.go             a run's name as it was written; a look at a run's next input
 //	state.go                               an input's state as SQL
 //

@@ -109,6 +109,11 @@ func Drop(ctx context.Context, tx *sqlite.Tx, row int64, reason Reason) error {
 		row, tx.NowUS, reason.Text, sqlite.NullIfZero(reason.Code))
 }
 
+// Void sets agent.Origin.Void of an input that no step has consumed.
+func Void(ctx context.Context, tx *sqlite.Tx, row int64, why string) error {
+	return update(ctx, tx, "void input", "UPDATE inbox SET void = ?2 WHERE id = ?1 AND consumed_branch IS NULL", row, why)
+}
+
 // Requeue makes an input pending again, and returns its due time. It fails if the input is in the wrong state.
 //
 // The clock may have been set meanwhile, which moves only pending inputs. So Requeue applies the missed revisions, and

@@ -74,12 +74,23 @@ func (g *garden) scripts() []gardenScript {
 		{"a kill for longer than the hold", func() { g.killNode(); g.pass(2 * time.Hour); g.startNode() }},
 		{"a kill during a slow function", g.killDuringAFunction},
 		{"the valve is away", func() { g.whileAway(cancel) }},
-		{"the devices' own runs are cancelled", func() {
-			g.node.run("runs", "cancel", "valve-drip")
-			g.node.run("runs", "cancel", "pump-17")
+		{"the devices' own runs are cancelled", func() { g.commandDeviceRuns("cancel") }},
+		{"the devices are paused, and the node is killed", func() {
+			g.commandDeviceRuns("pause")
+			g.killNode()
+			g.startNode()
+			g.awaitValues("close", "0")
+			g.commandDeviceRuns("cancel") // or the holds would apply again
+			g.commandDeviceRuns("resume")
 		}},
-		{"the devices' own runs are paused, and the node is killed", func() { g.stopDeviceRuns("resume", "pause") }},
-		{"they are cancelled by force, and the node is killed", func() { g.stopDeviceRuns("reopen", "cancel", "--force") }},
+		{"they are cancelled by force, and the node is killed", func() {
+			g.commandDeviceRuns("cancel", "--force")
+			g.killNode()
+			g.startNode()
+		}},
+		{"they are cancelled by force while the valve is away", func() {
+			g.whileAway(func() { g.commandDeviceRuns("cancel", "--force") })
+		}},
 		{"an empty broker", func() { g.wipeDeviceBroker(); cancel(); g.startDeviceBroker() }},
 		{"the valve is away, and then the broker is empty", func() { g.whileAway(cancel, emptyBroker) }},
 		{"a restore from before the hold", restore},
@@ -94,18 +105,10 @@ func (g *garden) scripts() []gardenScript {
 	}
 }
 
-// stopDeviceRuns applies a command of runs to both devices. They must come to rest before the command undo.
-func (g *garden) stopDeviceRuns(undo string, command ...string) {
-	runs := []string{"valve-drip", "pump-17"}
-	for _, run := range runs {
+// commandDeviceRuns applies a command of runs to both devices.
+func (g *garden) commandDeviceRuns(command ...string) {
+	for _, run := range []string{"valve-drip", "pump-17"} {
 		g.node.run(slices.Concat([]string{"runs"}, command, []string{run})...)
-	}
-	g.killNode()
-	g.startNode()
-
-	g.awaitValues("close", "0")
-	for _, run := range runs {
-		g.node.run("runs", undo, run)
 	}
 }
 
