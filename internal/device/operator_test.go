@@ -362,6 +362,9 @@ func TestRewindOfALostStatePausesTheDevice(t *testing.T) {
 		b.do(rewindTo(held))
 		b.wantClosed()
 		b.wantHolders("a pause")
+		if status := b.Show(valveRun).Status; status != "waiting" {
+			b.T.Errorf("the run is %s", status)
+		}
 	})
 }
 
