@@ -289,6 +289,37 @@ func TestRewindOfTheDeviceAnswersLaterWaits(t *testing.T) {
 	})
 }
 
+func TestRestoreAnswersTheWaits(t *testing.T) {
+	later := func(w *durable.Workflow) (string, error) {
+		_ = w.Sleep(2 * time.Minute)
+		return ended(w)
+	}
+	holdsLater := func(w *durable.Workflow) (string, error) {
+		_ = w.Sleep(2 * time.Minute)
+		valves.Hold(w, "2", "OPEN", time.Hour)
+		return confirmed(w)
+	}
+
+	for name, c := range map[string]struct {
+		flow flow
+		want string
+	}{
+		"an open wait":        {ended, "restored"},
+		"a later wait":        {later, "restored"},
+		"a hold that is void": {holdsLater, "failure restored"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			following(t, c.flow, func(b *bed) {
+				b.answer("OPEN")
+				site := restoredSite{Node: b.Node, app: b.app}
+				site.restore(3 * time.Minute)
+				site.start()
+				b.wantResult(c.want)
+			})
+		})
+	}
+}
+
 func TestEachWaitGetsTheEndOfItsOwnHold(t *testing.T) {
 	following(t, func(w *durable.Workflow) (string, error) {
 		first := branch(w, ended)

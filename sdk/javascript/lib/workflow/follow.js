@@ -52,7 +52,7 @@ export class Follows {
     const name = `${question.run} to ${EVENTS[question.type]} the hold`;
     const hold = this.#holds.get(question.run) ?? 0;
     const due = timeout == null ? undefined : time.due(timeout);
-    const isAsked = this.#waits(name).some(([, waiting]) => waiting.hold === hold);
+    const isAsked = execution.open.values().some((waiting) => waiting.hold === hold && waiting.name === name);
 
     const { id, operation } = execution.start({ kind: "device", name, hold }, due ? "timeout" : "");
     if (id === undefined) return operation;

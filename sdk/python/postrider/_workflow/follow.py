@@ -43,7 +43,8 @@ class Follows:
         """Opens a wait. The waits for the same hold share one question."""
         execution, run = self._execution, question["run"]
         name, hold = f"{run} to {_EVENTS[question['type']]} the hold", self._holds.get(run, 0)
-        is_asked = any(waiting.hold == hold for _, waiting in self._waits(name))
+        newest = next((w for w in reversed(execution.open.values()) if _follows(w, name)), None)
+        is_asked = newest is not None and newest.hold == hold
 
         id, operation = execution.start("device", name, "" if timeout is None else "timeout", hold=hold)
         if id is None:
@@ -82,4 +83,8 @@ class Follows:
                 return
 
     def _waits(self, name: object) -> list[tuple[str, Open]]:
-        return [(id, w) for id, w in self._execution.open.items() if w.kind == "device" and w.name == name]
+        return [(id, w) for id, w in self._execution.open.items() if _follows(w, name)]
+
+
+def _follows(waiting: Open, name: object) -> bool:
+    return waiting.kind == "device" and waiting.name == name
