@@ -20,8 +20,8 @@ func (a *app) auditCommand() *cobra.Command {
 		Use:   "audit",
 		Short: "List operator actions, newest first",
 		Long: `List the actions that operators have taken on this node, in all tenants and newest first. They include rewinds; paused,
-cancelled, resumed and removed runs; requeued and dropped dead letters; decisions about tool calls; and reloads. The
-table shortens long details; -o json has them in full.
+cancelled, resumed and removed runs; requeued and dropped dead letters; decisions about tool calls; reloads; and the
+locks, releases and unlocks that they have sent to devices. The table shortens long details; -o json has them in full.
 
 An action from the console or the admin API has the name of its admin token, if that has one. An action from the command
 line has no name.`,
