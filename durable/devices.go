@@ -124,29 +124,20 @@ func (o DeviceOptions[V]) driver() device.Driver {
 		return err
 	}
 
+	running := &runningFunctions{counts: map[deviceFunction]int{}}
 	if o.Reads != nil {
-		d.Reads = func(ctx context.Context, _ string, report json.RawMessage) (any, error) {
-			return guardFunction(ctx, func() (any, error) { return o.read(report), nil })
+		d.Reads = func(ctx context.Context, name string, report json.RawMessage) (any, error) {
+			key := deviceFunction{name: "Reads", device: name}
+			return guardFunction(ctx, running, key, func() (any, error) { return o.read(report), nil })
 		}
 	}
 	if o.Payload != nil || d.Tool != "" {
 		d.Payload = func(ctx context.Context, name string, v device.Value, seconds int) ([]byte, error) {
-			return guardFunction(ctx, func() ([]byte, error) { return o.encode(name, v, seconds) })
+			key := deviceFunction{name: "Payload", device: name, forRest: seconds == 0}
+			return guardFunction(ctx, running, key, func() ([]byte, error) { return o.encode(name, v, seconds) })
 		}
 	}
 	return d
-}
-
-// guardFunction turns a panic or a hang of Reads or Payload into an error.
-func guardFunction[T any](ctx context.Context, f func() (T, error)) (T, error) {
-	return guardHandler(ctx, func() (result T, err error) {
-		defer func() {
-			if p := recover(); p != nil {
-				err = panicked(p)
-			}
-		}()
-		return f()
-	})
 }
 
 // read returns the result of Reads, or nil to ignore the report.

@@ -20,6 +20,7 @@ type Agent struct {
 // NewAgent returns the agent of a group that has passed Check.
 func NewAgent(g *Group) *Agent {
 	a := &Agent{group: g, devices: setup.Devices{Runs: []string{}, Hosted: true}}
+	g.failures = &failureLog{}
 	for _, name := range g.Devices {
 		a.devices.Runs = append(a.devices.Runs, g.RunOf(name))
 	}
@@ -27,6 +28,14 @@ func NewAgent(g *Group) *Agent {
 		a.devices.Rest = jsonOf(g.Rest)
 	}
 	return a
+}
+
+// Undeclared returns the agent that remains when the whole declaration is removed. It only sends held devices to rest.
+func (a *Agent) Undeclared() *Agent {
+	g := *a.group
+	g.Devices = nil
+	g.Notified = nil // that agent may be gone too
+	return NewAgent(&g)
 }
 
 var allResults = []string{"*"}

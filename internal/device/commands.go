@@ -192,10 +192,11 @@ func (s *step) send(left time.Duration) {
 		life, seconds = min(s.group.Retry, left), int(min(math.Ceil(left.Seconds()), math.MaxInt32))
 	}
 
-	switch payload, err := s.group.encode(s.ctx, s.device, s.Wanted, seconds); {
+	switch payload, err := s.encodeWanted(seconds); {
 	case err != nil: // a failed step would lose its timer, and with it the return to rest
 		s.group.Log.Error("cannot command a device", "agent", s.group.Name, "run", s.request.Run,
 			"err", secret.Private{Summary: "the function that builds the command has failed", Text: explainFailure(err)})
+		delay = s.backoff(s.Repeats, maxCorrectionDelay) // the app may be back soon
 	case s.group.Tool == "":
 		topic := TopicOf(s.group.Command, s.device)
 		s.out.Messages = append(s.out.Messages, agent.Message{Topic: topic, Payload: payload, ExpiresIn: milliseconds(life)})

@@ -2,7 +2,7 @@
 // until the device reports it. docs/reference/devices.md describes them.
 //
 // An [Agent] runs them for one declaration, in any language. The rules do no I/O and read no clock. They need the app only
-// for the functions of a [Driver].
+// for the functions of a [Driver], and functions.go limits the time that those can take.
 package device
 
 import (
@@ -43,6 +43,8 @@ type Group struct {
 	Notify   string   // the name of an agent
 	Notified []string // the types of the notices that the agent Notify handles
 	Log      *slog.Logger
+
+	failures *failureLog // set by NewAgent
 }
 
 // RunOf returns the name of a device's run.

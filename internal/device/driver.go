@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"postrider/agent"
@@ -21,9 +20,6 @@ import (
 const (
 	maxValue = 1024 // characters
 	padding  = " \t\r\n\x00\ufeff"
-
-	// FunctionTimeout limits how long the app's code can delay a device's other inputs.
-	FunctionTimeout = 5 * time.Second
 )
 
 var literal = regexp.MustCompile(`^(true|false|-?(0|[1-9][0-9]{0,14})(\.[0-9]+)?)$`)
@@ -116,8 +112,9 @@ type Driver struct {
 	// Accepts checks the value of a hold. It is optional.
 	Accepts func(Value) error
 
-	// Reads and Payload run the app's code, and must return when their context ends. Both are optional on a topic. Reads
-	// returns nil to ignore the report. With a tool, Payload returns its argument.
+	// Reads and Payload run the app's code, and must return when their context ends, or when that code has run for
+	// FunctionTimeout. Both are optional on a topic. Reads returns nil to ignore the report. With a tool, Payload returns its
+	// argument.
 	Reads   func(ctx context.Context, device string, report json.RawMessage) (any, error)
 	Payload func(ctx context.Context, device string, v Value, seconds int) ([]byte, error)
 }
@@ -166,8 +163,6 @@ func checkTopic(option, template, name string, names []string) error {
 func (d *Driver) encode(ctx context.Context, device string, value Value, seconds int) ([]byte, error) {
 	switch {
 	case d.Payload != nil:
-		ctx, cancel := context.WithTimeout(ctx, FunctionTimeout)
-		defer cancel()
 		return d.Payload(ctx, device, value, seconds)
 	case d.Field != "":
 		return jsonOf(map[string]Value{d.Field: value}), nil
@@ -175,8 +170,8 @@ func (d *Driver) encode(ctx context.Context, device string, value Value, seconds
 	return []byte(wordOf(value)), nil
 }
 
-// decode returns the value that a plain MQTT message reports, if it has one.
-func (d *Driver) decode(ctx context.Context, device string, m message) (Value, error) {
+// decode returns the value that a plain MQTT message reports, if it has one. reads calls d.Reads.
+func (d *Driver) decode(m message, reads func(report []byte) (any, error)) (Value, error) {
 	if m.Base64 != nil {
 		return nil, refusal("the report is binary", "")
 	}
@@ -198,11 +193,8 @@ func (d *Driver) decode(ctx context.Context, device string, m message) (Value, e
 
 	var meaning any = report
 	if d.Reads != nil {
-		ctx, cancel := context.WithTimeout(ctx, FunctionTimeout)
-		defer cancel()
-
 		var err error
-		if meaning, err = d.Reads(ctx, device, report); err != nil {
+		if meaning, err = reads(report); err != nil {
 			return nil, refusal("the function that reads reports has failed", explainFailure(err))
 		}
 		if meaning == nil {

@@ -104,7 +104,7 @@ func (s *step) takeTimer(in *agent.Input) error {
 }
 
 func (s *step) takeMessage(m message) error {
-	value, err := s.group.decode(s.ctx, s.device, m)
+	value, err := s.group.decode(m, s.callReads)
 	switch {
 	case value == nil:
 	case m.Retained:
