@@ -5,6 +5,8 @@
 // declares the app and performs its calls. A call is bound to a tool process before it is marked as started, and is
 // judged by that process's own declarations. A tool process that was replaced ends after its last function has returned.
 //
+// The node takes the steps of declared devices itself, and asks the app only for their functions; see devices.go.
+//
 // New code must be able to continue the unfinished runs. reload.go and trial.go refuse it otherwise, pool.go keeps refused
 // code from taking steps, and stranded.go reports the runs if such code runs anyway.
 //
@@ -14,7 +16,7 @@
 // no other problem.
 //
 // The node keeps no copy of the old code, because it cannot know all files of a program. Only processes have it. When
-// the last agent process is gone, steps use the files even if they were refused: otherwise nothing could close a valve.
+// the last agent process is gone, steps use the files even if they were refused: otherwise no run could go on.
 // The same goes for calls when the tool process is gone.
 package app
 
@@ -23,6 +25,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -42,6 +45,9 @@ const (
 	// maxChangingStarts is the number of consecutive starts after which the command itself is taken to change its files,
 	// as "go build && ./app" does. Each start would otherwise cause the next.
 	maxChangingStarts = 3
+
+	// logExceptions is the variable that allows the text of exceptions in the log.
+	logExceptions = "POSTRIDER_LOG_EXCEPTIONS"
 )
 
 // ErrSlowStart means that a program has used up the time for its start.
@@ -82,7 +88,7 @@ type App struct {
 	failure *failure
 	all     []*tool.AppProcess // the current and the retired processes
 
-	// dropped has the last rules of the devices whose agents a reload has removed, so that their holds still end.
+	// dropped has the rules for each declaration of devices that a reload has removed, so that their holds still end.
 	dropped map[string]*device.Agent
 }
 
@@ -120,7 +126,7 @@ func newApp(set *Set, name, command string) *App {
 	launch := subprocess.WithDefault(command, "PYTHONHASHSEED", "0") // a replay must see sets in the same order
 	if set.o.Exec.Reload {
 		launch = subprocess.WithDefault(launch, subprocess.SDKCacheVariable, subprocess.SDKCacheInDev)
-		launch = subprocess.WithDefault(launch, "POSTRIDER_LOG_EXCEPTIONS", "1")
+		launch = subprocess.WithDefault(launch, logExceptions, "1")
 	}
 
 	a := &App{
@@ -336,10 +342,11 @@ func (a *App) replace(next generation) {
 		next.former = previous.Layout
 	}
 	for _, declared := range previous.Agents {
-		if !next.HasAgent(declared.Name) {
-			a.dropped[declared.Name] = declared.nodeRules()
+		if rules := declared.nodeRules(); rules != nil && !next.HasAgent(declared.Name) {
+			a.dropped[declared.Name] = rules.Undeclared()
 		}
 	}
+	maps.DeleteFunc(a.dropped, func(name string, _ *device.Agent) bool { return next.HasAgent(name) })
 	a.current, a.failure, a.blocked = next, nil, false
 	a.mu.Unlock()
 

@@ -123,10 +123,11 @@ func (p project) crashTools() {
 
 // settings are those of a host.
 type settings struct {
-	dev    bool
-	calls  node.Calls
-	hidden []string
-	more   func(o *node.Options)
+	dev     bool
+	growing bool // the pool has no limit of one process
+	calls   node.Calls
+	hidden  []string
+	more    func(o *node.Options)
 }
 
 // host is a running node with one app.
@@ -142,9 +143,14 @@ func start(t *testing.T, source string, s settings) *host {
 	h := &host{project: newProject(t, source), log: &testkit.Log{}}
 	db, log := filepath.Join(h.dir, "node.db"), h.log.Logger()
 
+	procs := 1
+	if s.growing {
+		procs = 0
+	}
+
 	var err error
 	h.set, err = app.Open(t.Context(), []string{h.command()}, app.Options{
-		Exec:  agenthost.ExecOptions{Reload: s.dev, Logger: log, Procs: 1},
+		Exec:  agenthost.ExecOptions{Reload: s.dev, Logger: log, Procs: procs},
 		Tools: tool.Options{Dir: ops.ToolDir(db), Logger: log, HiddenEnv: s.hidden, MaxResult: s.calls.MaxResult},
 
 		Approve:     s.calls.Approve,

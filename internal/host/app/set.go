@@ -188,6 +188,12 @@ func (s *Set) Plan() *Plan {
 	}
 	p.add(s.o.Builtin.Layout)
 
+	for _, a := range s.Apps { // first, because another app may have taken over a name
+		for _, name := range a.droppedDevices() {
+			p.Agents[name] = &hostedAgent{a, name}
+		}
+	}
+
 	for _, a := range s.Apps {
 		g := a.generation()
 		p.generations[a] = g

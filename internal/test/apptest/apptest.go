@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"time"
 )
@@ -18,6 +19,7 @@ type Source struct {
 	Mode    string // "exit", "hang", "raw" or "mcp" imitate programs that are no apps
 	Import  string // another file, relative to this one, whose fields replace these
 	Stdout  string // written before the first request is read
+	Gate    string // a file whose existence keeps a new process from reading its first request
 
 	Agents, Subscriptions, Schedules, Warnings json.RawMessage // as declared
 
@@ -45,7 +47,8 @@ type Args struct {
 	Result json.RawMessage // default: the version
 }
 
-// State is that of every agent. An input's data may be {"calls": […]}, {"usage": …} or {"error": …}.
+// State is that of every agent. An input's data may be {"calls": […]}, {"usage": …} or {"error": …}, or the
+// string "hang" or "crash". The function reads of a device returns its report, and payload its arguments.
 type State struct {
 	Version string            `json:"version"`
 	Agent   string            `json:"agent"`
@@ -77,6 +80,10 @@ func Main(path string) int {
 	}
 
 	_, _ = io.WriteString(os.Stdout, p.Stdout)
+
+	for p.Gate != "" && p.exists(p.Gate) {
+		<-time.After(5 * time.Millisecond)
+	}
 
 	switch p.Mode {
 	case "exit":
@@ -149,6 +156,23 @@ func (p *program) write(message object) {
 func (p *program) step(r request) {
 	if r.Replay == "check" {
 		p.write(object{"id": r.ID})
+		return
+	}
+
+	switch string(r.Input.Data) {
+	case `"hang"`:
+		p.record("hung.log", strconv.Itoa(os.Getpid()))
+		<-time.After(time.Hour)
+	case `"crash"`:
+		os.Exit(1)
+	}
+
+	switch r.Input.Type {
+	case "postrider.device.reads":
+		p.write(object{"id": r.ID, "state": r.Input.Data})
+		return
+	case "postrider.device.payload":
+		p.write(object{"id": r.ID, "messages": []object{{"topic": "ignored", "data": r.Input.Data}}})
 		return
 	}
 
