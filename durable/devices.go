@@ -79,7 +79,8 @@ type DeviceNotice struct {
 	Value   any    `json:"value"` // a string, a float64 or a bool
 	Text    string `json:"text"`  // for a person, such as: valve 2 has not confirmed CLOSE
 
-	// Reason says why a hold has not taken effect: late, unconfirmed, unknown_value, overridden, released, by_hand or cut_off.
+	// Reason says why a hold has not taken effect: late, restored, locked, unconfirmed, unknown_value, overridden,
+	// released, by_hand or cut_off.
 	Reason string `json:"reason,omitempty"`
 }
 

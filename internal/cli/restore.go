@@ -47,6 +47,8 @@ Every unfinished tool call becomes uncertain, because the lost history may have 
 follow from inputs that were pending in the backup. Use postrider calls retry or postrider calls resolve for each. The
 node itself retries only the unfinished calls of idempotent tools.
 
+The holds of devices end, and their locks stay. A lock that is newer than the backup is lost.
+
 A restore in place keeps all steps, including those taken after a rollback. Records that are not shipped yet move to the
 new branch, because their keys may have been used before the rollback. An ordinary backup keeps its keys.
 

@@ -319,6 +319,26 @@ func TestLoopsHoldAgainAfterARestore(t *testing.T) {
 	}
 }
 
+func TestDevicesAnswerLetsALoopHoldAgain(t *testing.T) {
+	loop := durable.NewWorkflow("heat", func(w *durable.Workflow, _ any) (nothing, error) {
+		err := w.Sleep(time.Minute)
+		for err == nil {
+			taps.Hold(w, "1", "OPEN", time.Hour)
+			_, err = taps.Ended(w, "1", 2*time.Hour)
+		}
+		return nothing{}, err
+	})
+
+	onSite(t, durable.App{taps, loop}, func(s *restoredSite) {
+		s.Send("heat", "h", "start", nil)
+		s.restore(24 * time.Hour)
+		s.start()
+		s.Advance(time.Second)
+		s.wantOpened(true)
+		s.wantRestoredHolds(1)
+	})
+}
+
 func TestTickAfterARestoreHolds(t *testing.T) {
 	onSite(t, durable.App{taps, doser("dose", 0).OnSchedule("@every 10m")}, func(s *restoredSite) {
 		s.restore(25 * time.Minute)
@@ -380,6 +400,29 @@ func TestRestoreCommandsAToolOnlyToRest(t *testing.T) {
 		s.Advance(time.Second)
 		if len(calls) == 0 || slices.Contains(calls, 1) {
 			s.T.Fatalf("the tool has got the values %v, want only the rest", calls)
+		}
+	})
+}
+
+// The timer that repeats the command is in the backup, which would make the call of any other agent uncertain.
+func TestEveryCallOfADeviceIsPerformedAfterARestore(t *testing.T) {
+	set := durable.NewTool("set", func(context.Context, durable.DeviceCommand[int]) (nothing, error) {
+		return nothing{}, &durable.Failure{Text: "the bus is busy", Final: true}
+	}).Idempotent()
+	pumps := durable.NewDevices("pump", []string{"1"}, durable.DeviceOptions[int]{Tool: set, Rest: new(0)})
+
+	onSite(t, durable.App{pumps, set}, func(s *restoredSite) {
+		s.restore(time.Hour)
+		before := len(s.Calls())
+		s.start()
+		s.Advance(time.Minute)
+
+		var uncertain int
+		s.Operate(func(ctx context.Context, store *node.Store) error {
+			return store.Get(ctx, "SELECT count(*) FROM call WHERE repeat_risk <> 0", nil, &uncertain)
+		})
+		if performed := len(s.Calls()) - before; performed == 0 || uncertain > 0 {
+			s.T.Fatalf("%d calls were performed, and %d were uncertain", performed, uncertain)
 		}
 	})
 }
