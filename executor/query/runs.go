@@ -180,14 +180,21 @@ type RunDetail struct {
 
 // Show reads a run from one snapshot. It returns ErrNotFound if there is no such run.
 func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDetail, error) {
-	tx, err := store.Reader().BeginTx(ctx, nil)
-	if err != nil {
+	var d RunDetail
+	var readErr error
+	err := store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		d, readErr = readDetail(ctx, store, tx, tenant, run)
+		return readErr
+	})
+	if err != nil && readErr == nil {
 		return RunDetail{}, fmt.Errorf("show run %s: %w", run, err)
 	}
-	defer tx.Rollback()
+	return d, readErr
+}
 
+func readDetail(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot, tenant, run string) (RunDetail, error) {
 	var d RunDetail
-	err = tx.QueryRowContext(ctx, runQuery+" WHERE r.tenant = ? AND r.name = ? AND r.name <> ?",
+	err := tx.QueryRowContext(ctx, runQuery+" WHERE r.tenant = ? AND r.name = ? AND r.name <> ?",
 		tenant, run, record.NodeRun).Scan(d.dest()...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return RunDetail{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)

@@ -40,12 +40,16 @@ func (s *StepInfo) dest() []any {
 // Steps lists at most limit steps of a run's live lineage, newest first. It starts below step before, or at the head if
 // before is 0. It returns ErrNotFound if there is no such run.
 func Steps(ctx context.Context, store *sqlite.Store, tenant, run string, before int64, limit int) ([]StepInfo, error) {
-	tx, err := store.Reader().BeginTx(ctx, nil)
-	if err != nil {
+	var list []StepInfo
+	var readErr error
+	err := store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		list, readErr = readSteps(ctx, tx, tenant, run, before, limit)
+		return readErr
+	})
+	if err != nil && readErr == nil {
 		return nil, fmt.Errorf("list steps of run %s: %w", run, err)
 	}
-	defer tx.Rollback()
-	return readSteps(ctx, tx, tenant, run, before, limit)
+	return list, readErr
 }
 
 func readSteps(ctx context.Context, tx sqlite.ReadTx, tenant, run string, before int64, limit int) ([]StepInfo, error) {
