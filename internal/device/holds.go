@@ -213,7 +213,7 @@ func (s *step) decide() Value {
 		return nil
 	}
 
-	deciding := s.ranked()[len(s.Holds)-1]
+	deciding := s.Ranked()[len(s.Holds)-1]
 	if deciding.Lock && s.group.Rest != nil { // an edit may have changed the rest
 		return s.group.Rest
 	}
@@ -226,7 +226,7 @@ func (s *step) lastOfWanted() (last *Hold) {
 		return nil
 	}
 
-	for _, h := range slices.Backward(s.ranked()) {
+	for _, h := range slices.Backward(s.Ranked()) {
 		if last == nil || h.Until.After(last.Until.Time) {
 			if !same(h.Value, s.Wanted) {
 				break
@@ -244,8 +244,8 @@ func (s *step) timeLeft(h *Hold) time.Duration {
 	return min(h.duration(), h.Until.Sub(s.now))
 }
 
-// ranked returns the holds with the deciding one last. The sort is stable, so among equals that is the newest.
-func (s *step) ranked() []*Hold { return slices.SortedStableFunc(slices.Values(s.Holds), byRank) }
+// Ranked returns the holds with the deciding one last. The sort is stable, so among equals that is the newest.
+func (s *State) Ranked() []*Hold { return slices.SortedStableFunc(slices.Values(s.Holds), byRank) }
 
 func byRank(a, b *Hold) int { return a.rank() - b.rank() }
 

@@ -86,7 +86,7 @@ var arrows = map[string][]string{
 	"durable/cli":            {"durable", "internal/cli"},
 	"durable/durabletest": {
 		"agent", "durable", "durable/internal/value", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
-		"internal/record/journal", "internal/setup", "internal/sqlite", "node", "internal/trait",
+		"internal/record/journal", "internal/setup", "internal/sqlite", "node", "internal/trait", "internal/device",
 	},
 	"internal/device":        {"agent", "internal/record", "internal/record/ingress", "internal/setup", "internal/trait"},
 	"durable/internal/value": {"internal/delta"},
@@ -305,7 +305,7 @@ var arrows = map[string][]string{
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/ops",
 		"internal/record", "internal/record/ingress", "internal/series", "internal/setup", "internal/sqlite",
 		"internal/sqlite/idempotency", "internal/web/httpapi", "outbox",
-		"internal/record/journal",
+		"internal/record/journal", "internal/device",
 	},
 	"internal/web/console/browsertest": {},
 	"internal/web/httpapi": {

@@ -23,6 +23,10 @@ func (n *counts) needAttention() int64 {
 
 // attention lists what waits for an operator. It reads only the kinds that n counts.
 func (c *Console) attention(ctx context.Context, n *counts) (items g.Group, err error) {
+	if n.unreachable.devices > 0 {
+		items = append(items, n.unreachable.item())
+	}
+
 	for _, kind := range []struct {
 		count int64
 		read  func(context.Context) (items g.Group, covered int64, err error)

@@ -23,6 +23,8 @@ type counts struct {
 	leftovers query.Leftovers
 	unknown   []setup.Pattern // the names in flags that match no tool
 
+	unreachable unreachable
+
 	// hasDevices and fleetWaiting serve only the navigation. fleetWaiting comes from the fold.
 	hasDevices   bool
 	fleetWaiting int64
@@ -80,7 +82,13 @@ func (c *Console) readCounts(ctx context.Context) (n counts, err error) {
 		return counts{}, err
 	}
 	n.unknown = slices.DeleteFunc(stored.Report.UnusedPatterns(), func(p setup.Pattern) bool { return !p.NeedsAttention() })
-	n.hasDevices = slices.ContainsFunc(stored.Report.Agents, hasDevices)
+
+	devices, err := c.devicesOf(ctx, &stored.Report)
+	if err != nil {
+		return counts{}, err
+	}
+	n.hasDevices = len(devices) > 0
+	n.unreachable = countUnreachable(devices)
 
 	cache.counts, cache.until = n, time.Now().Add(min(max(countReuseFactor*time.Since(start), minCountReuse), maxCountReuse))
 	c.history.noteBacklog(n.Due, n.Pending)

@@ -3,13 +3,12 @@ package console
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
-	"time"
 
 	"postrider/executor"
 	"postrider/executor/query"
+	rules "postrider/internal/device"
 	"postrider/internal/record"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
@@ -21,52 +20,51 @@ type device struct {
 	name    string // the name of the device's run, as the app wrote it
 	runName string // the name of the run, as it is stored
 
+	hasReports bool    // it has a report topic, as each device with a command topic does, so it needs a broker
+	outage     *outage // nil unless it needs a broker that is down
+
 	run        query.RunInfo // the zero value if there is no such run
-	state      deviceState
+	state      *rules.State  // the SDKs of 0.6.0 store the same JSON
 	unreadable bool
 }
 
-// deviceState is the part of a device's state that the console shows. Both SDKs store the same JSON.
-type deviceState struct {
-	Wanted, Reported json.RawMessage
-	Holds            []deviceHold // the newest is last
-	ByHand           *deviceHold  `json:"by_hand"`
-	CutOff           bool         `json:"cut_off"`
-	Awaiting         bool         // a command has no answer yet
-	Unconfirmed      bool         // the lack of an answer has lasted long enough for an alarm
-}
-
-type deviceHold struct {
-	Holder string // a run, or else words that no run can have as its name
-	Value  json.RawMessage
-	Until  time.Time
-	Lock   bool
-}
-
-func (hold deviceHold) isOperatorsLock() bool { return hold.Lock && hold.Holder == "an operator" }
-
-func (hold deviceHold) rank() int {
-	switch {
-	case hold.isOperatorsLock():
-		return 2
-	case hold.Lock:
-		return 1
-	}
-	return 0
-}
-
 // declaredDevices returns the devices of all apps, without reading their runs.
-func (c *Console) declaredDevices(ctx context.Context) (list []device, _ error) {
+func (c *Console) declaredDevices(ctx context.Context) ([]device, error) {
 	stored, err := setup.ReadNode(ctx, c.Node.Store)
-	for _, a := range stored.Report.Agents {
+	if err != nil {
+		return nil, err
+	}
+	return c.devicesOf(ctx, &stored.Report)
+}
+
+func (c *Console) devicesOf(ctx context.Context, node *setup.Node) (list []device, _ error) {
+	if !slices.ContainsFunc(node.Agents, hasDevices) {
+		return nil, nil
+	}
+	relay, err := setup.ReadRelay(ctx, c.Node.Store)
+	if err != nil {
+		return nil, err
+	}
+	down := outageOf(&relay)
+
+	for _, a := range node.Agents {
 		if a.Devices == nil {
 			continue
 		}
+
+		d := device{agent: &a}
+		d.hasReports = slices.ContainsFunc(node.AppRules, func(r setup.Rule) bool { return r.Agent == a.Name })
+		if d.hasReports {
+			d.outage = down
+		}
+
 		for _, name := range a.Devices.Runs {
-			list = append(list, device{agent: &a, name: name, runName: record.ResolveRun(name)})
+			d.name = name
+			d.runName = record.ResolveRun(name)
+			list = append(list, d)
 		}
 	}
-	return list, err
+	return list, nil
 }
 
 func hasDevices(a setup.Agent) bool { return a.Devices != nil && len(a.Devices.Runs) > 0 }
@@ -85,6 +83,7 @@ func (c *Console) findDevice(ctx context.Context, tenant, run string) (*device, 
 func (c *Console) readDevice(ctx context.Context, d device) (*device, error) {
 	run, err := query.Show(ctx, c.Node.Store, record.DefaultTenant, d.runName)
 	d.run = run.RunInfo
+	d.state = &rules.State{}
 
 	switch {
 	case errors.Is(err, executor.ErrNotFound):
@@ -92,8 +91,12 @@ func (c *Console) readDevice(ctx context.Context, d device) (*device, error) {
 		d.unreadable = true
 	case err != nil:
 		return nil, err
-	case d.ownsRun() && len(run.State) > 0:
-		d.unreadable = json.Unmarshal(run.State, &d.state) != nil
+	case d.ownsRun():
+		state, err := rules.ParseState(run.State)
+		d.unreadable = err != nil || slices.Contains(state.Holds, nil)
+		if !d.unreadable {
+			d.state = state
+		}
 	}
 	return &d, nil
 }
@@ -101,6 +104,15 @@ func (c *Console) readDevice(ctx context.Context, d device) (*device, error) {
 func (d *device) url() string { return runURL(record.DefaultTenant, d.runName) }
 
 func (d *device) ownsRun() bool { return d.run.Agent == d.agent.Name }
+
+// isHosted reports whether the node runs the device's rules. Otherwise an SDK of 0.6.0 runs its own.
+func (d *device) isHosted() bool { return d.agent.Devices.Hosted }
+
+// refusesRewind reports whether the device could stay on after a rewind. d may be nil.
+func (d *device) refusesRewind() bool {
+	hasOwnRules := d != nil && d.ownsRun() && !d.isHosted()
+	return hasOwnRules && !d.unreadable
+}
 
 // canLock reports whether the device has a rest, at which the console can lock it.
 func (d *device) canLock() bool { return d.agent.Devices.Rest != nil }
@@ -112,7 +124,7 @@ func (d *device) stopped() string {
 		return "its run belongs to the agent " + d.run.Agent
 	case d.run.Status == "done" || d.run.Status == "failed":
 		return "its run has ended"
-	case d.run.Status == "paused" || d.run.Held: // a held run may still take the step of a cancellation
+	case d.run.Status == "paused" || d.run.Held:
 		return "its run is paused"
 	}
 	return ""
@@ -126,6 +138,7 @@ func (d *device) unwatched() string {
 		when(isRetrying(&d.run), "the next step of its run has not succeeded yet"))
 }
 
+// hasProblem reports whether the device has a problem of its own, which an outage is not.
 func (d *device) hasProblem() bool {
 	return d.unwatched() != "" || d.state.Unconfirmed || d.state.CutOff
 }

@@ -2,8 +2,11 @@ package console
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -12,6 +15,8 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/executor/query"
+	rules "postrider/internal/device"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -21,29 +26,67 @@ import (
 
 const maxLock = 365 * 24 * time.Hour
 
+// deviceForm names its device, because in a list it covers other rows. id must be unique among the forms of the device.
+func deviceForm(d *device, id, action, label, class, back string, content ...g.Node) g.Node {
+	return confirmable(id+":"+d.runName, label,
+		form(d.url()+"/"+action, back, h.Class("stack"),
+			h.Strong(text(d.name)), g.Group(content), actions(button(label, class))))
+}
+
 // deviceForms offers the actions that can take effect now. A paused run takes a cancellation, but would only queue a lock.
-// Each form names its device, because in a list it covers other rows.
 func deviceForms(d *device, back string) g.Node {
-	offer := func(action, label, class string, content ...g.Node) g.Node {
-		return confirmable(action+":"+d.runName, label,
-			form(d.url()+"/"+action, back, h.Class("stack"),
-				h.Strong(text(d.name)), g.Group(content), actions(button(label, class))))
-	}
 	takesInputs := d.stopped() == ""
 	takesCancellation := d.ownsRun() && d.run.Cancellable && (takesInputs || d.run.Status == "paused")
 
+	keptLocks := "all locks"
+	if !d.isHosted() {
+		keptLocks = "an operator's lock"
+	}
+
 	return g.Group{
-		g.If(takesCancellation, offer("end-holds", "End the holds", "danger",
-			h.P(g.Text("This ends all holds and a change by hand, but keeps an operator's lock. The app can hold the device again.")),
+		g.If(takesCancellation, deviceForm(d, "end-holds", "end-holds", "End the holds", "danger", back,
+			h.P(g.Text("This ends all holds and a change by hand, but keeps "+keptLocks+". The app can hold the device again.")),
 			textInput("Reason (optional)", "reason", ""))),
-		g.If(takesInputs && d.canLock(), offer("lock", "Lock at rest", "primary",
-			h.P(g.Text("The lock keeps the device at "), deviceValue(d.agent.Devices.Rest),
-				g.Text(", against any hold or change by hand. Its deadline, a restore or a rewind ends it, so "),
+		g.If(takesInputs && d.canLock(), deviceForm(d, "lock", "lock", "Lock at rest", "primary", back,
+			h.P(g.Text("The lock keeps the device at "), restOf(d), g.Text(", against any hold or change by hand. "),
+				g.Text("It ends at its deadline, and a restore from an older backup loses it, so "),
 				h.Strong(g.Text("switch the power off for repairs."))),
 			textInput("Duration", "duration", "", h.Required(), h.Placeholder("Such as 30m, 2h or 7d")))),
-		g.If(takesInputs && slices.ContainsFunc(d.state.Holds, deviceHold.isOperatorsLock), offer("unlock", "Unlock", "primary",
-			h.P(g.Text("Any hold that remains applies again, so the device may switch on at once.")))),
 	}
+}
+
+// pauseDeviceForm is left out where a pause is refused, or would only end the holds.
+func pauseDeviceForm(d *device, back string) g.Node {
+	canPause := d.isHosted() && d.canLock() && d.stopped() == ""
+	return g.If(canPause && !d.state.IsPaused(), deviceForm(d, "pause", "pause", "Pause", "primary", back,
+		h.P(g.Text("This locks the device at "), restOf(d), g.Text(" until you resume it. Its run keeps watching it.")),
+		textInput("Reason (optional)", "reason", "")))
+}
+
+func restOf(d *device) g.Node {
+	rest, _ := rules.ValueOf("the rest", d.agent.Devices.Rest) // nil without one
+	return deviceValue(rest)
+}
+
+// canUnlock reports whether an operator can end a hold by itself. The SDKs of 0.6.0 allow that only for an operator's lock.
+func (d *device) canUnlock(hold *rules.Hold) bool {
+	return hold.Lock && (d.isHosted() || rules.IsOperator(hold.Holder))
+}
+
+// unlockForm offers to end one lock, which the form names by its holder and deadline.
+func unlockForm(d *device, hold *rules.Hold, back string) g.Node {
+	const effect = "Unless another lock remains, any hold applies again, so the device may switch on at once."
+	switch {
+	case !d.canUnlock(hold) || d.stopped() != "":
+		return nil
+	case hold.IsPause():
+		return deviceForm(d, "resume", "resume", "Resume", "primary", back, h.P(g.Text("This ends the pause. "+effect)))
+	}
+
+	return deviceForm(d, "unlock:"+url.QueryEscape(hold.Holder), "unlock", "Unlock", "primary", back,
+		hidden("holder", hold.Holder), hidden("until", hold.Until.Format(time.RFC3339Nano)),
+		h.P(g.Text("This ends the lock of "), runLink(record.DefaultTenant, hold.Holder), g.Text(", which lasts "), deadlineOf(hold),
+			g.Text(". "+effect)))
 }
 
 // deviceOf reads the device whose run the path names.
@@ -92,7 +135,7 @@ func (c *Console) lock(ctx context.Context, r *http.Request, key idempotency.Key
 	}
 
 	data := fmt.Appendf(nil, `{"value":%s,"duration":%q,"lock":true}`, d.agent.Devices.Rest, units.FormatDuration(length))
-	return seeOther(backTo(r, "/devices", "lock")), c.sendToDevice(ctx, d, key, "hold", data)
+	return seeOther(backTo(r, "/devices", "lock")), c.sendToDevice(ctx, d, key, rules.TypeHold, data)
 }
 
 func (c *Console) unlock(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
@@ -100,7 +143,30 @@ func (c *Console) unlock(ctx context.Context, r *http.Request, key idempotency.K
 	if err != nil {
 		return idempotency.Response{}, err
 	}
-	return seeOther(backTo(r, "/devices", "unlock")), c.sendToDevice(ctx, d, key, "release", []byte("null"))
+	if cause := d.stopped(); cause != "" {
+		return idempotency.Response{}, refuseFor(d, cause)
+	}
+	done := seeOther(backTo(r, "/devices", "unlock"))
+
+	// The first submission of this form may have ended the lock.
+	_, err = query.FindInput(ctx, c.Node.Store, record.DefaultTenant, d.runName, inputIDOf(key))
+	if !errors.Is(err, executor.ErrNotFound) {
+		return done, err
+	}
+
+	until, _ := time.Parse(time.RFC3339Nano, r.PostFormValue("until")) // no lock has the zero time
+	named := rules.Unlock{Holder: r.PostFormValue("holder"), Until: until}
+	isNamed := func(hold *rules.Hold) bool { return hold.Holder == named.Holder && hold.Until.Equal(until) }
+	i := slices.IndexFunc(d.state.Holds, isNamed)
+	if i < 0 || !d.canUnlock(d.state.Holds[i]) {
+		return idempotency.Response{}, refuseFor(d, "that lock has ended or has been replaced since the page was loaded")
+	}
+
+	if !d.isHosted() {
+		return done, c.sendToDevice(ctx, d, key, rules.TypeRelease, []byte("null"))
+	}
+	data, _ := json.Marshal(named) // the time has been parsed, so it has a valid year
+	return done, c.sendToDevice(ctx, d, key, rules.TypeUnlock, data)
 }
 
 // sendToDevice needs no stored response, like send. It addresses the run by its declared name, because the input may create

@@ -3,7 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +13,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	rules "postrider/internal/device"
 	"postrider/internal/record"
 )
 
@@ -48,7 +49,11 @@ func (c *Console) devicesPage(ctx context.Context, r *http.Request) (view, error
 		if err != nil {
 			return view{}, err
 		}
-		rows = append(rows, deviceRow(d, here))
+		last, err := c.readLastReport(ctx, d)
+		if err != nil {
+			return view{}, err
+		}
+		rows = append(rows, deviceRow(d, last, here))
 	}
 	content := deviceColumns.table(rows)
 	if len(rows) == 0 {
@@ -57,6 +62,7 @@ func (c *Console) devicesPage(ctx context.Context, r *http.Request) (view, error
 
 	return view{title: "Devices", section: "/devices", body: g.Group{
 		pageHeader(g.Text("Devices"), g.Text("Devices with a problem come first.")),
+		countUnreachable(list).notice(),
 		g.If(len(problems) > 0, h.P(h.ID("device-problems"), h.Class("notice warn"),
 			g.Textf("There is a problem with %s of %s.", quantity(int64(len(problems))), plural(int64(len(list)), "device")))),
 		filterForm("/devices", search != "", textInput("Name contains", "q", search)),
@@ -66,19 +72,21 @@ func (c *Console) devicesPage(ctx context.Context, r *http.Request) (view, error
 	}}, nil
 }
 
-// selectDevices returns the devices whose name contains a text, those with a problem first.
+// selectDevices returns the devices whose name contains a text, first those with a problem, and then the unreachable ones.
 func selectDevices(list []device, problems map[string]bool, search string) []device {
-	var first, others []device
+	var first, second, others []device
 	for _, d := range list {
 		switch {
 		case !strings.Contains(strings.ToLower(d.name), strings.ToLower(search)):
 		case problems[d.runName]:
 			first = append(first, d)
+		case d.outage != nil:
+			second = append(second, d)
 		default:
 			others = append(others, d)
 		}
 	}
-	return append(first, others...)
+	return slices.Concat(first, second, others)
 }
 
 // problemCache shares the search for problems among all open pages, because it reads the state of every device. It only
@@ -114,66 +122,65 @@ func (c *Console) deviceProblems(ctx context.Context, list []device) (map[string
 	return runs, nil
 }
 
-func deviceRow(d *device, back string) g.Node {
+func deviceRow(d *device, last lastReport, back string) g.Node {
 	name := text(d.name)
 	if d.run.Run != "" {
 		name = link(d.url(), d.name)
 	}
 	return deviceColumns.row("device:"+d.runName, h.Strong(name), deviceStatus(d),
-		deviceValue(d.state.Wanted), lastReport(d), holdList(d, holdsPerRow), actions(deviceForms(d, back)))
+		deviceValue(d.state.Wanted), reported(d, last), holdList(d, holdsPerRow, back), actions(deviceForms(d, back)))
 }
 
 // deviceCard shows a device on the page of its run.
-func deviceCard(d *device) g.Node {
+func (c *Console) deviceCard(ctx context.Context, d *device, back string) (g.Node, error) {
+	last, err := c.readLastReport(ctx, d)
 	return card("device", "Device", padded(
 		facts(fact(true, "Status", deviceStatus(d)), fact(true, "Wanted", deviceValue(d.state.Wanted)),
-			fact(true, "Reported", lastReport(d))),
+			fact(true, "Reported", reported(d, last))),
 		facts(fact(true, "Holds", h.Div(h.Class("scroll"), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Holds"),
-			holdList(d, len(d.state.Holds)))))))
+			holdList(d, len(d.state.Holds), back)))))), err
 }
 
 func deviceStatus(d *device) g.Node {
 	status := func(tone, label, detail string) g.Node {
 		return h.Div(tonedBadge(tone, label), secondLine(detail != "", text(detail)))
 	}
-	unwatched, state := d.unwatched(), &d.state
+	unwatched, state := d.unwatched(), d.state
+	isBusy := state.Awaiting || d.run.Cancelling
+
+	var down g.Node
+	if d.outage != nil {
+		down = status("bad", "unreachable", capitalize(d.outage.cause)+".")
+	}
 
 	return g.Group{
+		down,
 		g.If(unwatched != "", status("bad", "not watched", "Nothing watches this device: "+unwatched+".")),
 		g.If(state.Unconfirmed, status("bad", "unconfirmed", "It has not confirmed the wanted value.")),
 		g.If(state.CutOff, status("warn", "cut off", "It has returned to rest by itself, and stays there until its holds end.")),
 		g.If(state.Awaiting && !state.Unconfirmed && unwatched == "", status("busy", "no answer yet", "")),
-		g.If(d.run.Cancelling, status("busy", "ending the holds", "They apply until its run takes that step.")),
-		g.If(!state.Awaiting && !d.run.Cancelling && !d.hasProblem(), status("good", "ok", "")),
+		g.If(d.run.Cancelling, status("busy", "action pending", "An operator's action takes effect in the next step of its run.")),
+		g.If(!isBusy && !d.hasProblem() && d.outage == nil, status("good", "ok", "")),
 	}
-}
-
-// lastReport shows the reported value. A run that has stopped takes no newer report.
-func lastReport(d *device) g.Node {
-	isOld := d.ownsRun() && d.stopped() != ""
-	return g.Group{deviceValue(d.state.Reported), secondLine(isOld, g.Text("before its run stopped"))}
 }
 
 // deviceValue shows text without its quotes, and a number or a boolean as it is stored.
-func deviceValue(value json.RawMessage) g.Node {
-	shown := string(value)
-	if shown == "null" {
-		shown = ""
+func deviceValue(value rules.Value) g.Node {
+	var shown string
+	if value != nil {
+		shown = fmt.Sprint(value)
 	}
-	_ = json.Unmarshal(value, &shown) // any other value than text leaves it unchanged
 	return orNone(record.Shorten(shown, inlineBytes), code)
 }
 
-// holdList shows a change by hand and up to limit holds. It starts with those that outrank the others: an operator's lock,
+// holdList shows a change by hand and up to limit holds. It starts with those that outrank the others: operators' locks,
 // other locks, and then the newest hold.
-func holdList(d *device, limit int) g.Node {
-	holds := slices.Clone(d.state.Holds)
+func holdList(d *device, limit int, back string) g.Node {
+	holds := d.state.Ranked()
 	slices.Reverse(holds)
-	slices.SortStableFunc(holds, func(a, b deviceHold) int { return b.rank() - a.rank() })
 
-	item := func(hold *deviceHold, verb string, holder g.Node) g.Node {
-		return h.Li(deviceValue(hold.Value), g.Text(" "+verb+" "), holder,
-			secondLine(true, g.Text("until "), timestamp(hold.Until.UnixMicro())))
+	item := func(hold *rules.Hold, verb string, holder g.Node) g.Node {
+		return h.Li(deviceValue(hold.Value), g.Text(" "+verb+" "), holder, secondLine(true, deadlineOf(hold)), unlockForm(d, hold, back))
 	}
 	var items g.Group
 	if d.state.ByHand != nil {
@@ -181,7 +188,7 @@ func holdList(d *device, limit int) g.Node {
 	}
 	for _, hold := range holds[:min(len(holds), limit)] {
 		verb := cmp.Or(when(hold.Lock, "locked by"), "held by")
-		items = append(items, item(&hold, verb, runLink(record.DefaultTenant, hold.Holder)))
+		items = append(items, item(hold, verb, runLink(record.DefaultTenant, hold.Holder)))
 	}
 	if len(holds) > limit {
 		items = append(items, h.Li(link(d.url(), quantity(int64(len(holds)-limit))+" more")))
@@ -191,4 +198,11 @@ func holdList(d *device, limit int) g.Node {
 		return muted(g.Text("none"))
 	}
 	return h.Ul(h.Class("holds"), items)
+}
+
+func deadlineOf(hold *rules.Hold) g.Node {
+	if hold.IsPause() {
+		return g.Text("until it is resumed")
+	}
+	return g.Group{g.Text("until "), timestamp(hold.Until.UnixMicro())}
 }

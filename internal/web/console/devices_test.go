@@ -11,14 +11,14 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/query"
-	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/setup"
 	"postrider/internal/trait"
 	"postrider/node"
 )
 
-// valves stands for the agent of app.devices. An input of the type "state" sets its state.
+// valves stands for devices whose rules are those of an SDK of 0.6.0, and which need no broker.
+// An input of the type "state" sets its state.
 type valves struct{ setup.Devices }
 
 func (v valves) Traits() trait.Set { return trait.Set{Devices: &v.Devices} }
@@ -30,8 +30,13 @@ func (valves) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	}
 
 	effects := agent.Effects{State: s.State, Cancellable: true}
-	if s.Input.Type == "state" {
+	switch s.Input.Type {
+	case "state":
 		effects.State = s.Input.Data
+	case "done":
+		effects.Next = agent.Done
+	case "retryable":
+		return effects, &agent.Error{Code: agent.Retryable, Message: "the app has failed"}
 	}
 	return effects, nil
 }
@@ -56,6 +61,14 @@ func (s *site) setDevice(run, state string) {
 	sent, err := s.Send(s.t.Context(), node.Input{Agent: "valve", Run: run, Type: "state", Data: []byte(state)})
 	must(s.t, err)
 	must(s.t, s.Wait(s.t.Context(), sent))
+}
+
+// stopDevice sends an input of the type retryable, which pauses the run, or done, which ends it.
+func (s *site) stopDevice(run, typ string) {
+	s.t.Helper()
+	sent, err := s.Send(s.t.Context(), node.Input{Agent: "valve", Run: run, Type: typ})
+	must(s.t, err)
+	_ = s.Wait(s.t.Context(), sent) // it may be meant to fail
 }
 
 // wantFromConsole checks the types and data of the inputs that the console has stored for a run.
@@ -116,8 +129,8 @@ func TestHoldsThatOutrankOthersAreShownFirst(t *testing.T) {
 	s.setDevice("valve-2", `{"holds":[`+strings.Join(holds, ",")+`],"by_hand":{"holder":"by hand","value":2,`+until+`}}`)
 
 	const end = "until 2100-01-02 03:04:05"
-	p := s.get("/devices").wantColumn("Holds",
-		"2 set by hand"+end+"0 locked by an operator"+end+"0 locked by window"+end+"1 held by soak-255"+end+"253 more")
+	p := s.get("/devices").wantText("2 set by hand"+end+"0 locked by an operator"+end+"Unlock…",
+		"Unlock0 locked by window"+end+"1 held by soak-255"+end+"253 more")
 	if p.find("a", "an operator") != nil || attribute(p.mustFind("a", "window"), "href") != "/runs/default/window" {
 		t.Error("only a holder that is a run must be a link")
 	}
@@ -125,39 +138,37 @@ func TestHoldsThatOutrankOthersAreShownFirst(t *testing.T) {
 }
 
 func TestDevicesWithAProblemComeFirst(t *testing.T) {
-	s := newDeviceSite(t, lockable("fine", "silent", "dry", "paused", "ended", "taken", "missing", "garbled"))
+	s := newDeviceSite(t, lockable("fine", "silent", "dry", "paused", "ended", "taken", "missing", "garbled", "null"))
 	for _, run := range []string{"fine", "paused", "ended"} {
 		s.setDevice(run, "{}")
 	}
 	s.setDevice("silent", `{"awaiting":true,"unconfirmed":true}`)
 	s.setDevice("dry", `{"cut_off":true}`)
 	s.setDevice("garbled", `{"holds":7}`)
+	s.setDevice("null", `{"holds":[null]}`)
 	s.send("taken", "t", `{"wanted":"not the device's"}`)
-	s.do("POST", "/runs/default/paused/pause", url.Values{}).wantText("Check that it is at rest.")
-	s.do("POST", "/runs/default/ended/force-cancel", url.Values{}).wantText("Check that it is at rest.")
+	s.stopDevice("paused", "retryable")
+	s.stopDevice("ended", "done")
 	s.await("/runs/default/paused", "This run is paused")
 	s.await("/runs/default/ended", "This run has ended")
 
 	const unwatched = "not watchedNothing watches this device: "
-	s.get("/devices").wantText("There is a problem with 7 of 8 devices.").wantNoText("not the device's").
-		wantColumn("Device", "silent", "dry", "paused", "ended", "taken", "missing", "garbled", "fine").
+	s.get("/devices").wantText("There is a problem with 8 of 9 devices.").wantNoText("not the device's").
+		wantColumn("Device", "silent", "dry", "paused", "ended", "taken", "missing", "garbled", "null", "fine").
 		wantColumn("Status",
 			"unconfirmedIt has not confirmed the wanted value.",
 			"cut offIt has returned to rest by itself, and stays there until its holds end.",
 			unwatched+"its run is paused.", unwatched+"its run has ended.", unwatched+"its run belongs to the agent a.",
-			unwatched+"it has no run yet.", unwatched+"its state cannot be read.", "ok")
+			unwatched+"it has no run yet.", unwatched+"its state cannot be read.", unwatched+"its state cannot be read.", "ok")
 }
 
-func TestDevicesShowNothingOldAsCurrent(t *testing.T) {
-	s := newDeviceSite(t, lockable("paused", "hangs"))
-	s.setDevice("paused", `{"reported":1}`)
+func TestDeviceWithAPendingActionIsNotOK(t *testing.T) {
+	s := newDeviceSite(t, lockable("hangs"))
 	s.setDevice("hangs", `{"reported":2}`)
-	s.do("POST", "/runs/default/paused/pause", url.Values{})
-	s.await("/runs/default/paused", "This run is paused")
 	s.do("POST", "/runs/default/hangs/end-holds", url.Values{})
 
-	s.get("/devices").wantColumn("Reported", "1before its run stopped", "2").wantColumn("Status",
-		"not watchedNothing watches this device: its run is paused.", "ending the holdsThey apply until its run takes that step.")
+	s.get("/devices").wantColumn("Reported", "2").
+		wantColumn("Status", "action pendingAn operator's action takes effect in the next step of its run.")
 }
 
 func TestManyDevicesArePagedAndSearched(t *testing.T) {
@@ -220,25 +231,24 @@ func TestLockNeedsARest(t *testing.T) {
 }
 
 func TestStoppedDeviceRunQueuesNoAction(t *testing.T) {
-	s := newDeviceSite(t, lockable("valve-2"))
-	s.setDevice("valve-2", `{"holds":[`+operatorsLock+`]}`)
-	stale := s.get("/devices")
+	s := newDeviceSite(t, lockable("paused", "ended"))
+	stale := map[string]*page{}
+	for run, typ := range map[string]string{"paused": "retryable", "ended": "done"} {
+		s.setDevice(run, `{"holds":[`+operatorsLock+`]}`)
+		stale[run] = s.get("/devices?q=" + run)
+		s.stopDevice(run, typ)
+	}
 
-	_, err := ops.PauseRun{Tenant: "default", Run: "valve-2"}.Do(t.Context(), s.Store())
-	must(t, err)
-	stale.submit("Lock at rest", "duration", "1h").wantStatus(409).wantText("its run is paused")
-	stale.submit("Unlock").wantStatus(409).wantText("its run is paused")
-	s.await("/runs/default/valve-2", "Resume").wantText("End the holds").wantNoText("Lock at rest").wantNoText("Unlock")
+	s.await("/runs/default/paused", "Resume").wantText("End the holds").wantNoText("Lock at rest").wantNoText("Unlock")
+	stale["paused"].submit("Lock at rest", "duration", "1h").wantStatus(409).wantText("its run is paused")
+	stale["paused"].submit("Unlock").wantStatus(409).wantText("its run is paused")
+	s.wantFromConsole("paused")
 
-	_, err = ops.CancelRun{Tenant: "default", Run: "valve-2", Force: true}.Do(t.Context(), s.Store())
-	must(t, err)
-	s.await("/devices", "its run has ended")
-	stale.submit("Lock at rest", "duration", "1h").wantStatus(409).wantText("its run has ended")
-	stale.submit("Unlock").wantStatus(409).wantText("its run has ended")
-	stale.submit("End the holds").wantStatus(409).wantText("has ended")
-	s.get("/runs/default/valve-2").wantText("Reopen").wantNoText("End the holds")
-
-	s.wantFromConsole("valve-2")
+	s.await("/runs/default/ended", "Reopen").wantNoText("End the holds")
+	stale["ended"].submit("Lock at rest", "duration", "1h").wantStatus(409).wantText("its run has ended")
+	stale["ended"].submit("Unlock").wantStatus(409).wantText("its run has ended")
+	stale["ended"].submit("End the holds").wantStatus(409).wantText("has ended")
+	s.wantFromConsole("ended")
 }
 
 func TestDeviceActionsReachNoOtherRun(t *testing.T) {
@@ -253,13 +263,14 @@ func TestDeviceActionsReachNoOtherRun(t *testing.T) {
 		s.do("POST", "/runs/acme/valve-2/"+action, form).wantStatus(404)
 	}
 	s.get("/runs/default/taken").wantText("Cancel by force").wantNoText("Lock at rest")
-	s.get("/runs/default/taken/rewind?to=0").wantNoText("ends all holds")
+	s.get("/runs/default/taken/rewind?to=0").wantText("Redeliver them").wantNoText("ends the holds")
 }
 
 func TestDeviceRunOffersItsOwnActions(t *testing.T) {
 	s := newDeviceSite(t, lockable("valve-2"))
 	s.setDevice("valve-2", "{}")
-	s.get("/runs/default/valve-2/rewind?to=0").wantText("A rewind of valve-2 ends all holds of that device, and commands its rest.")
+	s.setDevice("valve-2", "{}")
+	s.get("/runs/default/valve-2").wantNoText("Rewind").follow("Open step").follow("Previous").wantNoText("Rewind")
 
 	p := s.get("/runs/default/valve-2").wantText("Lock at rest", "keeps an operator's lock").
 		wantNoText("Pause…").wantNoText("Cancel by force").wantNoText("Cancel the run")

@@ -108,6 +108,9 @@ func nodeHealth(n *counts, checks []httpapi.CheckResult, node *Node) (tone, summ
 	case len(degraded) > 0:
 		problems = append(problems, "there is a problem with "+joinWords(degraded))
 	}
+	if n.unreachable.devices > 0 {
+		problems = append(problems, n.unreachable.summary())
+	}
 	if n.Retrying > 0 {
 		problems = append(problems, plural(n.Retrying, "failed step")+" will be retried")
 	}

@@ -268,7 +268,8 @@ var confirmations = map[string]string{
 	"retire":    "The node was retired.",
 	"end-holds": "The holds end in the device's next step.",
 	"lock":      "The lock begins in the device's next step.", "unlock": "The lock ends in the device's next step.",
-	"unwatched": "Nothing watches this device once its run has stopped. Check that it is at rest.",
+	"pause-device":  "The device is locked at rest from its next step, until you resume it.",
+	"resume-device": "The pause ends in the device's next step.",
 }
 
 // backTo returns the page that a form was sent from, with a confirmation.

@@ -49,10 +49,16 @@ func (c *Console) rewindPage(ctx context.Context, r *http.Request) (view, error)
 		return view{}, err
 	}
 
+	dev, err := c.findDevice(ctx, w.Tenant, w.Run)
+	if err != nil {
+		return view{}, err
+	}
+	isDevice := dev != nil && dev.ownsRun() // it must not get an old hold again
+
 	here, run := currentURL(r), runURL(w.Tenant, w.Run)
 	title := fmt.Sprintf("Rewind to step %d", w.To)
 	redelivery := g.Group{g.Text("The inputs that these steps consumed from outside are not delivered again. "),
-		link(withQuery(here, "inputs", "all"), "Redeliver them")}
+		g.If(!isDevice, link(withQuery(here, "inputs", "all"), "Redeliver them"))}
 	if w.AllInputs {
 		redelivery = g.Group{g.Text("The inputs that these steps consumed from outside are delivered again. "),
 			h.Strong(g.Text("Their steps will send their messages and commands, and make their calls, a second time. ")), link(withQuery(here, "inputs", ""), "Do not redeliver them")}

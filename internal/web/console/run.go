@@ -32,12 +32,17 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		return view{}, err
 	}
 
+	dev, err := c.findDevice(ctx, d.Tenant, d.Run)
+	if err != nil {
+		return view{}, err
+	}
+
 	here, branch := currentURL(r), cmp.Or(field(r, "branch"), d.Branch)
 	before, err := parseNumber("before", field(r, "before"))
 	if err != nil {
 		return view{}, err
 	}
-	timeline, steps, err := c.timeline(ctx, d, branch, before, here)
+	timeline, steps, err := c.timeline(ctx, d, branch, before, here, !dev.refusesRewind())
 	if err != nil {
 		return view{}, err
 	}
@@ -68,13 +73,14 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		return view{}, err
 	}
 
-	dev, err := c.findDevice(ctx, d.Tenant, d.Run)
-	if err != nil {
-		return view{}, err
-	}
 	controls := g.If(!hasEnded(d), stopForms(&d.RunInfo, here))
-	if dev != nil && dev.ownsRun() { // after a pause or a forced cancellation, nothing would watch the device
-		controls, state.lead = deviceForms(dev, here), g.If(isPresent, deviceCard(dev))
+	if dev != nil && dev.ownsRun() {
+		summary, err := c.deviceCard(ctx, dev, here)
+		if err != nil {
+			return view{}, err
+		}
+		controls = g.Group{deviceForms(dev, here), pauseDeviceForm(dev, here)}
+		state.lead = g.If(isPresent, summary)
 	}
 
 	return view{title: runTitle(&d.RunInfo), section: "/runs", body: g.Group{

@@ -75,7 +75,13 @@ func (c *Console) resume(ctx context.Context, r *http.Request, key idempotency.K
 	if err := readDropOlder(r, &request); err != nil {
 		return idempotency.Response{}, err
 	}
-	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "resume"))
+
+	d, err := c.findDevice(ctx, tenant, run)
+	if err != nil {
+		return idempotency.Response{}, err
+	}
+	confirmation := cmp.Or(when(d != nil && d.state.IsPaused(), "resume-device"), "resume")
+	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), confirmation))
 }
 
 // skipUndoForm is left out unless the run has paused at an undo. It has the step, so that a stale page skips no other undo.

@@ -47,14 +47,19 @@ func (c *Console) cancel(action string) formHandler {
 	}
 }
 
-// stopOnce is applyOnce for an action that stops a run. For a device's run, a warning replaces the confirmation.
+// stopOnce is applyOnce for an action that stops a run. A device's run does not stop, so it has other confirmations.
 func (c *Console) stopOnce(
 	ctx context.Context, r *http.Request, key idempotency.Key,
 	do func(context.Context, *sqlite.Store) (admin.Stopped, error), confirmation string,
 ) (idempotency.Response, error) {
-	return idempotency.Do(ctx, c.Node.Store.Reader(), key,
-		func(ctx context.Context) (admin.Stopped, error) { return do(ctx, c.Node.Store) },
-		func(out admin.Stopped) idempotency.Response {
-			return seeOther(backTo(r, runURL(runOf(r)), cmp.Or(when(out.Warning != "", "unwatched"), confirmation)))
-		})
+	tenant, run := runOf(r)
+	d, err := c.findDevice(ctx, tenant, run)
+	if err != nil {
+		return idempotency.Response{}, err
+	}
+
+	if d != nil && d.ownsRun() {
+		confirmation = cmp.Or(when(confirmation == "pause" && d.canLock(), "pause-device"), "end-holds")
+	}
+	return applyOnce(ctx, c.Node.Store, key, do, backTo(r, runURL(tenant, run), confirmation))
 }

@@ -19,7 +19,7 @@ type valves struct{}
 
 func (valves) Traits() trait.Set {
 	runs := []string{"valve-1", "valve-2", markup("device")}
-	return trait.Set{Devices: &setup.Devices{Runs: runs, Rest: json.RawMessage(quoted("rest"))}}
+	return trait.Set{Devices: &setup.Devices{Runs: runs, Rest: json.RawMessage(quoted("rest")), Hosted: true}}
 }
 
 func (valves) Step(_ context.Context, s agent.Step) (agent.Effects, error) {
@@ -80,6 +80,8 @@ func TestDeviceIsLockedAndUnlocked(t *testing.T) {
 	b.see(wholePage, "locked by an operator")
 
 	b.click("Unlock…")
+	b.see(wholePage, "This ends the lock of an operator")
+	b.wantAccessible("unlock")
 	b.follow("Unlock")
 	b.wantConfirmation("The lock ends in the device's next step.")
 	b.seeNo(wholePage, "locked by")
