@@ -61,6 +61,7 @@ type broker struct {
 
 	mu       sync.Mutex
 	retained map[string][]byte
+	devices  []*Device
 }
 
 // connect precedes the node's Run. catchesUp reports whether the broker had messages after downtime.
@@ -141,24 +142,34 @@ func (b *broker) publish(ctx context.Context, m message) error {
 	return nil
 }
 
-// forward publishes the app's own messages until ctx ends, so that they reach its subscriptions and can be retained.
-func (b *broker) forward(ctx context.Context, store *sqlite.Store) error {
-	type row struct {
-		id int64
-		message
-	}
+// sentMessage is a message of the app, with the step that has published it.
+type sentMessage struct {
+	message
+	id, step    int64
+	run, branch string
+}
 
+// forward publishes the app's own messages until ctx ends, so that they reach its subscriptions and the played devices, and
+// can be retained.
+func (b *broker) forward(ctx context.Context, store *sqlite.Store) error {
 	for poller := store.Poller(0); ; {
-		rows, err := sqlite.All(ctx, store, "list the app's messages",
-			"SELECT id, topic, data, retain FROM outbox WHERE kind = 3 AND id > ? ORDER BY id", []any{b.forwarded},
-			func(r *row) []any { return []any{&r.id, &r.topic, &r.payload, &r.retain} })
+		sent, err := sqlite.All(ctx, store, "list the app's messages", `SELECT
+				o.id, o.topic, o.data, o.retain, o.step, r.name, b.ulid
+			FROM outbox o
+			CROSS JOIN branch b ON b.id = o.branch
+			CROSS JOIN run r ON r.id = b.run
+			WHERE o.kind = 3 AND o.id > ?
+			ORDER BY o.id`,
+			[]any{b.forwarded}, func(m *sentMessage) []any {
+				return []any{&m.id, &m.topic, &m.payload, &m.retain, &m.step, &m.run, &m.branch}
+			})
 		if err != nil {
 			return err
 		}
 
-		for _, r := range rows {
-			b.forwarded = r.id
-			if err := b.publish(ctx, r.message); err != nil {
+		for _, m := range sent {
+			b.forwarded = m.id
+			if err := b.deliver(ctx, store, &m); err != nil {
 				return err
 			}
 		}
@@ -166,4 +177,17 @@ func (b *broker) forward(ctx context.Context, store *sqlite.Store) error {
 			return nil
 		}
 	}
+}
+
+func (b *broker) deliver(ctx context.Context, store *sqlite.Store, m *sentMessage) error {
+	b.mu.Lock()
+	devices := b.devices
+	b.mu.Unlock()
+
+	for _, d := range devices {
+		if err := d.receive(ctx, store, m); err != nil {
+			return err
+		}
+	}
+	return b.publish(ctx, m.message)
 }

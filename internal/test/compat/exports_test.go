@@ -34,8 +34,13 @@ var newExports = map[string]string{
 
 	"agent.Effects.CancelUnstarted": "An agent withdraws some of its calls, and those that may have acted keep their retries.",
 
-	"admin.SkipUndo":            "A program with its own page for operators gives up an undo that keeps failing.",
-	"admin.Resumed.SkippedUndo": "See admin.SkipUndo.",
+	"admin.SkipUndo":                               "A program with its own page for operators gives up an undo that keeps failing.",
+	"admin.Resumed.SkippedUndo":                    "See admin.SkipUndo.",
+	"durabletest.Node.Play":                        "A test lets a declared device answer its commands, and takes it offline.",
+	"durabletest: Device PlayOptions":              "See durabletest.Node.Play.",
+	"durabletest.Device: Value Set Offline Online": "See durabletest.Node.Play.",
+	"durabletest.PlayOptions: Value Reports":       "See durabletest.Node.Play.",
+
 	"durabletest.Node.SkipUndo": "A test checks what a workflow does after an operator has skipped an undo.",
 
 	"durable: Undo UndoEffects":         "A workflow withdraws an undo that a later action has made wrong.",

@@ -43,6 +43,8 @@ export class SimNode {
   ids = 0;
   /** @type {DeviceRules} Those of the deployed program. */
   devices = new DeviceRules(new Program());
+  /** @type {Map<string, import("./played.js").Player>} Keyed by the label of its run. */
+  played = new Map();
   /** @type {Calls} */
   calls = new Calls(this);
 
@@ -609,6 +611,7 @@ export class SimNode {
     const bytes = payloadOf(content);
     this.sim.messages.push({ topic, payload: "base64" in content ? bytes : (content.text ?? content.data) });
     this.publish(topic, bytes, retain);
+    if (this.devices.has(run.agent)) this.played.get(run.label)?.receive(topic, run.state.wanted);
   }
 
   /** @param {string} text */

@@ -7,11 +7,13 @@ import { runName } from "../base/names.js";
 import { milliseconds } from "../base/time.js";
 import { overlap } from "../base/topics.js";
 import { TRANSPORT } from "../client/client.js";
+import { runOf } from "../devices/agent.js";
 import { App } from "../host/app.js";
 import { Program, programs } from "../host/program.js";
 import { checkOptions } from "../values/validators.js";
 import { isLocal } from "./cron.js";
 import { SimNode } from "./node.js";
+import { Player } from "./played.js";
 import { MAX_RECORD, MAX_RESULT, checkInput, checkTopic, payloadOf } from "./refusals.js";
 import { SimRoutes } from "./routes.js";
 import { NODE } from "./run.js";
@@ -118,6 +120,36 @@ export class Sim {
 
       this.#node.publish(topic, payloadOf(messageOf(topic, payload)), retain, qos);
     });
+  }
+
+  /**
+   * Plays a device, as in play("valve", "2"). It reports its value now, and then answers each command at once. A device
+   * whose command is a tool needs a fake of that tool instead.
+   *
+   * The result's value is the one that the device has now, whatever the node knows. set changes that without a command.
+   * After offline, the device misses all commands and reports nothing. With online, it reports its value.
+   * @param {string} devices
+   * @param {string} name
+   * @param {import("./played.js").PlayOptions} [options]
+   * @returns {Promise<import("./played.js").PlayedDevice>}
+   */
+  async play(devices, name, options = {}) {
+    const player = new Player(this.#node, devices, name, checkOptions("sim.play", options, ["value", "reports"]));
+    const run = runOf(devices, name);
+    await this.#act(() => {
+      if (this.#node.played.has(run)) throw new Error(`the Sim already plays ${run}`);
+      this.#node.played.set(run, player);
+      player.setOnline(true);
+    });
+
+    return {
+      get value() {
+        return player.value;
+      },
+      set: (value) => this.#act(() => player.set(value)),
+      offline: () => this.#act(() => player.setOnline(false)),
+      online: () => this.#act(() => player.setOnline(true)),
+    };
   }
 
   /**

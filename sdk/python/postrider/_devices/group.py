@@ -80,7 +80,7 @@ class Group:
         """Refuses a lock that could keep a pump running."""
         if not isinstance(lock, bool):
             raise TypeError(f"lock must be a boolean, not {lock!r:.80}")
-        if lock and self.rest is not None and not _same(value, self.rest):
+        if lock and self.rest is not None and not same(value, self.rest):
             raise ValueError(f"a lock on {self.name} must be at its rest {self.rest!r}, not at {value!r:.80}")
 
 
@@ -132,7 +132,7 @@ def read_seconds(option: str, duration: Duration) -> float:
     return seconds
 
 
-def _same(first: Value, second: Value) -> bool:
+def same(first: Value, second: Value) -> bool:
     """Compares values as payloads, which do not tell the number 1 from the text 1."""
     a, b = _parse(first), _parse(second)
     return bool(a == b) and isinstance(a, bool) == isinstance(b, bool)

@@ -22,6 +22,8 @@ export class SimNode {
     ids: number;
     /** @type {DeviceRules} Those of the deployed program. */
     devices: DeviceRules;
+    /** @type {Map<string, import("./played.js").Player>} Keyed by the label of its run. */
+    played: Map<string, import("./played.js").Player>;
     /** @type {Calls} */
     calls: Calls;
     sim: import("./sim.js").Sim;

@@ -74,6 +74,18 @@ export class Sim {
         qos?: 0 | 1 | 2;
     }): Promise<void>;
     /**
+     * Plays a device, as in play("valve", "2"). It reports its value now, and then answers each command at once. A device
+     * whose command is a tool needs a fake of that tool instead.
+     *
+     * The result's value is the one that the device has now, whatever the node knows. set changes that without a command.
+     * After offline, the device misses all commands and reports nothing. With online, it reports its value.
+     * @param {string} devices
+     * @param {string} name
+     * @param {import("./played.js").PlayOptions} [options]
+     * @returns {Promise<import("./played.js").PlayedDevice>}
+     */
+    play(devices: string, name: string, options?: import("./played.js").PlayOptions): Promise<import("./played.js").PlayedDevice>;
+    /**
      * Lets time pass. Timers fire and schedules tick in the order of their times.
      * @param {import("../base/time.js").Duration} duration
      */
