@@ -73,7 +73,6 @@ var newExports = map[string]string{
 var ownExports = map[string]string{
 	"agent.Origin":       "The node tells the rules of devices who has sent an input, and those rules are an agent.",
 	"agent.Input.Origin": "See agent.Origin.",
-	"admin.Input.Origin": "The type is that of every submitted input, and the node's entry points say who has sent it.",
 
 	"durable.App.Build": "The command line and durabletest host an app's agents, and only durable can read its declarations.",
 
