@@ -309,7 +309,7 @@ var arrows = map[string][]string{
 	},
 	"internal/web/console/browsertest": {},
 	"internal/web/httpapi": {
-		"agent", "executor", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
+		"executor", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
 		"internal/secret", "internal/sqlite", "internal/web/postbody",
 		"internal/sqlite/idempotency",
 	},
