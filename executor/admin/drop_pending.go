@@ -28,14 +28,19 @@ type DroppedInputs struct {
 }
 
 // DropPending drops the inputs that are due for a run, except timers, commands, a cancellation, the results of calls,
-// the input of a step in flight and those that a workflow waits for. A paused run stays paused. It works in batches, so
-// an error may leave some inputs dropped; it then says how many. Errors: ErrInvalid, ErrNotFound.
+// the input of a step in flight, those that a workflow waits for, and a device's locks. A paused run stays paused. It works
+// in batches, so an error may leave some inputs dropped; it then says how many. Errors: ErrInvalid, ErrNotFound.
 func DropPending(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (DroppedInputs, error) {
 	if err := validate.Reason(reason); err != nil {
 		return DroppedInputs{}, err
 	}
 
-	d := queueDrop{tenant: tenant, run: run, reason: reason}
+	devices, err := readDevices(ctx, store)
+	if err != nil {
+		return DroppedInputs{}, err
+	}
+
+	d := queueDrop{tenant: tenant, run: run, reason: reason, keepsLocks: devices.find(tenant, run) != nil}
 	return dropThen(ctx, store, d, func(ctx context.Context, tx *sqlite.Tx, d queueDrop) (DroppedInputs, error) {
 		out := DroppedInputs{Tenant: tenant, Run: run, Dropped: d.dropped}
 		err := tx.Get(ctx, "SELECT count(*) FROM inbox i WHERE i.run = ? AND "+inbox.PendingSQL,
@@ -60,11 +65,13 @@ func DropAndResume(
 		return Resumed{}, err
 	}
 
-	if declared := devices.find(tenant, run); declared != nil && declared.hosted {
+	declared := devices.find(tenant, run)
+	if declared != nil && declared.hosted {
 		return restartRun(ctx, store, tenant, run, reason, resumeWithoutHolds)
 	}
 
 	d := queueDrop{tenant: tenant, run: run, reason: reason, older: older, check: (*liveRun).checkPaused}
+	d.keepsLocks = declared != nil
 	return dropThen(ctx, store, d, func(ctx context.Context, tx *sqlite.Tx, d queueDrop) (Resumed, error) {
 		run, err := devices.readRun(ctx, tx, tenant, run)
 		if err != nil {
@@ -131,6 +138,8 @@ type queueDrop struct {
 	older               time.Duration
 	// check is called before each batch. It is nil unless the run is resumed.
 	check func(*liveRun) error
+	// keepsLocks is set for the run of a device.
+	keepsLocks bool
 
 	runID int64 // 0 before the first batch
 	// cutoffUS is a steady time. Inputs that arrived later are kept.
@@ -278,8 +287,8 @@ func (d *queueDrop) dropIfOld(ctx context.Context, tx *sqlite.Tx, row int64) (dr
 	err = tx.Get(ctx, `SELECT count(*)
 		FROM inbox i
 		WHERE i.id = ?3 AND `+inbox.ReceivedSQL+` <= ?4 AND `+inbox.PendingSQL+` AND `+inbox.DroppableSQL+`
-			AND NOT `+awaitedSQL+` AND (i.due_us, i.id) < (?5, ?6)`,
-		[]any{tx.SteadyUS, d.awaited, row, d.cutoffUS, d.keepDueUS, d.keepRow}, &old)
+			AND NOT `+awaitedSQL+` AND (i.due_us, i.id) < (?5, ?6) AND NOT (?7 AND `+inbox.IsLockSQL+`)`,
+		[]any{tx.SteadyUS, d.awaited, row, d.cutoffUS, d.keepDueUS, d.keepRow, d.keepsLocks}, &old)
 	if err != nil {
 		return false, fmt.Errorf("drop input %d: %w", row, err)
 	}

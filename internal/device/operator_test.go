@@ -204,6 +204,7 @@ func TestActionsOnAStoppedNode(t *testing.T) {
 		"pause overtakes a resume":      {[]action{pause, resume, pause}, []string{"a pause", "s"}},
 		"resume follows a lock":         {[]action{pause, lock, resume}, []string{"an operator", "s"}},
 		"resume drops the holds":        {[]action{pause, holdOpen, dropAndResume}, nil},
+		"drop keeps a queued lock":      {[]action{lock, release, actionOf(admin.DropPending)}, []string{"an operator", "s"}},
 		"rewind ends a queued hold":     {[]action{holdOpen, rewindTo(3)}, nil},
 		"rewind keeps a queued lock":    {[]action{lock, rewindTo(0)}, []string{"an operator"}},
 		"rewind keeps a pending pause":  {[]action{pause, rewindTo(3), rewindTo(0)}, []string{"a pause"}},

@@ -23,7 +23,7 @@ import (
 const resumeIDPrefix = validate.CommandIDPrefix + "resume/"
 
 // ErrDeviceState means that the last state of a device's run is lost, or is not that of a device.
-var ErrDeviceState = errors.New("the device's state cannot be read")
+var ErrDeviceState = errors.New("the device's state cannot be read, so its run needs a rewind")
 
 // ControlDevice makes c the run's cancellation, merged with a pending one. The run must not have ended.
 func ControlDevice(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival, c device.Control) error {
@@ -188,10 +188,13 @@ func VoidHolds(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival) error 
 
 // DropHolds is VoidHolds for a device on an SDK of 0.6.0, which would not notice that. It leaves the dead letters.
 func DropHolds(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival) error {
-	const isOrdinaryHold = "type = '" + device.TypeHold + `'
-		AND iif(json_valid(CAST(data AS TEXT)), CAST(data AS TEXT), '{}') ->> 'lock' IS NOT 1`
+	const isOrdinaryHold = "type = '" + device.TypeHold + "' AND NOT " + IsLockSQL
 	return dropQueued(ctx, tx, run, to, isOrdinaryHold, "an operator has ended the holds")
 }
+
+// IsLockSQL is true if an input of a device's run requests a lock.
+const IsLockSQL = "(type = '" + device.TypeHold + `'
+	AND iif(json_valid(CAST(data AS TEXT)), CAST(data AS TEXT), '{}') ->> 'lock' IS 1)`
 
 // queuedSQL selects a run's pending inputs that are due or only wait for a predecessor, including the unassigned ones.
 const queuedSQL = `SELECT id, run, input_id, type, data
