@@ -11,16 +11,24 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-var htmlTag = regexp.MustCompile(`<[^>]*>`)
+var (
+	htmlTag      = regexp.MustCompile(`<[^>]*>`)
+	lockDeadline = regexp.MustCompile(`name="until" value="([^"]+)"`)
+)
+
+func (n *node) devicesPage() string {
+	n.t.Helper()
+	_, body, err := testkit.Fetch(n.t.Context(), "http://"+n.addr+"/devices", "", "Authorization: Bearer "+adminToken)
+	must(n.t, err)
+	return string(body)
+}
 
 // awaitDevicesPage waits until the text of the console's page of devices has all parts.
 func (n *node) awaitDevicesPage(parts ...string) {
 	n.t.Helper()
 	for _, part := range parts {
 		testkit.Eventually(n.t, "the page of devices shows "+part, func() bool {
-			_, body, err := testkit.Fetch(n.t.Context(), "http://"+n.addr+"/devices", "", "Authorization: Bearer "+adminToken)
-			must(n.t, err)
-			return strings.Contains(htmlTag.ReplaceAllString(string(body), ""), part)
+			return strings.Contains(htmlTag.ReplaceAllString(n.devicesPage(), ""), part)
 		})
 	}
 }
@@ -34,7 +42,7 @@ func (n *node) submitForm(path, form string) {
 	}
 }
 
-// The console reads the state that the SDKs store, and writes the inputs that they read.
+// The console knows the rest and the report topic that an SDK declares.
 func TestConsoleLocksADevice(t *testing.T) {
 	inBothLanguages(t, func(_ *testing.T, p *project) {
 		n := p.serve("--app", p.program("bench_devices", "1"))
@@ -44,8 +52,9 @@ func TestConsoleLocksADevice(t *testing.T) {
 		n.submitForm("/runs/default/lamp-0/lock", "duration=1.5d2.5s")
 		n.awaitDevicesPage("OFF locked by an operator", "Unlock")
 
-		n.submitForm("/runs/default/lamp-0/unlock", "back=/devices")
-		const wantedReportedAndHolds = "OFF" + "none" + "none"
+		until := lockDeadline.FindStringSubmatch(n.devicesPage())[1]
+		n.submitForm("/runs/default/lamp-0/unlock", "holder=an+operator&until="+until)
+		const wantedReportedAndHolds = "OFF" + "none" + "no report yet" + "none"
 		n.awaitDevicesPage(wantedReportedAndHolds)
 	})
 }
