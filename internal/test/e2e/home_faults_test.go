@@ -53,10 +53,11 @@ func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
 
 	args := []string{"serve", "--node", "home", "--app", "'" + python + "' '" + filepath.Join(dir, "home.py") + "'"}
 	node := newFleet(t, &contractBroker{url: url}).member(args)
-	start := func() {
+	start := func(mayBeDegraded ...string) {
 		t.Helper()
 		listenAnew()
-		node.start()
+		node.launch(node.broker.flags()...)
+		awaitReady(t, node.http, mayBeDegraded...)
 		expect("zigbee2mqtt/Porch Lamp/set", `{"state":"O`)
 		expect("homeassistant/sensor/postrider_grid_power/config", `{"name":"Grid power"`)
 		expect("home/sensors/grid_power", "-1234.5")
@@ -96,7 +97,7 @@ func TestHomeExampleSurvivesAKillAndARestore(t *testing.T) {
 	// The backup has the valve's previous mode, but does not know that the lamp and the pump are on.
 	node.stop()
 	node.run("restore", backup)
-	start()
+	start("failures") // in the evening, the restore ends the hold on the porch lamp
 	expect(lamp, `{"state":"OFF"}`)
 	expect(pump, `{"state":"OFF"}`)
 	node.publish("zigbee2mqtt/Right Window", `{"contact": true}`)
