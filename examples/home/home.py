@@ -4,7 +4,7 @@ from importlib import import_module
 
 from house import app
 
-for recipe in ("motion", "window", "washer", "sunset", "watchdog", "confirm", "modbus", "discovery"):
+for recipe in ("motion", "window", "washer", "sunset", "watchdog", "confirm", "watering", "modbus", "discovery"):
     import_module(recipe)
 
 if __name__ == "__main__":

@@ -154,6 +154,13 @@ class Confirm(Table):
 
 
 @dataclass(kw_only=True)
+class Watering(Table):
+    valve: Actuator
+    requests: Name
+    duration: Duration
+
+
+@dataclass(kw_only=True)
 class Modbus(Table):
     id: Annotated[str, made_of("a-zA-Z0-9_-")]  # what Home Assistant allows in a discovery topic
     host: Name

@@ -23,7 +23,7 @@ LEFT, RIGHT, VALVE = "zigbee2mqtt/Left Window", "zigbee2mqtt/Right Window", "zig
 PLUG, PORCH, FREEZER = "zigbee2mqtt/Washer Plug", "zigbee2mqtt/Porch Lamp", "zigbee2mqtt/Freezer Thermometer"
 PUMP, REQUESTS = "zigbee2mqtt/Pump Plug", "home/pump/set"
 READINGS, CONFIG = "home/sensors/grid_power", "homeassistant/sensor/postrider_grid_power/config"
-RECIPES = ["motion", "window", "washer", "sunset", "watchdog", "confirm", "modbus", "discovery"]
+RECIPES = ["motion", "window", "washer", "sunset", "watchdog", "confirm", "watering", "modbus", "discovery"]
 
 sims: list[Sim] = []
 
@@ -612,6 +612,42 @@ class TestConfirm:
             for request in queued:
                 sim.publish(REQUESTS, request)
         assert after(sim, "1s", PUMP) == state
+
+
+class TestWatering:
+    REQUEST = "home/roses/water"
+
+    def start(self) -> Sim:
+        for line in ("[watering.Roses]", 'valve = "Garden', 'requests = "home/roses', 'duration = "20m"'):
+            edit(f"# {line}", line)
+        sim = Sim(recipe("watering"))
+        sims.append(sim)
+        self.tap = sim.play("tap", "Garden Valve")
+        sim.publish(self.REQUEST, "")
+        return sim
+
+    def test_request_during_the_watering_is_skipped(self) -> None:
+        sim = self.start()
+        sim.advance("19m")
+        sim.publish(self.REQUEST, "")
+        assert self.tap.value == "ON"
+
+        sim.advance("1m")
+        assert (self.tap.value, sent(sim)) == ("OFF", ["Roses has been watered"])
+
+    def test_next_request_counts_after_an_operator_has_ended_the_hold(self) -> None:
+        sim = self.start()
+        sim.cancel("tap-Garden Valve")
+        assert (self.tap.value, sent(sim)) == ("OFF", ["Roses was not watered in full (cancelled)"])
+
+        sim.publish(self.REQUEST, "")
+        assert self.tap.value == "ON"
+
+    def test_valve_that_closes_by_itself_is_reported(self) -> None:
+        sim = self.start()
+        sim.advance("1m")
+        self.tap.set("OFF")
+        assert "Roses was not watered in full (cut_off)" in sent(sim)
 
 
 class TestDiscovery:

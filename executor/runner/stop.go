@@ -94,6 +94,9 @@ func (r *Runner) sendDevicesToRest(ctx context.Context, attempted <-chan struct{
 		}
 
 		due, err := r.findRestCalls(ctx)
+		if ctx.Err() != nil {
+			return
+		}
 		if err != nil && r.throttle.Allow("rest") {
 			r.log.Error("cannot send devices to rest while stopping", "err", err)
 		}

@@ -22,6 +22,8 @@ var newExports = map[string]string{
 	"admin.Deciding": "A program with its own page for operators decides about the call that this page has shown.",
 	"admin.Deciding: ID Reason ExpectVersion Approve Reject Retry Resolve Fail": "See admin.Deciding.",
 
+	"admin.Resumed.Warning": "A program that resumes a device tells its operator that the remaining holds apply again.",
+
 	"durable.Tool: Timeout Concurrency": "A tool that needs longer than the others, or that has one connection, declares that.",
 	"durable.Workflow.Cleanup":          "A workflow bills what was used, or closes a valve, after it has been cancelled.",
 	"node.Node.StopTimeout":             "A program that limits its own shutdown must leave the node the time for its calls.",
