@@ -52,8 +52,8 @@ const maxVoid = 16
 // voidPrefix precedes the Void in inbox.void of a command that is not for a device.
 const voidPrefix = device.VoidRestored + " "
 
-// Next returns the Void of a step that follows at once.
-func (v Void) Next() Void { return v.after(1) }
+// Following returns the Void of a step that follows at once.
+func (v Void) Following() Void { return v.after(1) }
 
 func (v Void) after(steps int64) Void {
 	if v == 0 || v+Void(steps) > maxVoid {
@@ -67,8 +67,8 @@ func (v Void) OfCommand(toDevice bool) string {
 	switch {
 	case v != 0 && toDevice:
 		return device.VoidRestored
-	case v.Next() != 0:
-		return voidPrefix + strconv.FormatInt(int64(v.Next()), 10)
+	case v.Following() != 0:
+		return voidPrefix + strconv.FormatInt(int64(v.Following()), 10)
 	}
 	return ""
 }
