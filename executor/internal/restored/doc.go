@@ -61,7 +61,7 @@
 //	  has an input of the backup, or a remote command     void                                 Restore.InputVoid
 //	  or tick from before the restore
 //	  has no input, and is next in a run of the backup    void                                 Restore.VoidWithoutInput
-//	  follows a void step at once, without input or       void, up to maxVoid steps in a row   Void.Next
+//	  follows a void step at once, without input or       void, up to maxVoid steps in a row   Void.Following
 //	  through a local command
 //
 //	Retention reaches
