@@ -477,6 +477,8 @@ func TestInputsDifferInEachScannedField(t *testing.T) {
 			*field = 1
 		case *string:
 			*field = "x"
+		case *bool:
+			*field = true
 		case *[]byte:
 			*field = []byte("1")
 		}

@@ -132,7 +132,7 @@ func (l *bareLoop) exec(st driver.Stmt, args ...any) (id int64) {
 
 func (l *bareLoop) next(r *bareRun) {
 	var unused any
-	testkit.Must(l.t, l.find.QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 13)...)...))
+	testkit.Must(l.t, l.find.QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 16)...)...))
 }
 
 // rate returns steps per second, with group steps in each transaction.

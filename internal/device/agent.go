@@ -72,8 +72,8 @@ func (a *Agent) Step(ctx context.Context, request agent.Step) (agent.Effects, er
 func (s *step) take() error {
 	isKnown := s.declared || !s.SentAt.IsZero() || len(s.allHolds()) > 0
 	if s.request.Tenant != record.DefaultTenant || !isKnown {
-		return refusal("no such device", fmt.Sprintf("%s is not a declared device; the runs are %s in the tenant default",
-			cmp.Or(s.request.OriginalName, s.request.Run), s.group.RunOf("NAME")))
+		return refusal(fmt.Sprintf("no such device; the runs are %s in the tenant default", s.group.RunOf("NAME")),
+			cmp.Or(s.request.OriginalName, s.request.Run)+" is not a declared device")
 	}
 
 	s.CutOff = s.CutOff && s.group.CutOff // an edit may have changed the option

@@ -37,6 +37,9 @@ func Audit(in *agent.Input) (action, detail string) {
 		return "release", "ends the hold or lock of " + holderOf(in)
 	case TypeUnlock:
 		named := read[Unlock](in)
+		if named.Until.IsZero() { // the end of a pause has the entry resume, and the step refuses anything else
+			return "", ""
+		}
 		return "unlock", fmt.Sprintf("ends the lock of %s, which lasts until %s",
 			record.Shorten(named.Holder, 200), named.Until.UTC().Format(time.RFC3339))
 	}

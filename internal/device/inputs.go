@@ -131,7 +131,7 @@ func (s *step) takeHold(in *agent.Input) error {
 	if !shortensSharedLock {
 		s.requestHold(h, in.Origin.Void)
 	} else if !same(h.Value, old.Value) {
-		return refusal("the device has a longer lock", "unlock it first")
+		return refusal("the device has a longer lock with another value; release that first", "")
 	}
 
 	s.acknowledge(in)
@@ -148,7 +148,7 @@ func (s *step) readHold(data json.RawMessage, holder string) (*Hold, error) {
 	}
 	err := jsonv2.Unmarshal(data, &in, jsonv2.RejectUnknownMembers(true))
 	if e, ok := errors.AsType[*jsonv2.SemanticError](err); ok && errors.Is(err, jsonv2.ErrUnknownName) {
-		return nil, refusal("invalid hold", fmt.Sprintf("unknown field %.80q; %s", e.JSONPointer.LastToken(), usage))
+		return nil, refusal(fmt.Sprintf("invalid hold: unknown field %.40q; %s", e.JSONPointer.LastToken(), usage), "")
 	}
 	if seconds, isNumber := in.Duration.(float64); isNumber {
 		in.Duration = fmt.Sprintf("%fs", seconds)
@@ -159,15 +159,15 @@ func (s *step) readHold(data json.RawMessage, holder string) (*Hold, error) {
 	isMalformed := cmp.Or(err, durationErr, valueErr) != nil
 	isOutOfRange := d < 0 || d > longestHold
 	if isMalformed || isOutOfRange {
-		return nil, refusal("invalid hold", usage)
+		return nil, refusal("invalid hold: "+usage, "")
 	}
 	if s.group.Accepts != nil {
 		if err := s.group.Accepts(value); err != nil {
-			return nil, refusal("invalid hold", err.Error())
+			return nil, refusal("invalid hold: its value does not have the declared type", err.Error())
 		}
 	}
 	if err := s.group.checkLock(value, in.Lock); err != nil {
-		return nil, refusal("invalid lock", err.Error())
+		return nil, refusal("invalid lock: its value must be the device's rest", err.Error())
 	}
 
 	if in.Until.IsZero() {
@@ -184,7 +184,7 @@ func (s *step) unlock(in *agent.Input) error {
 
 	var named Unlock
 	if err := jsonv2.Unmarshal(in.Data, &named, jsonv2.RejectUnknownMembers(true)); err != nil {
-		return refusal("invalid unlock", "its data needs the holder and the until of a lock in the device's state")
+		return refusal("invalid unlock: its data needs the holder and the until of a lock in the device's state", "")
 	}
 
 	if named == (Unlock{Holder: pause}) {
@@ -194,7 +194,7 @@ func (s *step) unlock(in *agent.Input) error {
 
 	h := s.findHold(named.Holder)
 	if h == nil || !h.Lock || !h.Until.Equal(named.Until) {
-		return refusal("no such lock", "it has ended, or its holder has replaced it")
+		return refusal("no such lock: it has ended, or its holder has replaced it", "")
 	}
 	s.endHold(h.Holder, reasonCancelled)
 	return nil

@@ -231,6 +231,23 @@ func TestHoldAfterACancellationApplies(t *testing.T) {
 	})
 }
 
+func TestCancellationEndsAHoldThatIsNotDueYet(t *testing.T) {
+	holdLater := func(ctx context.Context, s *node.Store, run string) error {
+		_, err := executor.Submit(ctx, s, executor.Input{
+			Tenant: "default", Agent: "valve", Run: run, Type: "hold", In: time.Minute,
+			Data: []byte(`{"value": "OPEN", "duration": "1h"}`),
+		})
+		return err
+	}
+
+	inGarden(t, func(b *bed) {
+		b.do(holdLater, cancel)
+		b.answer("CLOSE")
+		b.Advance(2 * time.Minute)
+		b.want()
+	})
+}
+
 func TestCancellationEndsAHoldThatIsRequeuedLater(t *testing.T) {
 	inGarden(t, func(b *bed) {
 		b.Stop()

@@ -173,7 +173,7 @@ func VoidHolds(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival) error 
 			UNION ALL `+dead+`run = ?1
 			UNION ALL `+dead+`run IS NULL AND tenant = ?2 AND run_name = ?3)
 		WHERE type = '`+device.TypeHold+`'`,
-		queuedArgs(tx, run, to)...)
+		queuedArgs(run, to)...)
 	if err != nil {
 		return err
 	}
@@ -196,27 +196,25 @@ func DropHolds(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival) error 
 const IsLockSQL = "(type = '" + device.TypeHold + `'
 	AND iif(json_valid(CAST(data AS TEXT)), CAST(data AS TEXT), '{}') ->> 'lock' IS 1)`
 
-// queuedSQL selects a run's pending inputs that are due or only wait for a predecessor, including the unassigned ones.
+// queuedSQL selects a run's pending inputs, including the delayed and the unassigned ones.
 const queuedSQL = `SELECT id, run, input_id, type, data
 	FROM inbox i INDEXED BY inbox_pending
-	WHERE run = ?1 AND (due_us <= ?5 OR due_us = ?6) AND ` + PendingSQL + `
+	WHERE run = ?1 AND ` + PendingSQL + `
 	UNION ALL
 	SELECT id, run, input_id, type, data
 	FROM inbox i INDEXED BY inbox_stray
-	WHERE run IS NULL AND tenant = ?2 AND run_name = ?3 AND agent = ?4 AND (due_us <= ?5 OR due_us = ?6) AND ` + PendingSQL + `
+	WHERE run IS NULL AND tenant = ?2 AND run_name = ?3 AND agent = ?4 AND ` + PendingSQL + `
 		AND (node IS NULL OR node = (SELECT node FROM meta WHERE id = 1))`
 
 const isResumeSQL = "input_id GLOB '" + resumeIDPrefix + "*' AND type = '" + device.TypeUnlock + "'"
 
-func queuedArgs(tx *sqlite.Tx, run int64, to Arrival) []any {
-	return []any{run, to.Tenant, to.Run, to.Agent, tx.SteadyUS, int64(NeverDue)}
-}
+func queuedArgs(run int64, to Arrival) []any { return []any{run, to.Tenant, to.Run, to.Agent} }
 
 type queuedInput struct{ row, run int64 } // run 0: unassigned
 
 func listQueued(ctx context.Context, tx *sqlite.Tx, run int64, to Arrival, condition string) ([]queuedInput, error) {
 	return sqlite.All(ctx, tx, "list the queued inputs of a device",
-		"SELECT id, COALESCE(run, 0) FROM ("+queuedSQL+") WHERE "+condition, queuedArgs(tx, run, to),
+		"SELECT id, COALESCE(run, 0) FROM ("+queuedSQL+") WHERE "+condition, queuedArgs(run, to),
 		func(in *queuedInput) []any { return []any{&in.row, &in.run} })
 }
 

@@ -95,3 +95,39 @@ func TestFaultyFunctionAffectsOnlyItsDevice(t *testing.T) {
 		})
 	})
 }
+
+const (
+	fragilePythonDevices = `import os, pathlib
+from postrider import App
+app = App()
+def payload(value: str, seconds: int) -> str:
+    if pathlib.Path(__file__).with_name("broken").exists(): os._exit(1)
+    return value
+app.devices("pump", ["a"], command="pumps/{}/set", report="pumps/{}", rest="OFF", payload=payload)
+app.devices("lamp", ["a"], command="lamps/{}/set", report="lamps/{}", rest="OFF", reads=str.upper)
+app.main()
+`
+	fragileJavaScriptDevices = `import { existsSync } from "node:fs";
+import { App } from "../../../sdk/javascript/index.js";
+const app = new App();
+const payload = (value) => (existsSync(import.meta.dirname + "/broken") ? process.exit(1) : value);
+app.devices("pump", ["a"], { command: "pumps/{}/set", report: "pumps/{}", rest: "OFF", payload });
+app.devices("lamp", ["a"], { command: "lamps/{}/set", report: "lamps/{}", rest: "OFF", reads: (text) => text.toUpperCase() });
+app.main(import.meta);
+`
+)
+
+func TestAgentProcessesStartWhileAPayloadFunctionFails(t *testing.T) {
+	inBothLanguages(t, func(t *testing.T, p *project) {
+		p.write("fragile"+p.extension, p.either(fragilePythonDevices, fragileJavaScriptDevices))
+		n := p.dev("fragile")
+		n.awaitDevice("pump-a", "wanted", "OFF")
+
+		p.write("broken", "")
+		n.send("pump", "pump-a", "hold", object{"value": "ON", "duration": "1h"})
+		n.awaitNodeLog("cannot command a device")
+
+		n.send("lamp", "lamp-a", "mqtt.message", object{"topic": "lamps/a", "text": "off"})
+		n.awaitDevice("lamp-a", "reported", "OFF")
+	})
+}

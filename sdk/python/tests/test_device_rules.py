@@ -49,7 +49,7 @@ def open_and_close(value="ON"):
 
 
 def run_python(code, sdk=Path(postrider.__file__).parents[1], **env):
-    command = [sys.executable, "-X", "dev", "-W", "error", "-c", code]
+    command = [sys.executable, "-P", "-X", "dev", "-W", "error", "-c", code]
     env = {**os.environ, "PYTHONPATH": str(sdk), **env}
     done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60)
     assert (done.returncode, done.stderr) == (0, "")

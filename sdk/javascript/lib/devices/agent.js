@@ -41,11 +41,14 @@ export class DeviceAgent {
   }
 
   /**
-   * Returns the member devices of the agent's declaration.
+   * Returns the member devices of the agent's declaration. It also tries the command for rest. An agent process does not, or a
+   * faulty function would stop the whole app.
    * @returns {Fields}
    */
   describe() {
     const group = this.#group;
+    if (group.rest !== null) for (const device of group.devices) this.#checkCommand(device, group.rest);
+
     return {
       names: [...group.devices],
       ...group.driver.describe(this.#tools),
@@ -105,12 +108,9 @@ export class DeviceAgent {
 
   /** Checks what the program may define after the devices. */
   check() {
-    const { notify, devices, rest } = this.#group;
-    if (notify !== null && this.#notified().length === 0) {
+    if (this.#group.notify !== null && this.#notified().length === 0) {
       throw new TypeError(`notify must name an agent of the app that handles one of ${NOTICES.join(", ")}`);
     }
-
-    if (rest !== null) for (const device of devices) this.#checkCommand(device, rest);
   }
 
   /**

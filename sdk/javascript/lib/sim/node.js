@@ -160,8 +160,8 @@ export class SimNode {
    */
   cancel(run, reason) {
     run.cancellation = { type: "postrider.run.cancel", data: { reason }, source: "cancel" };
-    for (const { fields } of this.devices.has(run.agent) ? run.inbox : []) {
-      if (fields.type === "hold") fields.origin = { ...fields.origin, void: "cancelled" };
+    for (const input of this.devices.has(run.agent) ? this.#pending() : []) {
+      if (this.runs.get(keyOf(input)) === run) input.fields.origin = { ...input.fields.origin, void: "cancelled" };
     }
     this.resume(run);
   }

@@ -25,7 +25,12 @@ class DeviceAgent:
         self.name, self._group, self._tools = group.name, group, tools
 
     def describe(self) -> Object:
+        """Also tries the command for rest. An agent process does not, or a faulty function would stop the whole app."""
         group = self._group
+        if group.rest is not None:
+            for device in group.devices:
+                self._check_rest(device, group.rest)
+
         declaration = {
             "names": list(group.devices),
             "command": None if callable(group.command) else group.command,
@@ -73,10 +78,6 @@ class DeviceAgent:
         group = self._group
         if group.notify is not None and not self._notified():
             raise TypeError(f"notify must name an agent of the app that handles one of {', '.join(NOTICES)}")
-
-        if group.rest is not None:
-            for device in group.devices:
-                self._check_rest(device, group.rest)
         return []
 
     def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
