@@ -81,7 +81,7 @@ func (x *execution) readHoldAnswer(in *agent.Input) *entry {
 			e.Failure.Code = reason
 			return e
 		}
-		return &entry{Kind: kindResult, Op: op.ID, Status: journal.OK, content: content{Data: reason}}
+		return &entry{Kind: kindResult, Op: op.ID, Status: journal.OK, Data: reason}
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 	"time"
 
 	"postrider/agent"
@@ -238,12 +239,12 @@ func (l simLog) WithAttrs([]slog.Attr) slog.Handler     { return l }
 func (l simLog) WithGroup(string) slog.Handler          { return l }
 
 func (l simLog) Handle(_ context.Context, r slog.Record) error {
-	text := r.Message
+	texts := []string{r.Message}
 	for attr := range r.Attrs {
 		if private, ok := attr.Value.Any().(secret.Private); ok {
-			text += ": " + private.Text
+			texts = append(texts, private.Text)
 		}
 	}
-	l.server.logged = append(l.server.logged, text)
+	l.server.logged = append(l.server.logged, strings.Join(texts, ": "))
 	return nil
 }
