@@ -148,7 +148,7 @@ func TestCleanupCanFollowAHold(t *testing.T) {
 			reason, _ := ended(w)
 			valves.Hold(w, "2", "CLOSE", time.Minute)
 			outcome, _ := confirmed(w)
-			return durable.Fail("%s", reason + " " + outcome)
+			return durable.Fail("%s", reason+" "+outcome)
 		})
 	}, func(b *bed) {
 		b.answer("OPEN")

@@ -164,7 +164,7 @@ func (p *program) step(r request) {
 		p.record("hung.log", strconv.Itoa(os.Getpid()))
 		<-time.After(time.Hour)
 	case `"crash"`:
-		os.Exit(1)
+		os.Exit(1) //nolint:forbidigo // the process imitates an app that crashes
 	}
 
 	switch r.Input.Type {
