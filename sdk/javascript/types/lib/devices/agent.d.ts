@@ -14,7 +14,8 @@ export class DeviceAgent {
     unattended: boolean;
     name: string;
     /**
-     * Returns the member devices of the agent's declaration.
+     * Returns the member devices of the agent's declaration. It also tries the command for rest. An agent process does not, or a
+     * faulty function would stop the whole app.
      * @returns {Fields}
      */
     describe(): Fields;
