@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2"
+const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1"
 
 // writeDeb arranges the files that deb/nfpm.yaml names in a directory under work, and runs nfpm there.
 func (r *release) writeDeb(ctx context.Context, p platform, binary, work string) (err error) {
