@@ -89,7 +89,7 @@ func TestValueThatWouldBeChangedIsNotSent(t *testing.T) {
 	sale := stampedSale{time.Unix(0, 0), 5}
 	sell := durable.NewTool("sell", func(context.Context, stampedSale) (none, error) { return none{}, nil })
 	keep := durable.NewTool("keep", func(context.Context, any) (none, error) { return none{}, nil })
-	find := durable.NewTool("find", func(context.Context, none) (any, error) { return 1<<53 + 1, nil })
+	find := durable.NewTool("find", func(context.Context, none) (any, error) { return int64(1<<53 + 1), nil })
 
 	for i, c := range []struct {
 		f    func(w *W)
