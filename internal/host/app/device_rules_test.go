@@ -162,6 +162,8 @@ func TestHungReadsDelaysOnlyItsOwnDevice(t *testing.T) {
 	g := startGarden(t, withReads, settings{growing: true})
 	g.open("2", time.Hour)
 	g.awaitCommands("2", "OPEN") // the node has connected
+	g.open("1", time.Hour)
+	g.awaitCommands("1", "OPEN")
 	deadline := g.open("1", 3*time.Second)
 	for range 30 {
 		g.report("1", "hang")
@@ -171,7 +173,7 @@ func TestHungReadsDelaysOnlyItsOwnDevice(t *testing.T) {
 	g.wait(g.report("2", "OPEN"))
 	g.wait(g.send("clerk", "r", "{}"))
 
-	g.awaitCommands("1", "OPEN", "CLOSE")
+	g.awaitCommands("1", "CLOSE")
 	if late := time.Since(deadline); late > 4*device.FunctionTimeout {
 		t.Errorf("the valve has closed %v late", late)
 	}
@@ -194,7 +196,9 @@ func TestReportWaitsForASlowStart(t *testing.T) {
 func TestFunctionsAreRequestsForTheDevicesRun(t *testing.T) {
 	t.Parallel()
 	g := startGarden(t, strings.Replace(plainValves, `"2"`, `"Bed 2"`, 1)+`,"payload":true`, settings{})
-	g.open("Bed 2", time.Minute)
+
+	// With a distant deadline, the seconds are those of the duration, however late the step is.
+	g.wait(g.tell("Bed 2", "hold", `{"value":"OPEN","duration":"1m","until":"2200-01-01T00:00:00Z"}`))
 	g.awaitCommands("Bed 2", `{"device":"Bed 2","seconds":60,"value":"OPEN"}`)
 
 	for _, want := range []string{

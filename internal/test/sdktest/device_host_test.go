@@ -73,8 +73,9 @@ func TestFaultyFunctionAffectsOnlyItsDevice(t *testing.T) {
 		n := p.dev("faulty")
 		report := func(run, text string) { n.send("lamp", run, "mqtt.message", object{"topic": "lamps/x", "text": text}) }
 
-		n.send("lamp", "lamp-a", "hold", object{"value": "ON", "duration": "3s"})
+		n.send("lamp", "lamp-a", "hold", object{"value": "ON", "duration": "1h"})
 		n.awaitDevice("lamp-a", "wanted", "ON")
+		n.send("lamp", "lamp-a", "hold", object{"value": "ON", "duration": "3s"})
 		begin := time.Now()
 		for range 20 {
 			report("lamp-a", "hang")

@@ -234,7 +234,8 @@ func (c *Console) stepPage(ctx context.Context, r *http.Request) (view, error) {
 	return view{title: title + " of " + runTitle(&d.RunInfo), section: "/runs", static: s.size() > 64<<10, body: g.Group{
 		pageHeader(g.Group{g.Text(title + " "), g.If(!s.Live, badge("abandoned"))},
 			g.Group{g.Text("Run "), runLink(d.Tenant, d.Run), g.Text(" · committed "), timestamp(s.CommittedUS)},
-			g.If(n > 1, linkButton(stepURL(d, l[0].Branch, n-1), "Previous")), g.If(n < l[0].Step, linkButton(stepURL(d, l[0].Branch, n+1), "Next")),
+			g.If(n > 1, linkButton(stepURL(d, l[0].Branch, n-1), "Previous")),
+			g.If(n < l[0].Step, linkButton(stepURL(d, l[0].Branch, n+1), "Next")),
 			g.If(!dev.refusesRewind(), rewindButton(d, s))),
 		h.Div(h.Class("columns split"),
 			card("step", "What happened", padded(stepDetails(s, fullBytes, stepEffects))),
