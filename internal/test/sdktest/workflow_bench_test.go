@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -48,8 +49,9 @@ func (n *node) loop(tool string, calls int) float64 {
 // BenchmarkReportJournal compares the CPU time per operation of a long workflow with that of a short one.
 //
 // A round has at least 240 operations. In "chat", each turn passes all earlier messages to a function that returns
-// another. The cost grows at 4,000 calls because each request and reply carries the whole journal, which is copied and
-// compared, but not parsed.
+// another. In "pages", each function returns 2 kB. In "gather", all calls are open at once. The cost grows because each
+// request and reply carries the whole journal, which is copied and compared, but not parsed. The metrics that begin
+// with "app" leave out the node's process.
 func BenchmarkReportJournal(b *testing.B) {
 	for _, l := range languages {
 		for _, c := range []struct {
@@ -59,21 +61,72 @@ func BenchmarkReportJournal(b *testing.B) {
 			{"calls", "CPU-ms/call", 400, 20, 5},
 			{"calls", "CPU-ms/call", 4000, 20, 1},
 			{"chat", "CPU-ms/turn", 80, 10, 5},
+			{"pages", "CPU-ms/run", 1000, 100, 1},
+			{"gather", "CPU-ms/call", 1000, 100, 1},
+			{"gather", "CPU-ms/call", 4000, 100, 1},
 		} {
 			b.Run(fmt.Sprint(l.name, "/", c.workflow, "/", c.long), func(b *testing.B) {
 				p := newProject(b, l)
 				n := p.serve("--app", p.program("bench"))
-				n.cpuOfWorkflows(50, c.workflow, c.short, c.short) // lets Node.js compile the code
+				n.cpuOfWorkflows(min(50, 1000/c.short), c.workflow, c.short, c.short) // lets Node.js compile the code
 
+				ofApp := map[int][]float64{}
 				cost := func(length int) func() float64 {
 					workflows := max(1, 240/length)
 					return func() float64 {
-						return 1000 * n.cpuOfWorkflows(workflows, c.workflow, length, length) / float64(workflows*length)
+						before := cpuSeconds(b, n.processes()[1:])
+						total := n.cpuOfWorkflows(workflows, c.workflow, length, length)
+						app := cpuSeconds(b, n.processes()[1:]) - before
+
+						ofApp[length] = append(ofApp[length], 1000*app/float64(workflows*length))
+						return 1000 * total / float64(workflows*length)
 					}
 				}
 				benchtest.Compare(b, c.rounds, c.unit, cost(c.long), cost(c.short))
+				b.ReportMetric(benchtest.Median(ofApp[c.long]), "app-"+c.unit)
+				b.ReportMetric(benchtest.Median(ofApp[c.short]), "app-against-"+c.unit)
 			})
 		}
+	}
+}
+
+// BenchmarkReportLargeRuns compares the memory after one input for each of 40 runs of 1.2 MB with that after the first ten.
+//
+// It measures the anonymous resident memory of a restarted node and its app. "app-MiB" and "node-MiB" are their growth
+// since the first input.
+func BenchmarkReportLargeRuns(b *testing.B) {
+	for _, l := range languages {
+		for _, kind := range []struct{ name, env string }{{"default", "CONCURRENT="}, {"concurrent", "CONCURRENT=1"}} {
+			b.Run(l.name+"/"+kind.name, func(b *testing.B) {
+				p := newProject(b, l)
+				n := p.newNode("serve", "--no-relay", "--app", p.program("bench"))
+				n.env = []string{kind.env}
+				n.start()
+				n.sendToLargeRuns("start", 0, 40)
+				n.stop(syscall.SIGTERM)
+				n.start()
+
+				memoryAfter := func(from, to int) (node, app float64) {
+					n.sendToLargeRuns("go", from, to)
+					return memoryMiB(b, "Anonymous", n.processes()[:1]), memoryMiB(b, "Anonymous", n.processes()[1:])
+				}
+				nodeFirst, appFirst := memoryAfter(0, 1)
+				nodeTen, appTen := memoryAfter(1, 10)
+				nodeAll, appAll := memoryAfter(10, 40)
+
+				benchtest.Report(b, "MiB", []float64{nodeAll + appAll}, []float64{nodeTen + appTen})
+				b.ReportMetric(appAll-appFirst, "app-MiB")
+				b.ReportMetric(nodeAll-nodeFirst, "node-MiB")
+			})
+		}
+	}
+}
+
+// sendToLargeRuns sends an input to a range of runs, one after another, and returns when all of them wait.
+func (n *node) sendToLargeRuns(typ string, from, to int) {
+	for i := from; i < to; i++ {
+		n.send("large", fmt.Sprint("large-", i), typ, nil)
+		n.settle()
 	}
 }
 

@@ -48,6 +48,25 @@ async function chat(ctx, turns) {
 
 app.workflow("chat", chat);
 
+const page = (/** @type {number} */ size) => "x".repeat(size);
+
+app.workflow("pages", options, async (ctx, /** @type {number} */ count) => {
+  for (let i = 0; i < count; i++) await ctx.run(page, 2000);
+  return count;
+});
+
+app.workflow("gather", options, async (ctx, /** @type {number} */ count) => {
+  const results = await ctx.gather(...Array.from({ length: count }, (_, n) => ctx.call(increment, n)));
+  return results.length;
+});
+
+// Keeps 1.2 MB of results, and then takes inputs.
+app.workflow("large", options, async (ctx) => {
+  const kept = [];
+  for (let i = 0; i < 24; i++) kept.push(await ctx.run(page, 50_000));
+  for (;;) kept.push(await ctx.receive("go"));
+});
+
 const sign = app.tool("sign", { approve: true }, () => {});
 
 // Waits for an approval or an input, with a variable that is larger than its journal.

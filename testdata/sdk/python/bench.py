@@ -89,6 +89,30 @@ async def chat(ctx: Workflow, turns: int) -> int:
     return len(messages)
 
 
+def page(size: int) -> str:
+    return "x" * size
+
+
+@app.workflow(**options)
+async def pages(ctx: Workflow, count: int) -> int:
+    for _ in range(count):
+        await ctx.run(page, 2000)
+    return count
+
+
+@app.workflow(**options)
+async def gather(ctx: Workflow, count: int) -> int:
+    return len(await ctx.gather(*(ctx.call(increment, n) for n in range(count))))
+
+
+@app.workflow(**options)
+async def large(ctx: Workflow) -> None:
+    """Keeps 1.2 MB of results, and then takes inputs."""
+    kept = [await ctx.run(page, 50_000) for _ in range(24)]
+    while True:
+        kept.append(await ctx.receive("go"))
+
+
 @app.tool(approve=True)
 def sign() -> None:
     pass
