@@ -13,6 +13,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Standing says whether a run has ended or waits for an operator. It is cheap to read, and ordinary steps do not change it.
@@ -121,6 +122,29 @@ type Family struct {
 	Runs     []Awaited // the run itself comes first
 	State    []byte    // the state of Runs[0]
 	Position int64     // the position to pass to Milestones
+	Latest   int64     // the position of the node's newest step when the family was read
+}
+
+// maxNewRunAge is the number of the node's steps for which a run counts as new.
+const maxNewRunAge = 1000
+
+var newRunSQL = standingSQL + ", " + chain.Steps.LowerBound("r.live", "0") + `, (SELECT max(id) FROM checkpoint)
+	FROM run r
+	WHERE r.tenant = ?2 AND r.name = ?3 AND r.agent = ?4`
+
+// ReadNewRun is a shortcut for ReadFamily with one statement. It reports false unless the run is new, has not ended and has
+// no obstacle. The family has only the run's Standing. Its position is the run's beginning, so Milestones finds every ask.
+func ReadNewRun(ctx context.Context, store *sqlite.Store, tenant, agent, run string) (f Family, ok bool) {
+	var s Standing
+	err := store.Get(sqlite.Brief(ctx, store), newRunSQL, []any{store.SteadyUS(), tenant, run, agent},
+		append(s.dest(), &f.Position, &f.Latest)...)
+	if err != nil || run == record.NodeRun { // ReadFamily reports the error
+		return Family{}, false
+	}
+
+	f.Runs = []Awaited{{Standing: s}}
+	isNew := f.Position > 0 && f.Latest-f.Position <= maxNewRunAge
+	return f, isNew && s == Standing{Row: s.Row, Live: s.Live}
 }
 
 // ReadFamily reads a family from one snapshot. It returns the same ErrNotFound for an unknown run and for another agent's.
@@ -134,6 +158,7 @@ func ReadFamily(ctx context.Context, store *sqlite.Store, tenant, agent, run str
 		if err != nil {
 			return err
 		}
+		f.Latest = f.Position
 
 		f.Runs, err = sqlite.All(ctx, tx, "read run "+run, awaitedSQL+" WHERE r.tenant = ?2 AND r.name = ?3 AND r.agent = ?4",
 			[]any{store.SteadyUS(), tenant, run, agent}, (*Awaited).dest)

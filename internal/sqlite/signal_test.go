@@ -13,13 +13,13 @@ func TestSignalFollowsTheCommitOfItsUnit(t *testing.T) {
 
 	var woken []string
 	listen := func(name string, row int64) (stop func()) {
-		return Listen(s, row, func() { woken = append(woken, name) })
+		return Listen(s, row, func(End) { woken = append(woken, name) })
 	}
 	signal := func(result error, want ...string) {
 		t.Helper()
 		woken = nil
 		err := s.Write(t.Context(), func(_ context.Context, tx *Tx) error {
-			Signal(s, tx, 1)
+			Signal(s, tx, 1, End{})
 			return result
 		})
 		if !errors.Is(err, result) || !slices.Equal(woken, want) {

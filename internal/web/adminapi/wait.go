@@ -67,7 +67,8 @@ func (a *API) Result(ctx context.Context, r httpapi.ResultRequest) (body []byte,
 	defer cancel()
 
 	q := ops.ResultQuery{Tenant: r.Tenant, Agent: r.Agent, Run: record.ResolveRun(r.Run), Admin: r.Admin}
-	for {
+	done := a.AwaitNewRun(waiting, q)
+	for done == nil {
 		if a.unattended != nil {
 			q.Unattended = a.unattended()
 		}
@@ -81,6 +82,7 @@ func (a *API) Result(ctx context.Context, r httpapi.ResultRequest) (body []byte,
 		if p != nil || settled || waiting.Err() != nil {
 			return append(result.JSON, '\n'), settled, p
 		}
-		a.AwaitChange(waiting, result.Family)
+		done = a.AwaitChange(waiting, q, result.Family)
 	}
+	return append(done, '\n'), true, nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -17,7 +18,8 @@ import (
 // runs that have ended, and costs the same for any number of requests. A sweep over the awaited runs finds all other
 // changes, and is spaced by its own duration. One of the requests runs both, so no goroutine outlives them.
 //
-// A step that ends a run also signals the requests that already wait for it, so that they need not wait for a scan.
+// A step that ends a run also signals the requests that already wait for it, so that they need not wait for a scan. If the
+// run is done, the signal has its state, and they need no query at all.
 
 const (
 	scanPause = 10 * time.Millisecond
@@ -47,13 +49,45 @@ func newWatcher() *watcher {
 	}
 }
 
-// AwaitChange returns when ctx ends, or when the family may differ from what was read.
-func (a *API) AwaitChange(ctx context.Context, f query.Family) {
+// AwaitNewRun is AwaitChange before the first read. It saves that read for a run that has just begun, and returns nil at once
+// for any other.
+func (a *API) AwaitNewRun(ctx context.Context, q ops.ResultQuery) (done []byte) {
+	var f query.Family
+	var isNew bool
+	if ctx.Err() == nil {
+		_ = a.useDatabase(ctx, databaseTimeout, func(ctx context.Context) error { // the caller's read reports a problem
+			f, isNew = query.ReadNewRun(ctx, a.store, q.Tenant, q.Agent, q.Run)
+			return nil
+		})
+	}
+	if !isNew {
+		return nil
+	}
+	return a.AwaitChange(ctx, q, f)
+}
+
+// AwaitChange returns when ctx ends, or when the family may differ from what was read. If a step of this process has
+// completed the run, it returns the ops.Result.JSON for q. Otherwise it returns nil, and the caller must read again.
+func (a *API) AwaitChange(ctx context.Context, q ops.ResultQuery, f query.Family) (done []byte) {
 	unchanged, wake := context.WithCancel(ctx)
 	defer wake()
-	stop := sqlite.Listen(a.store, f.Runs[0].Row, wake)
-	defer stop()
 
+	var end sqlite.End
+	stop := sqlite.Listen(a.store, f.Runs[0].Row, func(e sqlite.End) {
+		end = e
+		wake()
+	})
+	a.join(ctx, unchanged, wake, f)
+	stop()
+
+	if end.Failed || end.Checkpoint <= f.Latest { // the read has seen such a step, and another process may have undone it
+		return nil
+	}
+	return q.Done(end.State)
+}
+
+// join takes part in the shared queries until unchanged ends. They call wake if the family may have changed.
+func (a *API) join(ctx, unchanged context.Context, wake context.CancelFunc, f query.Family) {
 	// Without a pause, the end of each child would cause a read of all others.
 	retry.Sleep(unchanged, min(time.Duration(len(f.Runs)-1)*childPause, maxSweepPause))
 
