@@ -94,9 +94,31 @@ func TestStatesRoundTrip(t *testing.T) {
 func TestListBehindAChangingHeaderIsFoundWithoutHashing(t *testing.T) {
 	t.Parallel()
 	list := noise(rand.New(rand.NewPCG(1, 2)), 50_000)
-	from, at, n := shiftedRange(fmt.Appendf(nil, "9%s", list), fmt.Appendf(nil, "10%s, more", list))
-	if from != 1 || at != 2 || n != len(list) {
-		t.Errorf("%d bytes moved from %d to %d", n, from, at)
+	got := shiftedRanges(fmt.Appendf(nil, "9%s", list), fmt.Appendf(nil, "10%s, more", list))
+	if !slices.Equal(got, []shifted{{1, 2, len(list)}}) {
+		t.Errorf("got the ranges %v", got)
+	}
+}
+
+func TestChangesInSeveralListsAreFoundWithoutHashing(t *testing.T) {
+	t.Parallel()
+	r := rand.New(rand.NewPCG(1, 2))
+	open, entries := noise(r, 100_000), noise(r, 200_000)
+	waiting := func(n int) []byte { return bytes.Repeat([]byte(`"call echo",`), n) }
+	base := slices.Concat([]byte("9"), waiting(2000), open, entries)
+	next := slices.Concat([]byte("10"), waiting(1999), open[:30_000], open[30_055:], entries, noise(r, 130))
+
+	hashed := len(next)
+	for _, found := range shiftedRanges(base, next) {
+		hashed -= found.n
+	}
+	if hashed > 200 {
+		t.Errorf("%d bytes remain to be hashed", hashed)
+	}
+
+	s := Encode(base, next)
+	if len(s.Bytes) > 170 || !bytes.Equal(decode(t, Stored{Codec: Full, Bytes: base, Size: len(base)}, s), next) {
+		t.Errorf("the splice of %d bytes is too long, or does not return the state", len(s.Bytes))
 	}
 }
 

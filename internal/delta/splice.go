@@ -26,12 +26,14 @@ func diff(base, next []byte) []byte {
 	head := commonPrefix(base, next)
 	s.copy(0, 0, head)
 	tail := commonSuffix(base[head:], next[head:])
-	if from, at, n := shiftedRange(base[head:len(base)-tail], next[head:len(next)-tail]); n > 0 {
-		s.match(head, head+from, head+at)
-		s.copy(head+from, head+at, n)
-		head += from + n - maxShift // new items of a list resemble the last ones
+
+	begin := head
+	for _, r := range shiftedRanges(base[head:len(base)-tail], next[head:len(next)-tail]) {
+		s.match(begin, head+r.from, head+r.at)
+		s.copy(head+r.from, head+r.at, r.n)
+		begin = head + r.from + r.n - maxShift // new items of a list resemble the last ones
 	}
-	s.match(head, len(base)-tail, len(next)-tail)
+	s.match(begin, len(base)-tail, len(next)-tail)
 	s.copy(len(base)-tail, len(next)-tail, tail)
 	if s.at < len(next) {
 		s.insert(len(next))
@@ -39,30 +41,51 @@ func diff(base, next []byte) []byte {
 	return s.out
 }
 
-// maxShift is the distance in bytes up to which shiftedRange searches.
+// maxShift is the distance in bytes up to which findShifted searches.
 const maxShift = 512
 
-// shiftedRange finds n bytes that make up nearly all of next, and have moved only a little: base[from:from+n] equals
-// next[at:at+n]. A list that grows behind a small header has such a range, which then need not be hashed. n is 0 or
-// exceeds maxShift.
-func shiftedRange(base, next []byte) (from, at, n int) {
+// shifted says that base[from:from+n] equals next[at:at+n]. n exceeds maxShift.
+type shifted struct{ from, at, n int }
+
+// shiftedRanges returns ranges, in order, that make up nearly all of next and have moved only a little, or nil. They need not
+// be hashed. A workflow's state consists of such ranges: a step adds or removes a few items in each of its lists.
+func shiftedRanges(base, next []byte) []shifted {
+	ranges := findShifted(nil, base, next, 0, 0)
+	rest := len(next)
+	for _, r := range ranges {
+		rest -= r.n
+	}
+	if rest > min(len(next)/8, len(ranges)*SmallSize) {
+		return nil
+	}
+	return ranges
+}
+
+// findShifted appends the range around the middle of base[begin:] and next[start:], and those before and after it.
+func findShifted(ranges []shifted, base, next []byte, begin, start int) []shifted {
 	const probeSize = 256 // spans several short items, which may differ in only a few bytes
-	if min(len(base), len(next)) < SmallSize {
-		return 0, 0, 0
+	half := min(len(base)-begin, len(next)-start) / 2
+	if half < SmallSize/2 {
+		return ranges
 	}
 
-	from = min(len(base), len(next)) / 2
-	found := bytes.Index(next[from-maxShift:from+maxShift+probeSize], base[from:from+probeSize])
-	if found < 0 {
-		return 0, 0, 0
+	from, at := begin+half, start+half
+	probe := base[from : from+probeSize]
+	if !bytes.HasPrefix(next[at:], probe) { // in a list of equal items, a search would find an earlier one
+		found := bytes.Index(next[at-maxShift:at+maxShift+probeSize], probe)
+		if found < 0 {
+			return ranges
+		}
+		at += found - maxShift
 	}
 
-	at = from - maxShift + found
-	before := commonSuffix(base[:from], next[:at])
-	if n = before + commonPrefix(base[from:], next[at:]); len(next)-n > min(len(next)/8, SmallSize) {
-		return 0, 0, 0
+	before, after := commonSuffix(base[begin:from], next[start:at]), commonPrefix(base[from:], next[at:])
+	if before+after <= maxShift {
+		return ranges
 	}
-	return from - before, at - before, n
+	ranges = findShifted(ranges, base[:from-before], next[:at-before], begin, start)
+	ranges = append(ranges, shifted{from - before, at - before, before + after})
+	return findShifted(ranges, base, next, from+after, at+after)
 }
 
 type splicer struct {
