@@ -1,4 +1,5 @@
-// Package benchtest provides fixtures for the Go benchmarks: nodes with a backlog, a Mosquitto broker and paired comparisons.
+// Package benchtest provides fixtures for the Go benchmarks: nodes with a backlog, a Mosquitto broker, a slow disk,
+// a Restate server and paired comparisons.
 package benchtest
 
 import (

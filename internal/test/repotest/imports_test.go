@@ -361,7 +361,7 @@ var onlyImporters = map[string][]string{
 	"net/http": { // mqtt: for websockets
 		"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint",
 		"internal/host/agenthost", "internal/host/llm", "internal/test/llmtest", "internal/mqtt",
-		"internal/test/testkit", "internal/host/tool", "examples/go/assistant",
+		"internal/test/testkit", "internal/test/benchtest", "internal/host/tool", "examples/go/assistant",
 	},
 	"github.com/cloudevents/sdk-go": nil, // an independent reader, for tests
 }

@@ -4,25 +4,22 @@ package sdktest
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"postrider/internal/test/benchtest"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
-
-const restateVersion = "1.8.1"
-
-var restatePackage = "@restatedev/restate-server-linux-" + strings.Replace(runtime.GOARCH, "amd64", "x64", 1)
 
 // engine is a running Postrider, DBOS or Restate, with a Python workflow of ten operations.
 type engine struct {
@@ -70,27 +67,25 @@ func (n *node) completeWorkflow(c *client, workflow string) error {
 	return err
 }
 
-// peers is the directory in which DBOS and Restate are installed.
+// peers is the Python of an environment that has DBOS and the SDK of Restate.
 type peers string
-
-func (p peers) path(parts ...string) string { return filepath.Join(string(p), filepath.Join(parts...)) }
 
 func peerFile(name string) string { return filepath.Join(repository, "internal/test/peerbench", name) }
 
-func installPeers(b *testing.B, dir string) {
-	for _, args := range [][]string{
-		{"python3", "-m", "venv", dir},
-		{filepath.Join(dir, "bin/pip"), "install", "-r", peerFile("requirements.txt")},
-		{"npm", "install", "--prefix", dir, "--ignore-scripts", "--no-audit", restatePackage + "@" + restateVersion},
-	} {
-		if out, err := exec.CommandContext(b.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
-			b.Fatalf("%s: %v\n%s", args, err, out)
-		}
-	}
+func installPeers(b *testing.B) peers {
+	requirements, err := os.ReadFile(peerFile("requirements.txt"))
+	must(b, err)
+	version, err := exec.CommandContext(b.Context(), "python3", "-VV").Output()
+	must(b, err)
+
+	dir := benchtest.Install(b, fmt.Sprintf("python-%.8x", sha256.Sum256(append(version, requirements...))),
+		[]string{"python3", "-m", "venv", "."},
+		[]string{"bin/python", "-m", "pip", "install", "-r", peerFile("requirements.txt")})
+	return peers(filepath.Join(dir, "bin/python"))
 }
 
 func (p peers) dbos(b *testing.B, prepare func(*exec.Cmd)) engine {
-	cmd := peerCommand(b, p.path("bin/python"), peerFile("dbos_app.py"))
+	cmd := benchtest.PeerCommand(b, string(p), peerFile("dbos_app.py"))
 	prepare(cmd)
 	requests, err := cmd.StdinPipe()
 	must(b, err)
@@ -116,35 +111,17 @@ func (p peers) restate(appServer string) starter {
 }
 
 func (p peers) startRestate(b *testing.B, appServer string, prepare func(*exec.Cmd)) engine {
-	ingress, admin, service := mqtttest.Port(b), mqtttest.Port(b), mqtttest.Port(b)
-	host, port, _ := strings.Cut(mqtttest.Port(b), ":")
-
-	server := peerCommand(b, p.path("node_modules", restatePackage, "bin/restate-server"),
-		"--no-logo", "--log-filter", "warn", "--default-num-partitions", "1",
-		"--listen-mode", "tcp", "--bind-ip", host, "--bind-port", port, "--advertised-host", host)
-	server.Env = append(server.Env, "RESTATE_DISABLE_TELEMETRY=true",
-		"RESTATE_INGRESS__BIND_ADDRESS="+ingress, "RESTATE_ADMIN__BIND_ADDRESS="+admin)
-	prepare(server)
+	server, service := benchtest.NewRestate(b), mqtttest.Port(b)
+	prepare(server.Cmd)
 
 	client := newClient(b)
-	run := func() (string, error) { return client.post("http://"+ingress+"/ten/"+rand.Text()+"/run", "") }
-	app := peerCommand(b, p.path("bin/python"), "-B", peerFile("restate_app.py"), appServer, service)
-	e := startPeer(b, run, server, app)
+	run := func() (string, error) { return client.post(server.Ingress+"/ten/"+rand.Text()+"/run", "") }
+	app := benchtest.PeerCommand(b, string(p), "-B", peerFile("restate_app.py"), appServer, service)
+	e := startPeer(b, run, server.Cmd, app)
 
-	testkit.Eventually(b, "Restate registers the app", func() bool {
-		_, err := client.post("http://"+admin+"/deployments", `{"uri":"http://`+service+`"}`)
-		return err == nil
-	})
+	server.Register(b, service)
 	testkit.Eventually(b, "Restate runs a workflow", func() bool { return e.run() == nil })
 	return e
-}
-
-// peerCommand passes no environment on, so that the user's settings and proxies do not apply.
-func peerCommand(b *testing.B, program string, args ...string) *exec.Cmd {
-	cmd := exec.Command(program, args...)
-	cmd.Dir = b.TempDir()
-	cmd.Env = []string{"HOME=" + cmd.Dir, "DO_NOT_TRACK=1"}
-	return cmd
 }
 
 func startPeer(b *testing.B, run func() (result string, err error), commands ...*exec.Cmd) engine {

@@ -53,13 +53,13 @@ func startRoom(p *project) *room {
 
 	r := &room{lamp: make(chan float64, 1)}
 	r.node = p.newNode("serve", "--broker", proxy.URL(), "--app", p.program("bench_room"))
-	r.prepare = onSlowDisk
+	r.prepare = benchtest.OnSlowDisk
 	r.start()
 
 	// The proxy sees a message before the broker does, so the count cannot include the commit of its acknowledgement.
 	proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Action {
 		if up && packet.Topic() == "room/lamp" {
-			r.lamp <- fsyncs(p.t, r.cmd)
+			r.lamp <- benchtest.Fsyncs(p.t, r.cmd)
 		} else if up && strings.Contains(string(packet.Raw), "celsius") {
 			r.events.Add(1)
 		}
@@ -77,7 +77,7 @@ func startRoom(p *project) *room {
 func fsyncsPerReading(rooms []*room, readings int) (results [][]float64) {
 	var before []float64
 	for _, r := range rooms {
-		before = append(before, fsyncs(r.t, r.cmd))
+		before = append(before, benchtest.Fsyncs(r.t, r.cmd))
 	}
 
 	tick := time.NewTicker(2 * time.Second / time.Duration(len(rooms)))
@@ -91,7 +91,7 @@ func fsyncsPerReading(rooms []*room, readings int) (results [][]float64) {
 
 	for i, r := range rooms {
 		testkit.Eventually(r.t, "an event for each reading", func() bool { return r.events.CompareAndSwap(int64(readings), 0) })
-		results = append(results, []float64{(fsyncs(r.t, r.cmd) - before[i]) / float64(readings)})
+		results = append(results, []float64{(benchtest.Fsyncs(r.t, r.cmd) - before[i]) / float64(readings)})
 	}
 	return results
 }
@@ -99,7 +99,7 @@ func fsyncsPerReading(rooms []*room, readings int) (results [][]float64) {
 // press returns the fsyncs from a press of the button until the lamp's message leaves the node.
 func (r *room) press() float64 {
 	<-time.After(53 * time.Millisecond)
-	before := fsyncs(r.t, r.cmd)
+	before := benchtest.Fsyncs(r.t, r.cmd)
 	r.device.Publish("room/button", false, []byte("1"))
 	return testkit.Receive(r.t, "the lamp's message", r.lamp) - before
 }

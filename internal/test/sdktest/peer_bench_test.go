@@ -4,10 +4,12 @@ package sdktest
 
 import (
 	"os/exec"
+	"slices"
 	"testing"
 	"time"
 
 	"postrider/internal/test/benchtest"
+	"postrider/internal/test/bintest"
 )
 
 // BenchmarkReportEngines compares a Python workflow of ten operations with the same on DBOS and Restate. The operations
@@ -17,13 +19,18 @@ import (
 // It installs pinned versions of the peers, whose apps are in internal/test/peerbench. The engines take turns in each
 // round, and HTTP connections stay open.
 func BenchmarkReportEngines(b *testing.B) {
-	// At each start, Restate looks for a newer release on the internet, even with its telemetry off.
-	installed := peers(offline(b, installPeers))
-	var starters []starter
-	for _, kind := range workflowKinds {
-		starters = append(starters, currentStack().engine(kind.workflow, "CONCURRENT="+kind.concurrent))
+	installed := installPeers(b)
+	benchtest.InstallRestate(b)
+	benchtest.Offline(b, func() []string { return []string{"TEST_BINARY=" + bintest.Release(b)} })
+
+	starters := map[string]starter{
+		"dbos":    installed.dbos,
+		"restate": installed.restate("hypercorn"),
+		"granian": installed.restate("granian"),
 	}
-	starters = append(starters, installed.dbos, installed.restate("hypercorn"), installed.restate("granian"))
+	for _, kind := range workflowKinds {
+		starters[kind.name] = currentStack().engine(kind.workflow, "CONCURRENT="+kind.concurrent)
+	}
 	onFastDisk := func(*exec.Cmd) {}
 
 	for _, c := range []struct {
@@ -32,37 +39,39 @@ func BenchmarkReportEngines(b *testing.B) {
 		rounds, workflows int
 		measure           func(e engine, b *testing.B, workflows int) float64
 	}{
-		{"fsyncs", "fsyncs/call", onSlowDisk, 1, 15, engine.fsyncsPerCall},
-		{"slow", "ms", onSlowDisk, 5, 3, engine.latency},
+		{"fsyncs", "fsyncs/call", benchtest.OnSlowDisk, 1, 15, engine.fsyncsPerCall},
+		{"slow", "ms", benchtest.OnSlowDisk, 5, 3, engine.latency},
 		{"fast", "ms", onFastDisk, 21, 15, engine.latency},
 		{"rate", "workflows/s", onFastDisk, 11, 6 * inFlight, engine.rate},
 		{"cpu", "CPU-ms", onFastDisk, 3, 6 * inFlight, engine.cpuPerWorkflow},
-		{"grouped", "workflows/s", onSlowDisk, 3, 4 * inFlight, engine.rate},
+		{"grouped", "workflows/s", benchtest.OnSlowDisk, 3, 4 * inFlight, engine.rate},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			var measurements []func() float64
-			for _, start := range starters {
-				e := start(b, c.disk)
+			names := selectedEngines(b)
+			for _, name := range names {
+				e := starters[name](b, c.disk)
 				defer e.stop()
 
 				must(b, e.run())
 				c.measure(e, b, c.workflows/3) // warms up
 				measurements = append(measurements, func() float64 { return c.measure(e, b, c.workflows) })
 			}
-			reportPairs(b, c.unit, benchtest.Alternate(c.rounds, measurements...))
+			reportPairs(b, c.unit, names, benchtest.Alternate(c.rounds, measurements...))
 		})
 	}
 
 	// Each engine runs alone here, because processes split the cost of the pages that they share.
 	b.Run("memory", func(b *testing.B) {
 		var results [][]float64
-		for _, start := range starters {
-			e := start(b, onFastDisk)
+		names := selectedEngines(b)
+		for _, name := range names {
+			e := starters[name](b, onFastDisk)
 			e.rate(b, 10*inFlight)
 			results = append(results, []float64{memoryMiB(b, "Pss", e.processes(b))})
 			e.stop()
 		}
-		reportPairs(b, "MiB", results)
+		reportPairs(b, "MiB", names, results)
 	})
 }
 
@@ -75,12 +84,31 @@ var workflowKinds = []struct{ name, workflow, concurrent string }{
 	{"run", "runs", ""},
 }
 
-// reportPairs reports each kind of workflow against the last kind and each peer. The results are in that order.
-func reportPairs(b *testing.B, unit string, results [][]float64) {
-	baselines := results[len(workflowKinds)-1:]
-	for i, kind := range workflowKinds {
-		for j, baseline := range []string{"run", "dbos", "restate", "granian"} {
-			b.Run(kind.name+"/"+baseline, func(b *testing.B) { benchtest.Report(b, unit, results[i], baselines[j]) })
+var baselines = []string{"run", "dbos", "restate", "granian"}
+
+// selectedEngines returns the kinds of workflow and the baselines of the pairs that -bench selects.
+func selectedEngines(b *testing.B) (names []string) {
+	for _, kind := range workflowKinds {
+		if benchtest.Selected(b, 1, kind.name) {
+			names = append(names, kind.name)
+		}
+	}
+	for _, baseline := range baselines {
+		if benchtest.Selected(b, 2, baseline) && !slices.Contains(names, baseline) {
+			names = append(names, baseline)
+		}
+	}
+	return names
+}
+
+// reportPairs reports each kind of workflow against each baseline. The results are in the order of the names.
+func reportPairs(b *testing.B, unit string, names []string, results [][]float64) {
+	for _, kind := range workflowKinds {
+		for _, baseline := range baselines {
+			i, j := slices.Index(names, kind.name), slices.Index(names, baseline)
+			if i >= 0 && j >= 0 {
+				b.Run(kind.name+"/"+baseline, func(b *testing.B) { benchtest.Report(b, unit, results[i], results[j]) })
+			}
 		}
 	}
 }
@@ -97,10 +125,10 @@ func (e engine) latency(b *testing.B, workflows int) float64 {
 }
 
 func (e engine) fsyncsPerCall(b *testing.B, workflows int) float64 {
-	before := fsyncs(b, e.commands[0])
+	before := benchtest.Fsyncs(b, e.commands[0])
 	e.latency(b, workflows)
 
-	perCall := (fsyncs(b, e.commands[0]) - before) / float64(10*workflows)
+	perCall := (benchtest.Fsyncs(b, e.commands[0]) - before) / float64(10*workflows)
 	if perCall < 1 {
 		b.Errorf("%s does not sync every operation: %.2f fsyncs for each", e.commands[0], perCall)
 	}

@@ -5,68 +5,19 @@ package sdktest
 import (
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
+	"postrider/internal/test/benchtest"
 )
 
-// The fields of /proc/PID/stat, counted from the one after the program's name.
-const (
-	statParent         = 1
-	statChildrenUser   = 13
-	statChildrenSystem = 14
+var (
+	cpuSeconds      = benchtest.CPUSeconds
+	withDescendants = benchtest.WithDescendants
 )
-
-// stat returns a field of /proc/PID/stat, or 0 if the process has ended.
-func stat(t testing.TB, pid, field int) int {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0
-	}
-
-	value, err := strconv.Atoi(strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))[field])
-	must(t, err)
-	return value
-}
-
-// withDescendants returns process IDs, followed by those of their descendants.
-func withDescendants(t testing.TB, pids ...int) []int {
-	entries, err := os.ReadDir("/proc")
-	must(t, err)
-
-	children := map[int][]int{}
-	for _, entry := range entries {
-		if pid, err := strconv.Atoi(entry.Name()); err == nil {
-			parent := stat(t, pid, statParent)
-			children[parent] = append(children[parent], pid)
-		}
-	}
-
-	for i := 0; i < len(pids); i++ {
-		pids = append(pids, children[pids[i]]...)
-	}
-	return pids
-}
 
 // processes returns the node's process ID, followed by those of its agents and tools.
 func (n *node) processes() []int { return withDescendants(n.t, n.cmd.Process.Pid) }
-
-// cpuSeconds returns the CPU time of processes, including their children that have ended.
-func cpuSeconds(t testing.TB, pids []int) (total float64) {
-	for _, pid := range pids {
-		// This is the clock that clock_getcpuclockid returns. /proc only has hundredths of a second.
-		var own unix.Timespec
-		if unix.ClockGettime(int32(^pid<<3|2), &own) == nil {
-			total += float64(own.Nano()) / 1e9
-		}
-		total += float64(stat(t, pid, statChildrenUser)+stat(t, pid, statChildrenSystem)) / 100
-	}
-	return total
-}
 
 // memoryMiB returns the sum of a field of /proc/PID/smaps_rollup.
 func memoryMiB(t testing.TB, field string, pids []int) (total float64) {
@@ -83,25 +34,4 @@ func memoryMiB(t testing.TB, field string, pids []int) (total float64) {
 		total += kib / 1024
 	}
 	return total
-}
-
-// onSlowDisk puts a command under strace, which adds 10 ms to each fsync and logs it in the command's directory. With
-// -D, the started process is still the program itself.
-//
-// Despite its filter, strace stops a new thread at every system call until the thread makes a traced one. That would
-// slow down the pipes of agents and tools, so it also traces the calls with which Go and the C library start a thread.
-func onSlowDisk(cmd *exec.Cmd) {
-	strace := "strace -D -f -qq -o fsyncs --seccomp-bpf -e signal=none " +
-		"-e trace=fsync,fdatasync,sigaltstack,set_robust_list -e inject=fsync,fdatasync:delay_exit=10000"
-	cmd.Args = append(strings.Fields(strace), cmd.Args...)
-	cmd.Path, cmd.Err = exec.LookPath("strace")
-}
-
-// fsyncs returns the number of fsyncs that a command on a slow disk has begun. Any goroutine may call it.
-func fsyncs(t testing.TB, cmd *exec.Cmd) float64 {
-	log, err := os.ReadFile(filepath.Join(cmd.Dir, "fsyncs"))
-	if err != nil {
-		t.Error(err)
-	}
-	return float64(strings.Count(string(log), "sync("))
 }
