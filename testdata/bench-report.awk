@@ -49,7 +49,11 @@ function result(name,    text, u) {
 		text = rounded(value[name, "ratio-min"]) " to " rounded(value[name, "ratio-max"]) "; "
 	}
 	text = text ((name in onFirstPage) ? "baseline:" : rounded(value[name, u]) " :")
-	return sprintf("%s (%s %s %s)", rounded(value[name, "ratio"]), text, rounded(value[name, "against-" u]), u)
+	text = text " " rounded(value[name, "against-" u]) " " u
+	if ((name, "peer-CPU-ms") in value) {
+		text = text "; " rounded(value[name, "CPU-ms"]) " : " rounded(value[name, "peer-CPU-ms"]) " CPU-ms"
+	}
+	return rounded(value[name, "ratio"]) " (" text ")"
 }
 
 function misses(v, relation, limit) {

@@ -1,158 +1,125 @@
+//go:build linux
+
 package peerbench
 
 import (
-	"context"
-	"crypto/rand"
-	"fmt"
-	"log/slog"
-	"path/filepath"
-	"strconv"
-	"sync"
+	"os"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/dbos-inc/dbos-transact-golang/dbos"
-	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
-	"postrider/durable"
 	"postrider/internal/test/benchtest"
-	"postrider/internal/test/testkit"
-	"postrider/node"
 )
 
-const operations = 10
+// load is a group of rows. In each round, every caller starts one workflow after another for the duration.
+type load struct {
+	slowDisk bool
+	callers  int
+	rounds   int
+	duration time.Duration
+}
 
-// BenchmarkReportGoWorkflow compares a Go workflow of ten operations with one of DBOS. Both engines are in this process,
-// and have the same disk and SQLite driver, with synchronous=FULL. Each operation adds one to a number. A workflow is timed
-// from the call that starts it until its caller has the result.
-//
-// After a crash, Run repeats an interrupted function, as a DBOS step does. Call performs it at most once.
+// BenchmarkReportGoWorkflow compares a Go workflow of ten operations with the same on DBOS and Restate. Its results are
+// named DISK/CALLERS/OPERATION/PEER, such as fast/32/call/restate. docs/internals/benchmarks.md has the method.
 func BenchmarkReportGoWorkflow(b *testing.B) {
-	for _, operation := range []string{"run", "call"} {
-		for _, c := range []struct{ atOnce, workflows int }{{1, 64}, {32, 256}} {
-			b.Run(fmt.Sprint(operation, "/", c.atOnce), func(b *testing.B) {
-				ours, p := startApp(b, operation), startPeer(b)
-				engines := []func() round{
-					func() round { return measure(b, c.workflows, c.atOnce, ours) },
-					func() round { return measure(b, c.workflows, c.atOnce, p.addTen) },
-				}
-
-				const rounds = 7
-				benchtest.Alternate(1, engines...) // to warm up
-				report(b, benchtest.Alternate(rounds, engines...))
-				p.checkStored((1+rounds)*c.workflows*operations, 1)
-			})
-		}
-	}
-}
-
-type round struct{ rate, cpuMS float64 }
-
-// measure runs workflows, each of which must return the number of its operations.
-func measure(b *testing.B, workflows, atOnce int, workflow func() (int, error)) round {
-	var group errgroup.Group
-	group.SetLimit(atOnce)
-
-	begin, used := time.Now(), cpuTime(b)
-	for range workflows {
-		group.Go(func() error {
-			total, err := workflow()
-			if err == nil && total != operations {
-				return fmt.Errorf("a workflow has returned %d", total)
-			}
-			return err
-		})
-	}
-	benchtest.Must(b, group.Wait())
-
-	n := float64(workflows)
-	return round{n / time.Since(begin).Seconds(), 1000 * (cpuTime(b) - used).Seconds() / n}
-}
-
-func cpuTime(b *testing.B) time.Duration {
-	var usage syscall.Rusage
-	benchtest.Must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-}
-
-// report compares the rates, and adds the CPU time per workflow, which varies less on a busy machine.
-func report(b *testing.B, results [][]round) {
-	var rates, cpu [2][]float64
-	for engine, rounds := range results {
-		for _, r := range rounds {
-			rates[engine], cpu[engine] = append(rates[engine], r.rate), append(cpu[engine], r.cpuMS)
-		}
+	if name := os.Getenv(engineVariable); name != "" {
+		serveRounds(b, name)
+		return
 	}
 
-	benchtest.Report(b, "workflows/s", rates[0], rates[1])
-	b.ReportMetric(benchtest.Median(cpu[0]), "CPU-ms")
-	b.ReportMetric(benchtest.Median(cpu[1]), "peer-CPU-ms")
-}
+	requireDisk(b)
+	benchtest.InstallRestate(b)
+	benchtest.Offline(b, func() []string { return nil })
 
-func increment(_ context.Context, n int) (int, error) { return n + 1, nil }
-
-// startApp starts a node without a broker, and returns a function that runs a workflow on it.
-func startApp(b *testing.B, operation string) func() (int, error) {
-	tool := durable.NewTool("increment", increment)
-	addTen := durable.NewWorkflow("add", func(w *durable.Workflow, n int) (_ int, err error) {
-		for i := 0; i < operations && err == nil; i++ {
-			if operation == "call" {
-				n, err = tool.Call(w, n)
-			} else {
-				n, err = durable.Run(w, "increment", n, increment)
-			}
-		}
-		return n, err
+	b.Run("fast", func(b *testing.B) {
+		b.Run("1", load{callers: 1, rounds: 11, duration: 700 * time.Millisecond}.compare)
+		b.Run("32", load{callers: maxAtOnce, rounds: 11, duration: time.Second}.compare)
 	})
+	b.Run("slow", func(b *testing.B) {
+		b.Run("1", load{slowDisk: true, callers: 1, rounds: 5, duration: 700 * time.Millisecond}.compare)
+		b.Run("32", load{slowDisk: true, callers: maxAtOnce, rounds: 5, duration: 2 * time.Second}.compare)
+	})
+}
 
-	options := node.Options{Name: "bench", Logger: slog.New(slog.DiscardHandler)}
-	n, err := durable.App{tool, addTen}.Open(b.Context(), filepath.Join(b.TempDir(), "node.db"), options)
+func requireDisk(b *testing.B) {
+	var fs syscall.Statfs_t
+	benchtest.Must(b, syscall.Statfs(os.TempDir(), &fs))
+	if fs.Type == unix.TMPFS_MAGIC {
+		b.Fatalf("%s is in memory, where an fsync does nothing; set TMPDIR to a directory on a disk", os.TempDir())
+	}
+}
+
+// compare measures the engines that -bench selects in turns, and reports each operation against each peer.
+func (l load) compare(b *testing.B) {
+	ours, peers := selected(b, 1, "run", "call"), selected(b, 2, "dbos", "restate")
+
+	var measurements []func() round
+	for _, name := range slices.Concat(ours, peers) {
+		e := startEngine(b, name, l.slowDisk)
+		measurements = append(measurements, func() round { return l.measure(b, e) })
+	}
+	benchtest.Alternate(1, measurements...) // to warm up
+	results := benchtest.Alternate(l.rounds, measurements...)
+
+	for i, operation := range ours {
+		for j, peer := range peers {
+			b.Run(operation+"/"+peer, func(b *testing.B) { l.report(b, results[i], results[len(ours)+j]) })
+		}
+	}
+}
+
+func selected(b *testing.B, depth int, names ...string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return !benchtest.Selected(b, depth, name) })
+}
+
+// round has the workflows per second, and the costs of one workflow. Fsyncs are counted only on the slow disk.
+type round struct{ rate, cpuMS, fsyncs float64 }
+
+func (l load) measure(b *testing.B, e *engine) round {
+	cpu, fsyncs := benchtest.CPUSeconds(b, e.pids), e.fsyncs()
+	workflows, took, err := e.runRound(l.callers, l.duration)
 	benchtest.Must(b, err)
 
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := n.Run(b.Context()); err != nil {
-			b.Error(err)
-		}
-	})
-	b.Cleanup(func() {
-		running.Wait()
-		benchtest.Must(b, n.Close())
-	})
+	n := float64(workflows)
+	r := round{
+		rate:   n / took.Seconds(),
+		cpuMS:  1000 * (benchtest.CPUSeconds(b, e.pids) - cpu) / n,
+		fsyncs: (e.fsyncs() - fsyncs) / n,
+	}
 
-	return func() (int, error) {
-		ctx, cancel := context.WithTimeout(b.Context(), testkit.Timeout)
-		defer cancel()
-
-		run := rand.Text()
-		if err := addTen.Start(ctx, n, run, 0); err != nil {
-			return 0, err
+	if l.slowDisk {
+		// Callers may share an fsync, but each of them must wait for one after every operation.
+		minFsyncs := operations / float64(l.callers)
+		maxRate := 1 / (minFsyncs * benchtest.SlowFsync.Seconds())
+		if r.fsyncs < minFsyncs || r.rate > maxRate {
+			b.Fatalf("%s does not wait for a slow fsync after each operation: %.2f fsyncs/workflow, %.1f workflows/s",
+				e.name, r.fsyncs, r.rate)
 		}
-		return addTen.Result(ctx, n, run)
+	}
+	return r
+}
+
+// report compares the rates, and adds the costs of a workflow, which vary less on a busy machine.
+func (l load) report(b *testing.B, ours, peer []round) {
+	rate := func(r round) float64 { return r.rate }
+	benchtest.Report(b, "workflows/s", column(ours, rate), column(peer, rate))
+
+	reportCost := func(unit string, cost func(round) float64) {
+		b.ReportMetric(benchtest.Median(column(ours, cost)), unit)
+		b.ReportMetric(benchtest.Median(column(peer, cost)), "peer-"+unit)
+	}
+	reportCost("CPU-ms", func(r round) float64 { return r.cpuMS })
+	if l.slowDisk {
+		reportCost("fsyncs", func(r round) float64 { return r.fsyncs })
 	}
 }
 
-// addTenInDBOS has numbers as text, for the serializer verbatim.
-func addTenInDBOS(ctx dbos.Context, number string) (_ string, err error) {
-	for i := 0; i < operations && err == nil; i++ {
-		number, err = dbos.RunAsStep(ctx, func(context.Context) (string, error) {
-			n, err := strconv.Atoi(number)
-			return strconv.Itoa(n + 1), err
-		}, dbos.WithStepName("increment"))
+func column(rounds []round, field func(round) float64) (values []float64) {
+	for _, r := range rounds {
+		values = append(values, field(r))
 	}
-	return number, err
-}
-
-func (p *peer) addTen() (int, error) {
-	handle, err := dbos.RunWorkflow(p.ctx, addTenInDBOS, "0")
-	if err != nil {
-		return 0, err
-	}
-
-	number, err := handle.GetResult(dbos.WithHandleTimeout(testkit.Timeout))
-	if err != nil {
-		return 0, err
-	}
-	return strconv.Atoi(number)
+	return values
 }
