@@ -52,6 +52,7 @@ type operation struct {
 	// These are set for an operation of Run.
 	function   func(context.Context) (any, error)
 	resultType reflect.Type
+	mayCapture bool // the function may reach the workflow's variables
 
 	withdrawn bool
 	done      bool
