@@ -46,7 +46,9 @@ func TestDoneRunIsHandedOverWithoutARead(t *testing.T) {
 		d.send(node.Input{Run: run})
 
 		response := make(chan []byte, 1)
-		go func() { response <- api.AwaitNewRun(t.Context(), ops.ResultQuery{Tenant: "default", Agent: "a", Run: run}) }()
+		go func() {
+			response <- api.AwaitNewRun(t.Context(), ops.ResultQuery{Tenant: "default", Agent: "a", Run: run})
+		}()
 		testkit.Eventually(t, "the request waits", func() bool { return api.Waiting() == 1 })
 
 		d.send(node.Input{Run: run, Type: "done", Data: []byte(state)})
