@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -249,4 +250,40 @@ func (n *node) fileBytes() (bytes int64) {
 	n.T.Helper()
 	testkit.Must(n.T, n.store.Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &bytes))
 	return bytes
+}
+
+// The journal of a workflow that waits for an input has no bases, so a claim or a list reads one row.
+func TestSmallJournalIsASpliceWhileItsWorkflowWorks(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	const steps = 40
+	stateAfter := func(step int64, _ []byte) []byte {
+		waiting := "run next"
+		if step == steps {
+			waiting = "receive go"
+		}
+		entries := strings.Repeat(`{"kind":"result","status":"ok","ops":["run next"]},`, int(step))
+		return fmt.Appendf(nil, `{"postrider_journal":4,"waiting":[%q],"journal":[%s{}]}`, waiting, entries)
+	}
+	n.commitStates(steps, stateAfter)
+
+	full := 0
+	for step := int64(1); step <= steps; step++ {
+		state, bases := n.stateOf(n.head() - steps + step)
+		if want := stateAfter(step, nil); !bytes.Equal(state, want) {
+			t.Errorf("step %d has the state %s, want %s", step, state, want)
+		}
+		if len(bases) > 16 {
+			t.Errorf("reading step %d needs %d checkpoints", step, len(bases))
+		}
+		if len(bases) == 1 {
+			full++
+		}
+	}
+	if full > steps/4 {
+		t.Errorf("%d of %d states are stored in full", full, steps)
+	}
+	if _, bases := n.stateOf(n.head()); len(bases) != 1 {
+		t.Errorf("reading the last state needs %d checkpoints", len(bases))
+	}
 }

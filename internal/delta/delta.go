@@ -27,7 +27,7 @@ const (
 const (
 	// MaxSize is the maximum size of a state, in bytes. Decoding rejects a splice that would produce a larger state.
 	MaxSize = 16 << 20
-	// SmallSize is the size below which states are stored in full and splices uncompressed. SQLite writes a page anyway.
+	// SmallSize is the size below which Encode stores a state in full and leaves a splice uncompressed.
 	SmallSize = 4 << 10
 )
 
@@ -59,6 +59,15 @@ func Encode(base, next []byte) Stored {
 	}
 	if packed := compress(diff(nil, next)); len(packed) < len(next)/8*7 {
 		return Stored{Compressed, packed, false, len(next)}
+	}
+	return Stored{Full, next, false, len(next)}
+}
+
+// EncodeSmall is Encode for a state below SmallSize that is rarely read. It uses a splice if that halves the size, so that
+// more checkpoints share a page.
+func EncodeSmall(base, next []byte) Stored {
+	if splice := diff(base, next); len(splice) < len(next)/2 {
+		return Stored{Splice, splice, true, len(splice)}
 	}
 	return Stored{Full, next, false, len(next)}
 }
