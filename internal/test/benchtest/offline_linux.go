@@ -14,7 +14,7 @@ import (
 // Offline repeats the benchmark in a process whose network has only loopback, and returns only in that process. Before
 // that, it calls prepare, which may use the network, and returns additional environment variables for the process.
 func Offline(b *testing.B, prepare func() (env []string)) {
-	const variable = "POSTRIDER_TEST_OFFLINE"
+	const variable = "TEST_OFFLINE"
 	if os.Getenv(variable) != "" {
 		enableLoopback(b)
 		return

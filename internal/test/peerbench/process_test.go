@@ -23,13 +23,13 @@ import (
 
 // The environment of an engine's process.
 const (
-	engineVariable  = "POSTRIDER_TEST_ENGINE" // run, call, dbos or restate
-	appVariable     = "POSTRIDER_TEST_RESTATE_APP"
-	ingressVariable = "POSTRIDER_TEST_RESTATE_INGRESS"
+	engineVariable  = "TEST_ENGINE" // run, call, dbos or restate
+	appVariable     = "TEST_RESTATE_APP"
+	ingressVariable = "TEST_RESTATE_INGRESS"
 )
 
 // profileVariable is the absolute path of a directory, into which each engine's process writes a CPU profile.
-const profileVariable = "POSTRIDER_TEST_PROFILES"
+const profileVariable = "TEST_PROFILES"
 
 // engine is a copy of this program that has the workflow and its callers, and for Restate also the server. Engines in one
 // process would share a heap, and pay for each other's background work.

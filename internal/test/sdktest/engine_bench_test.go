@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,18 +52,16 @@ func (n *node) completeWorkflow(c *client, workflow string) error {
 		return err
 	}
 
-	response, err := c.Get(url + "/result?wait=1m")
+	text, err := c.get(url + "/result?wait=1m")
 	if err != nil {
 		return err
 	}
-	defer response.Body.Close()
 
 	var outcome struct{ Result int }
-	text, err := io.ReadAll(response.Body)
-	if err == nil && (json.Unmarshal(text, &outcome) != nil || outcome.Result != 10) {
+	if json.Unmarshal([]byte(text), &outcome) != nil || outcome.Result != 10 {
 		return fmt.Errorf("the workflow has the outcome %s, want the result 10", text)
 	}
-	return err
+	return nil
 }
 
 // peers is the Python of an environment that has DBOS and the SDK of Restate.

@@ -36,9 +36,12 @@ func newClient(t testing.TB) *client {
 	return c
 }
 
-// post sends JSON or an empty body, and returns the body of a successful response.
-func (c *client) post(url, body string) (string, error) {
-	request, err := http.NewRequest(http.MethodPost, url, strings.NewReader(body))
+func (c *client) get(url string) (string, error)        { return c.send(http.MethodGet, url, "") }
+func (c *client) post(url, body string) (string, error) { return c.send(http.MethodPost, url, body) }
+
+// send sends the admin token with JSON or an empty body, and returns the body of a successful response.
+func (c *client) send(method, url, body string) (string, error) {
+	request, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
 		return "", err
 	}
