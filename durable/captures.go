@@ -125,7 +125,7 @@ func (x *execution) lostAssignment(ctx context.Context, later []*entry) string {
 type conduct struct {
 	ops               []string
 	out               agent.Effects
-	undo              []undo
+	undo              []*undo
 	progress, restart string
 }
 

@@ -123,7 +123,13 @@ func All(w *Workflow, branches ...func() error) (failure error) {
 		}))
 	}
 
-	ended := func() bool { return !slices.ContainsFunc(started, func(b *branch) bool { return !b.done }) }
+	pending := started
+	ended := func() bool {
+		for len(pending) > 0 && pending[0].done {
+			pending = pending[1:]
+		}
+		return len(pending) == 0
+	}
 	x.await(func() bool { return failure != nil || ended() })
 	if failure != nil {
 		w.enter().cancelBranches(started...)

@@ -116,6 +116,10 @@ func (x *execution) checkBranches() {
 
 // hasTooManyOpen reports whether the entry has opened more operations than one step can cancel.
 func (x *execution) hasTooManyOpen() bool {
+	if 2*len(x.ops) <= record.MaxWorkflowRecords {
+		return false
+	}
+
 	var calls, commands int
 	for _, op := range x.ops {
 		if op.Timer {
@@ -129,4 +133,42 @@ func (x *execution) hasTooManyOpen() bool {
 		}
 	}
 	return max(calls, commands) > record.MaxWorkflowRecords && x.isNew(x.ops[len(x.ops)-1])
+}
+
+// checkFanOut fails the step if the entry has opened several operations, and the journal has no room for all results. A loop
+// continues up to maxEntries, and so does a stored run that already has too many open operations.
+func (x *execution) checkFanOut() {
+	room := maxEntries + 1 - len(x.state.entries) // the entry with which a workflow ends may pass the limit
+	if len(x.ops) <= room {
+		return
+	}
+
+	var certain, added int
+	for _, op := range x.ops {
+		if !op.isCertainToAddEntry() {
+			continue
+		}
+
+		certain++
+		reverses := op.Compensation || op.isCleanup()
+		if x.isNew(op) && !reverses {
+			added++
+		}
+	}
+
+	if added > 1 && certain > room {
+		x.report(bug("%s: the journal has room for %d more results, but %d operations would be open (%d of %d entries are used); "+
+			"split the work among child workflows, or into batches with Restart between them",
+			x.waitingAt(), room, certain, len(x.state.entries), maxEntries))
+	}
+}
+
+// isCertainToAddEntry is false for a wait that may never end, or that the code can give up without a failure.
+func (op *operation) isCertainToAddEntry() bool {
+	if op.Kind == "call" || op.Child != nil { // the outcome is recorded even after a cancellation
+		return true
+	}
+
+	endsByItself := op.Kind == "ask" || op.Kind == "run" || op.Kind == "sleep" && op.Timer
+	return endsByItself && op.branch.scope.find(func(s *scope) bool { return s.branch != nil }) == nil
 }

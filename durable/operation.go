@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/durable/internal/value"
 	"postrider/internal/record/journal"
 	"postrider/internal/units"
 )
@@ -54,16 +55,20 @@ type operation struct {
 	resultType reflect.Type
 	mayCapture bool // the function may reach the workflow's variables
 
+	// These cache the results of label and snapshot, because each step lists all open operations.
+	cachedLabel    string
+	cachedSnapshot *opened
+
 	withdrawn bool
 	done      bool
 	err       error
 }
 
 // acts reports whether the operation makes a tool or another run act.
-func (o opened) acts() bool { return o.Kind == "call" || o.Kind == "ask" }
+func (o *opened) acts() bool { return o.Kind == "call" || o.Kind == "ask" }
 
 // endsWithoutInput reports whether the operation needs a step without input.
-func (o opened) endsWithoutInput() bool {
+func (o *opened) endsWithoutInput() bool {
 	return o.Kind == "resume" || o.Kind == "turn" || o.Kind == "run"
 }
 
@@ -78,7 +83,26 @@ func (op *operation) end(err error) {
 	op.err = err
 }
 
-func (o opened) String() string { return strings.TrimSpace(o.Kind + " " + o.Name) }
+func (o *opened) String() string { return strings.TrimSpace(o.Kind + " " + o.Name) }
+
+func (op *operation) label() string {
+	if op.cachedLabel == "" {
+		op.cachedLabel = op.String()
+	}
+	return op.cachedLabel
+}
+
+// snapshot returns a copy of op.opened that never changes, with its JSON.
+func (op *operation) snapshot() *opened {
+	s := op.cachedSnapshot
+	isCurrent := s != nil && s.Timer == op.Timer && s.Cancelling == op.Cancelling // no other field changes
+	if !isCurrent {
+		s = new(op.opened)
+		s.text = value.MustEncode(s)
+		op.cachedSnapshot = s
+	}
+	return s
+}
 
 // open records an operation. It returns false if the operation has ended at once, because of a cancellation.
 func (x *execution) open(op *operation, details ...string) bool {
@@ -170,7 +194,9 @@ func (x *execution) setTimer(op *operation, d time.Duration, topic string) {
 func (x *execution) finish(op *operation, err error) {
 	op.end(err)
 	x.undo.sawUncertain = x.undo.sawUncertain || errors.Is(err, ErrUncertain)
-	x.ops = slices.DeleteFunc(x.ops, func(other *operation) bool { return other == op })
+	if i := slices.Index(x.ops, op); i >= 0 {
+		x.ops = slices.Delete(x.ops, i, i+1)
+	}
 	if op.Timer {
 		x.cancelCommand(op.ID)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/durable/internal/value"
 	"postrider/internal/record/journal"
 )
 
@@ -112,6 +113,14 @@ type undoItem struct {
 	sent bool // it is a message or a command, and has been performed
 }
 
+// snapshot returns the undo, which never changes, with its JSON.
+func (u *undoItem) snapshot() *undo {
+	if u.text == nil {
+		u.text = value.MustEncode(&u.undo)
+	}
+	return &u.undo
+}
+
 // register adds an item. After a restore, the node needs to know which action an unattended workflow's item follows.
 func (w *Workflow) register(u undo) Undo {
 	x := w.enter()
@@ -133,14 +142,15 @@ func (x *execution) addUndo(item *undoItem) {
 }
 
 // storedUndos returns a list as an abort needs it. The item whose turn it is comes last, even if it has been withdrawn.
-func storedUndos(items []*undoItem, current *undoItem) (list []undo) {
+func storedUndos(items []*undoItem, current *undoItem) (list []*undo) {
+	list = slices.Grow(list, len(items))
 	for _, u := range items {
 		if u != current && !u.withdrawn {
-			list = append(list, u.undo)
+			list = append(list, u.snapshot())
 		}
 	}
 	if current != nil {
-		list = append(list, current.undo)
+		list = append(list, current.snapshot())
 	}
 	return list
 }
@@ -292,13 +302,14 @@ func (x *execution) checksumOf(u undo) string {
 // leftover returns what must be finished if the code is given up.
 func (x *execution) leftover() leftover {
 	left := x.undo.leftover()
+	left.Open = slices.Grow(left.Open, len(x.ops))
 	for _, op := range x.ops {
 		if op.Timer || op.acts() {
-			left.Open = append(left.Open, op.opened)
+			left.Open = append(left.Open, op.snapshot())
 		}
 	}
 	for _, ask := range x.timedOut {
-		left.Open = append(left.Open, ask.opened)
+		left.Open = append(left.Open, ask.snapshot())
 	}
 	return left
 }
@@ -307,12 +318,12 @@ func (x *execution) leftover() leftover {
 func (x *execution) finishLeftover(b *branch) {
 	abort := x.start
 	for _, u := range abort.Undo {
-		x.undo.items = append(x.undo.items, &undoItem{undo: u})
+		x.undo.items = append(x.undo.items, &undoItem{undo: *u})
 	}
 
 	var started *operation
 	for _, stored := range abort.Open {
-		op := &operation{opened: stored, branch: b}
+		op := &operation{opened: *stored, branch: b}
 		op.Compensation = op.Compensation && op.Kind == "call" // the delay before a retry ends with the abort
 		x.ops = append(x.ops, op)
 		if op.Compensation {
