@@ -122,6 +122,21 @@ func TestChangesInSeveralListsAreFoundWithoutHashing(t *testing.T) {
 	}
 }
 
+func TestResultThatMovesFromTheHeaderIsFoundWithoutHashingTheList(t *testing.T) {
+	t.Parallel()
+	r := rand.New(rand.NewPCG(1, 2))
+	entries, older, newer := noise(r, 200_000), noise(r, 3000), noise(r, 9000)
+	base, next := slices.Concat(older, entries), slices.Concat(newer, entries, older)
+
+	if got := shiftedRanges(base, next); !slices.Equal(got, []shifted{{len(older), len(newer), len(entries)}}) {
+		t.Errorf("got the ranges %v", got)
+	}
+	s := Encode(base, next)
+	if s.Size > len(newer)+50 || !bytes.Equal(decode(t, Stored{Codec: Full, Bytes: base, Size: len(base)}, s), next) {
+		t.Errorf("the splice of %d bytes is too long, or does not return the state", s.Size)
+	}
+}
+
 func TestEncodeStoresOnlyTheChanges(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))

@@ -28,10 +28,14 @@ func diff(base, next []byte) []byte {
 	tail := commonSuffix(base[head:], next[head:])
 
 	begin := head
-	for _, r := range shiftedRanges(base[head:len(base)-tail], next[head:len(next)-tail]) {
+	ranges := shiftedRanges(base[head:len(base)-tail], next[head:len(next)-tail])
+	for _, r := range ranges {
 		s.match(begin, head+r.from, head+r.at)
 		s.copy(head+r.from, head+r.at, r.n)
 		begin = head + r.from + r.n - maxShift // new items of a list resemble the last ones
+	}
+	if len(ranges) > 0 && ranges[0].from > maxShift { // a workflow moves a result from the header to the end
+		s.match(head, head+ranges[0].from, len(next)-tail)
 	}
 	s.match(begin, len(base)-tail, len(next)-tail)
 	s.copy(len(base)-tail, len(next)-tail, tail)
@@ -41,8 +45,11 @@ func diff(base, next []byte) []byte {
 	return s.out
 }
 
-// maxShift is the distance in bytes up to which findShifted searches.
-const maxShift = 512
+// findShifted searches up to maxShift bytes from the expected place, and then up to maxWideShift.
+const (
+	maxShift     = 512
+	maxWideShift = 64 << 10
+)
 
 // shifted says that base[from:from+n] equals next[at:at+n]. n exceeds maxShift.
 type shifted struct{ from, at, n int }
@@ -55,7 +62,9 @@ func shiftedRanges(base, next []byte) []shifted {
 	for _, r := range ranges {
 		rest -= r.n
 	}
-	if rest > min(len(next)/8, len(ranges)*SmallSize) {
+
+	added := 2 * max(len(next)-len(base), 0) // as many bytes again may have moved
+	if rest > min(len(next)/8, len(ranges)*SmallSize+added) {
 		return nil
 	}
 	return ranges
@@ -71,12 +80,8 @@ func findShifted(ranges []shifted, base, next []byte, begin, start int) []shifte
 
 	from, at := begin+half, start+half
 	probe := base[from : from+probeSize]
-	if !bytes.HasPrefix(next[at:], probe) { // in a list of equal items, a search would find an earlier one
-		found := bytes.Index(next[at-maxShift:at+maxShift+probeSize], probe)
-		if found < 0 {
-			return ranges
-		}
-		at += found - maxShift
+	if at = findNear(next, at, probe, min(half-probeSize, maxWideShift)); at < 0 {
+		return ranges
 	}
 
 	before, after := commonSuffix(base[begin:from], next[start:at]), commonPrefix(base[from:], next[at:])
@@ -86,6 +91,17 @@ func findShifted(ranges []shifted, base, next []byte, begin, start int) []shifte
 	ranges = findShifted(ranges, base[:from-before], next[:at-before], begin, start)
 	ranges = append(ranges, shifted{from - before, at - before, before + after})
 	return findShifted(ranges, base, next, from+after, at+after)
+}
+
+// findNear returns an offset of probe in b that is at most limit bytes from at, or -1. It tries short distances first,
+// because in a list of equal items, a wide search would find an earlier one.
+func findNear(b []byte, at int, probe []byte, limit int) int {
+	for _, distance := range []int{0, maxShift, limit} {
+		if found := bytes.Index(b[at-distance:at+distance+len(probe)], probe); found >= 0 {
+			return at - distance + found
+		}
+	}
+	return -1
 }
 
 type splicer struct {
