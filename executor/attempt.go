@@ -106,6 +106,7 @@ func (e *Executor) planStep(ctx context.Context, a *attempt, effects agent.Effec
 		olderCopy: e.olderCopy,
 		strict:    a.traits.strict,
 		confirmer: a.traits.confirmer,
+		sound:     a.traits.soundStates,
 		unattended: func(name string) bool {
 			if name == c.agent {
 				return a.traits.unattended
@@ -171,7 +172,7 @@ func (e *Executor) invoke(ctx context.Context, a *attempt) (_ agent.Effects, err
 		Now:        time.UnixMicro(a.begin.UnixMicro()).UTC(), // as the checkpoint stores it for a replay
 		Deadline:   deadline.UTC().Truncate(time.Microsecond),
 		Late:       a.late,
-		State:      bytes.Clone(c.state),
+		State:      c.state,
 		LastError:  c.lastError,
 		Cancelled:  c.cancelsAgent(),
 		Unattended: unattended,
@@ -191,8 +192,12 @@ func (e *Executor) invoke(ctx context.Context, a *attempt) (_ agent.Effects, err
 
 	var effects agent.Effects
 	hosted := e.agentFor(c.agent)
-	if deferrer := trait.Of(hosted).Deferrer; deferrer != nil {
-		effects, a.until, err = deferrer.StepOrDefer(ctx, s)
+	declared := trait.Of(hosted)
+	if !declared.SoundStates {
+		s.State = bytes.Clone(s.State)
+	}
+	if declared.Deferrer != nil {
+		effects, a.until, err = declared.Deferrer.StepOrDefer(ctx, s)
 	} else {
 		effects, err = hosted.Step(ctx, s)
 	}

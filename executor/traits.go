@@ -11,7 +11,7 @@ import (
 // add. A reload can change the traits at any time, and an app also reloads within Step. So an attempt reads them when its
 // agent has returned. A claim keeps none, because it may be made long before its step.
 type traits struct {
-	pure, unattended, workflow, strict bool
+	pure, unattended, workflow, strict, soundStates bool
 
 	confirmer trait.Confirmer
 }
@@ -24,6 +24,8 @@ func (e *Executor) traitsOf(name string) traits {
 		workflow:   declared.Workflow,
 		strict:     declared.Strict,
 		confirmer:  declared.Confirmer,
+
+		soundStates: declared.SoundStates,
 	}
 }
 

@@ -34,6 +34,9 @@ type Set struct {
 	CannotSkipUndo bool
 	// Strict means that the agent belongs to a strict app. Its questions never wait for an operator to requeue them.
 	Strict bool
+	// SoundStates means that the Deferrer returns only states that are JSON in UTF-8, and never modifies a state that it has
+	// got or returned. The executor then neither copies nor parses them.
+	SoundStates bool
 
 	// Results names the tools whose results have a handler. "*" stands for all.
 	Results []string

@@ -30,6 +30,9 @@ type revisable struct {
 	from  *process
 	id    string
 	state atomic.Pointer[json.RawMessage]
+
+	// original is the reply's state, whose entries need not be parsed again. It is nil once a revision would be too late.
+	original atomic.Pointer[json.RawMessage]
 }
 
 // expectRevision returns nil unless a reply that defers should wait. Effects must not be delayed. A later attempt does not
@@ -40,7 +43,10 @@ func (p *process) expectRevision(until context.Context, step *agent.Step, e *age
 	if !p.revises.Load() || step.Input != nil || step.Attempt > 1 || effects > 0 || e.Withdraw != "" {
 		return nil
 	}
-	return &revisable{Context: until, from: p, id: step.ID()}
+
+	r := &revisable{Context: until, from: p, id: step.ID()}
+	r.original.Store(new(e.State))
+	return r
 }
 
 // AwaitRevision returns the state that replaces that of the reply, or nil if none comes in time.
@@ -51,6 +57,7 @@ func (r *revisable) AwaitRevision() json.RawMessage {
 		}
 	}
 
+	r.original.Store(nil)
 	if state := r.state.Swap(nil); state != nil {
 		return *state
 	}
@@ -83,11 +90,20 @@ func (p *process) handleWake(line []byte) bool {
 	p.wakes.mu.Unlock()
 
 	if expected != nil {
-		r, err := agent.DecodeReply(bytes.TrimSuffix(reply, []byte("}")))
-		if err == nil && r.ID == expected.id && r.Defer && r.Effects.State != nil {
-			expected.state.Store(&r.Effects.State)
-		}
+		expected.revise(bytes.TrimSuffix(reply, []byte("}")))
 	}
 	p.wake(string(run))
 	return true
+}
+
+func (r *revisable) revise(line []byte) {
+	original := r.original.Load()
+	if original == nil {
+		return
+	}
+
+	reply, err := agent.DecodeReplyAfter(line, *original)
+	if err == nil && reply.ID == r.id && reply.Defer && reply.Effects.State != nil {
+		r.state.Store(&reply.Effects.State)
+	}
 }
