@@ -16,7 +16,7 @@ def frame(request):
 
 
 def answer(program, cache, request):
-    return b"".join(program.answer(cache.parse(frame(request)), lambda: None, cache))
+    return b"".join(program.answer(cache.parse(memoryview(frame(request))), lambda: None, cache))
 
 
 class Pool:

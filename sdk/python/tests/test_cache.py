@@ -598,6 +598,22 @@ def test_a_line_is_parsed_by_its_structure(cache):
         assert got == want
 
 
+def test_the_known_entries_are_not_copied_from_the_pipe(cache):
+    run = Run(app_of(endless), cache, result="x" * 50_000).step(22)
+    line = frame(run.request)
+    pipe = io.BytesIO(line)
+    lines = filter(None, _server._lines(pipe))
+    assert isinstance(cache.parse(next(lines))["state"], _cache._Match)
+
+    pipe.seek(0)
+    tracemalloc.start()
+    try:
+        assert isinstance(cache.parse(next(lines))["state"], _cache._Match)
+        assert tracemalloc.get_traced_memory()[1] < len(line) / 2
+    finally:
+        tracemalloc.stop()
+
+
 def test_lines_may_have_any_length(monkeypatch):
     monkeypatch.setattr(_server, "_BUFFER", 4)
     monkeypatch.setattr(_server, "_MAX_BUFFER", 8)
@@ -605,7 +621,7 @@ def test_lines_may_have_any_length(monkeypatch):
     for _ in range(300):
         text = bytes(rng.choices(b"abcdef \n", k=rng.randrange(100)))
         lines = filter(None, _server._lines(io.BytesIO(text)))
-        assert list(lines) == [line for line in io.BytesIO(text) if line.strip()]
+        assert list(map(bytes, lines)) == [line for line in io.BytesIO(text) if line.strip()]
 
 
 @dataclass
