@@ -113,6 +113,14 @@ def test_a_step_replays_few_entries(loop, cache, replayed):
     assert len(replayed) < 4 * 200
 
 
+def test_a_wide_gather_is_kept_from_its_first_result(cache, replayed):
+    async def flow(ctx):
+        await LOOPS["gather"](ctx)
+
+    assert Run(app_of(flow), cache).step(20).error is None
+    assert replayed == [1]
+
+
 def test_a_process_replays_only_the_steps_of_the_others(cache, replayed):
     run = Run(app_of(endless), cache).step(22)
     program = run.program
