@@ -382,7 +382,7 @@ test("a short workflow is not kept during a long wait", async () => {
   assert.equal((await new Run((ctx) => ctx.receive("go")).advance(1)).cache.size, 0);
 });
 
-test("the least recently used workflows make room, and one that is too large is not kept", async () => {
+test("the least recently used workflows make room", async () => {
   const cache = new Cache(100_000);
   cache.calibrate = () => {};
 
@@ -390,7 +390,44 @@ test("the least recently used workflows make room, and one that is too large is 
   for (let i = 0; i < 6; i++) runs.push(await new Run(calls, cache, `r${i}`, CONCURRENT).advance(6));
   assert.ok(cache.size <= 100_000);
   assert.deepEqual([await runs[4].replays(), await runs[0].replays()], [false, true]);
-  assert.ok(await (await new Run(calls, cache).advance(50)).replays());
+});
+
+test("one working run is kept beyond the limit, and displaces only another such run", async () => {
+  const cache = new Cache(100_000);
+  cache.calibrate = () => {};
+  const wide = (ctx) => ctx.gather(calls(ctx), ...Array.from({ length: 50 }, () => ctx.call("act")));
+
+  const small = await new Run(calls, cache, "small", CONCURRENT).advance(10);
+  const first = await new Run(wide, cache, "first", CONCURRENT).advance(10);
+  const starts = [small.starts, first.starts];
+  for (const run of [small, first, small, first]) await run.advance(1);
+  assert.deepEqual([small.starts, first.starts], starts);
+
+  const second = await new Run(wide, cache, "second", CONCURRENT).advance(10);
+  assert.deepEqual([await second.replays(), await small.replays(), await first.replays()], [false, false, true]);
+});
+
+test("a run beyond the limit is not kept during a long wait", async () => {
+  const cache = new Cache(100_000);
+  const run = new Run(async (ctx) => {
+    for (let i = 0; i < 50; i++) await ctx.call("act");
+    await ctx.receive("go");
+  }, cache);
+
+  await run.advance(50);
+  assert.ok(cache.size > 100_000);
+  await run.advance(1);
+  assert.equal(cache.size, 0);
+});
+
+test("a wide gather is not replayed for each result", async () => {
+  const run = new Run((ctx) => ctx.gather(...Array.from({ length: 4000 }, (_, value) => ctx.call("act", { value }))));
+  await run.advance(1);
+  for (const { id } of run.state.open.slice(0, 10)) {
+    run.input = { type: "postrider.call.result", data: { id, status: "ok", result: 1 } };
+    await run.advance(1);
+  }
+  assert.equal(run.starts, 2);
 });
 
 test("the estimate is within a factor of two of the memory that the workflows hold", async () => {

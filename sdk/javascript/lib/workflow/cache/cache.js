@@ -110,6 +110,8 @@ export class Cache {
   #ownsProcess = true;
   /** The key of the exclusive workflow. */
   #exclusive = "";
+  /** The key of the one workflow that is kept beyond the limit. A replay in each step would need its memory too. */
+  #oversized = "";
   /** @type {Map<string, number>} The costly replays of each workflow. */
   #costly = new Map();
   /** @type {Map<string, Slot>} The least recently used comes first. */
@@ -165,6 +167,7 @@ export class Cache {
     this.#slots.clear();
     this.#short.clear();
     this.#pinned.clear();
+    this.#oversized = "";
     this.size = 0;
   }
 
@@ -225,7 +228,9 @@ export class Cache {
 
     slot.size = estimate(step);
     slot.usedAt = this.#now();
-    if (slot.size <= this.#limit) this.#add(keyOf(request), slot, entries.length < SHORT_JOURNAL && !step.jobs);
+    if (slot.size > this.#limit && step.waitsLong) return parts;
+
+    this.#add(keyOf(request), slot, entries.length < SHORT_JOURNAL && !step.jobs);
     return parts;
   }
 
@@ -265,6 +270,10 @@ export class Cache {
     this.#slots.set(key, slot);
     this.size += slot.size;
     if (!slot.step?.agent.concurrent) this.#exclusive = key;
+    if (slot.size > this.#limit) {
+      this.#remove(this.#oversized);
+      this.#oversized = key;
+    }
 
     if (isShort && this.#short.add(key).size > MAX_SHORT) {
       const [oldest] = this.#short;
@@ -284,6 +293,7 @@ export class Cache {
     if (this.#slots.delete(key)) this.size -= slot?.size ?? 0;
     this.#short.delete(key);
     this.#pinned.delete(key);
+    if (key === this.#oversized) this.#oversized = "";
     return slot;
   }
 
@@ -299,7 +309,8 @@ export class Cache {
   #evict() {
     for (const [key, { usedAt }] of this.#slots) {
       const count = this.#slots.size;
-      const fits = count === 1 || this.size + this.#overhead + this.#overheadPerWorkflow * count <= this.#limit;
+      const size = this.size - (this.#slots.get(this.#oversized)?.size ?? 0);
+      const fits = count === 1 || size + this.#overhead + this.#overheadPerWorkflow * count <= this.#limit;
       if (fits && this.#now() - usedAt < MAX_IDLE_MS) return;
       this.#remove(key);
     }
