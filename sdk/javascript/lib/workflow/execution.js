@@ -296,6 +296,31 @@ export class Execution {
   }
 
   /**
+   * Fails a step that starts a fan-out whose results cannot fit the journal.
+   * @param {number} limit The most entries. The one that ends or restarts the workflow does not count.
+   */
+  checkRoom(limit) {
+    const { length } = this.journal.entries;
+    const room = limit + 1 - length;
+    if (this.journal.position < 2 || this.open.size <= room) return;
+
+    // Outside a gather, a wait may lose a race, and then need no entry.
+    const gathered = new Set(this.gathers.all.flatMap(({ promises }) => promises));
+    const certain = [...this.open].filter(([, { kind, child, operation }]) => {
+      if (kind === "call" || child) return true;
+      return ["ask", "run", "sleep"].includes(kind) && gathered.has(operation);
+    });
+    const added = certain.filter(([id, w]) => this.isNew(id) && !w.compensation && !isCleanup(w));
+    if (added.length < 2 || certain.length <= room) return;
+
+    throw new Stuck(
+      `${this.scheduler.waitingAt()}: the journal has room for ${room} more results, but ${certain.length} operations ` +
+        `would be open (${length} of ${limit} entries are used); split the work among child workflows, or into batches ` +
+        "with ctx.restart between them",
+    );
+  }
+
+  /**
    * @param {Fields} call
    * @param {string} current The checksum of its arguments.
    * @param {Partial<Wait>} fields

@@ -386,6 +386,7 @@ export class Step {
       const where = this.scheduler.waitingAt();
       throw new Stuck(`the journal has ${MAX_ENTRIES} entries; the loop around ${where} needs ctx.restart, or an end`);
     }
+    execution.checkRoom(MAX_ENTRIES);
     if (length === WARN_ENTRIES) execution.warn("workflow.long_journal", { entries: length, limit: MAX_ENTRIES });
   }
 

@@ -130,6 +130,11 @@ export class Execution {
     /** Fails the step if no later one could cancel all open operations. */
     checkOpen(): void;
     /**
+     * Fails a step that starts a fan-out whose results cannot fit the journal.
+     * @param {number} limit The most entries. The one that ends or restarts the workflow does not count.
+     */
+    checkRoom(limit: number): void;
+    /**
      * @param {Fields} call
      * @param {string} current The checksum of its arguments.
      * @param {Partial<Wait>} fields
