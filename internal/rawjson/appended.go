@@ -10,7 +10,7 @@ func ValidAfter(b, previous []byte) bool {
 
 // SkipMemberAfter is SkipValue for a member of an object, which uses up one level of MaxDepth. previous is an earlier
 // version of the value, and must be empty or valid. If it is an object that ends in a list to which the value only appends,
-// as with a workflow's journal, the old items are compared instead of parsed.
+// as with a workflow's journal, the old items are compared instead of parsed. So are lists that have only lost a few items.
 func SkipMemberAfter(b []byte, i int, previous []byte) (int, error) {
 	if end, ok := skipAppended(b, i, previous, MaxDepth-1); ok {
 		return end, nil
@@ -35,7 +35,8 @@ func skipAppended(b []byte, i int, previous []byte, maxDepth int) (end int, ok b
 		if tries == maxHeadMembers || !hasByte(b, i, before) || !hasByte(head, j, before) {
 			return 0, false
 		}
-		if bytes.HasPrefix(b[i:], old[j:]) {
+		if n, ok := matchShortened(b[i:], old[j:]); ok {
+			i += n
 			break
 		}
 		if j = skipMember(head, j+1, maxDepth-1); j < len(head) {
@@ -44,12 +45,63 @@ func skipAppended(b []byte, i int, previous []byte, maxDepth int) (end int, ok b
 	}
 
 	var err error
-	for i += len(old) - j; hasByte(b, i, ','); {
+	for hasByte(b, i, ',') {
 		if i, err = skipValue(b, i+1, maxDepth-2); err != nil {
 			return 0, false
 		}
 	}
 	return i + 2, bytes.HasPrefix(b[i:], []byte("]}"))
+}
+
+// matchShortened returns the length of the prefix of b that equals old without a few items of its lists. old is a part of
+// valid JSON, which stays valid without them. A result in a fan-out removes an item from two lists with thousands.
+func matchShortened(b, old []byte) (n int, ok bool) {
+	const maxRemoved, chunk = 4, 512
+	for range maxRemoved + 1 {
+		equal, limit := 0, min(len(b)-n, len(old))
+		for equal+chunk <= limit && bytes.Equal(b[n+equal:][:chunk], old[equal:][:chunk]) {
+			equal += chunk
+		}
+		for equal < limit && b[n+equal] == old[equal] {
+			equal++
+		}
+		if equal == len(old) {
+			return n + equal, true
+		}
+
+		start, end, ok := itemAround(old, equal)
+		if !ok {
+			break
+		}
+		n += start
+		old = old[end:]
+	}
+	return 0, false
+}
+
+// itemAround finds an item of a list, together with one comma, that starts shortly before b[i] or there. b is a part of
+// valid JSON. So a quote between punctuation and a letter opens a string, although b is not parsed from its start.
+func itemAround(b []byte, i int) (start, end int, ok bool) {
+	const reach = 128
+	for start = min(i+1, len(b)); start > max(i-reach, 0); start-- {
+		text := bytes.TrimPrefix(b[start:], []byte("{"))
+		opensString := len(text) > 1 && text[0] == '"' && 'a' <= text[1] && text[1] <= 'z'
+		followsComma := b[start-1] == ','
+		if !opensString || !followsComma && b[start-1] != '[' {
+			continue
+		}
+
+		end, err := SkipValue(b, start)
+		switch {
+		case err != nil:
+			return 0, 0, false
+		case hasByte(b, end, ',') && start <= i:
+			return start, end + 1, true
+		case hasByte(b, end, ']'):
+			return start - 1, end, followsComma
+		}
+	}
+	return 0, 0, false
 }
 
 // maxHeadMembers bounds the comparisons of skipAppended, each of which may read most of the value.

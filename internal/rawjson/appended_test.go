@@ -45,3 +45,29 @@ func TestOldItemsAreNotParsedAgain(t *testing.T) {
 		t.Error("the whole value was parsed")
 	}
 }
+
+func TestListsThatLoseItemsAreNotParsedAgain(t *testing.T) {
+	const a, b, c = `{"id":"a"}`, `{"id":"b"}`, `{"id":"c"}`
+	state := func(waiting, open, added string) []byte {
+		return []byte(`{"v":unparsed,"waiting":[` + waiting + `],"open":[` + open + `],"journal":[` + items + added + `]}`)
+	}
+
+	previous := state(`"call","call","call"`, a+","+b+","+c, "")
+	for _, open := range []string{b + "," + c, a + "," + c, a + "," + b} {
+		if !ValidAfter(state(`"call","call"`, open, ",{}"), previous) {
+			t.Errorf("the state with %s was parsed", open)
+		}
+	}
+}
+
+func TestValidAfterAnyRemoval(t *testing.T) {
+	const previous = `{"w":["a,","b[","c\",\"d"],"k":"x","o":[{"i":["e"],"j":",{"},{"i":"[\"f\","}],"j":[{"s":1},{"s":"t"}]}`
+	for start := range len(previous) {
+		for end := start; end <= len(previous); end++ {
+			next := []byte(previous[:start] + previous[end:])
+			if valid := json.Valid(next); ValidAfter(next, []byte(previous)) != valid {
+				t.Errorf("%s: encoding/json says %v", next, valid)
+			}
+		}
+	}
+}
