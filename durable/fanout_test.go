@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -188,6 +189,20 @@ func TestStateListsWhatIsOpenAfterResultsOutOfOrder(t *testing.T) {
 		got, _ := json.Marshal([]any{j.Waiting, open, len(j.Undo), j.Undo[0].Effect.Args})
 		if string(got) != `[["ask slow start","call charge"],["ask 0 true","call 3 false"],1,1]` {
 			t.Errorf("got %s", got)
+		}
+	})
+}
+
+func TestWideFanOutIsNotReplayedForEachResult(t *testing.T) {
+	var replays atomic.Int32
+	start(t, appOf(func(w *W, _ none) (string, error) {
+		replays.Add(1)
+		return "", fanOut(w, 70, sleepFor(time.Second))
+	}), func(t *testing.T, n *Node) {
+		n.Advance(time.Second)
+		want(n, "done;")
+		if got := replays.Load(); got > 5 {
+			t.Errorf("the function has started %d times", got)
 		}
 	})
 }

@@ -128,6 +128,12 @@ func (x *execution) open(op *operation, details ...string) bool {
 	op.ID = x.recordEffect(strings.Join(words, " "), op.effect)
 	op.effect = nil
 	x.ops = append(x.ops, op)
+	if op.function != nil {
+		if x.functions == nil {
+			x.functions = map[string]bool{}
+		}
+		x.functions[op.ID] = true
+	}
 	return true
 }
 
@@ -197,6 +203,8 @@ func (x *execution) finish(op *operation, err error) {
 	if i := slices.Index(x.ops, op); i >= 0 {
 		x.ops = slices.Delete(x.ops, i, i+1)
 	}
+	delete(x.functions, op.ID)
+	delete(x.state.Starts, op.ID)
 	if op.Timer {
 		x.cancelCommand(op.ID)
 	}
