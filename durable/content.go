@@ -31,6 +31,9 @@ type content struct {
 
 	// wereIgnored is for value.Rules.DecodeIgnoring. It is nil unless a journal has the data.
 	wereIgnored func(digest uint32) bool
+
+	// decoded is where replays share the value of a result, as a *T, if no code can change that. It is nil for other data.
+	decoded *any
 }
 
 // prepare makes the reading of an entry's data follow the record. Unless isChecked is set, the data may be from a release that
@@ -42,6 +45,11 @@ func (c *replayCursor) prepare(e *entry, isChecked bool) {
 	}
 	if !isChecked {
 		e.waived |= value.Whole
+	}
+
+	isReplayedResult := !isChecked && e.Kind == kindResult
+	if isReplayedResult && e.decoded == nil {
+		e.decoded = new(any)
 	}
 
 	e.wereIgnored = func(digest uint32) bool {
@@ -147,13 +155,29 @@ func decode[T any](c content, isNew bool) (v T, err error) {
 	return v, err
 }
 
+// decodeOnce is decode for data that an earlier replay may have decoded.
+func decodeOnce[T any](c content, isNew bool) (T, error) {
+	if c.decoded == nil {
+		return decode[T](c, isNew)
+	}
+	if known, ok := (*c.decoded).(*T); ok {
+		return *known, nil
+	}
+
+	v, err := decode[T](c, isNew)
+	if err == nil && value.IsImmutable(reflect.TypeFor[T]()) {
+		*c.decoded = &v
+	}
+	return v, err
+}
+
 // acceptor decodes the content that may end an operation. It stores the value if that is valid and matches.
 type acceptor func(c content, isNew bool) (taken bool, err error)
 
 // into returns an acceptor that stores the value in to. match may be nil.
 func into[T any](to *T, match func(T) bool) acceptor {
 	return func(c content, isNew bool) (bool, error) {
-		v, err := decode[T](c, isNew)
+		v, err := decodeOnce[T](c, isNew)
 		if err != nil {
 			return false, err
 		}

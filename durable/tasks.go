@@ -23,8 +23,17 @@ func (t *tasks) start(f func()) {
 
 	go func() {
 		defer t.end()
+		growStack(0)
 		f()
 	}()
+}
+
+// growStack gives a new goroutine the stack that JSON needs. Growing later takes several copies of many frames.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [6 << 10]byte
+	return frame[i]
 }
 
 func (t *tasks) end() {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"postrider/internal/rawjson"
 )
@@ -141,6 +142,23 @@ func parse(data []byte) (v any) {
 // HasNil reports whether null is a value of the type.
 func HasNil(t reflect.Type) bool {
 	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice}, t.Kind())
+}
+
+// IsImmutable reports whether a copy of a decoded value shares nothing with it that code could change.
+func IsImmutable(t reflect.Type) bool {
+	switch {
+	case decodesItself(t):
+		return t == reflect.TypeFor[time.Time]()
+	case t.Kind() != reflect.Struct:
+		return isScalar(t.Kind())
+	}
+
+	for f := range t.Fields() {
+		if !IsImmutable(f.Type) {
+			return false
+		}
+	}
+	return true
 }
 
 func isCollection(kind reflect.Kind) bool {

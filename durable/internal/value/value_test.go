@@ -352,3 +352,20 @@ func TestUnknownReaderMayGetAnyNumber(t *testing.T) {
 		t.Errorf("a value in an interface has no address, but is accepted as %s", got)
 	}
 }
+
+func TestOnlyTypesWithoutReferencesAreImmutable(t *testing.T) {
+	type flat struct {
+		Text string
+		At   time.Time
+	}
+	type nested struct{ Inner struct{ List []int } }
+
+	for v, want := range map[any]bool{
+		new(""): true, new(1.5): true, new(flat): true,
+		new(nested): false, new([]byte): false, new(map[string]int): false, new(*int): false, new(any): false, new(big.Int): false,
+	} {
+		if typ := reflect.TypeOf(v).Elem(); value.IsImmutable(typ) != want {
+			t.Errorf("%s: want %t", typ, want)
+		}
+	}
+}
