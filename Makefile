@@ -127,7 +127,7 @@ bench: ## the short benchmarks, with their ratios and targets
 RUN_REPORT = test -tags faults,sdk -run '^$$' -bench '$(or $(value BENCH),.)' -skip '^Benchmark([^R]|R[^e]|Re[^p])' -benchtime 1x -p 1 -timeout 1h
 
 bench-report: # measures and rewrites the tables in docs/internals/benchmarks.md; takes about an hour
-	@{ go $(RUN_REPORT) ./internal/test/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/test/e2e ./internal/test/sdktest; \
+	@{ go $(RUN_REPORT) ./internal/test/compat ./executor ./durable ./relay ./fold ./node ./internal/postgres ./internal/test/e2e ./internal/test/sdktest; \
 		go -C internal/test/peerbench $(RUN_REPORT) .; } | awk -v all=$(if $(value BENCH),0,1) -f testdata/bench-report.awk - \
 			docs/reference/performance.md docs/internals/benchmarks.md testdata/bench-targets.txt
 

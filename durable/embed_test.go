@@ -22,7 +22,7 @@ import (
 )
 
 // embedded runs an app on a node in real time, until it is closed or the test ends.
-func embedded(t *testing.T, app durable.App, path string, o node.Options) *node.Node {
+func embedded(t testing.TB, app durable.App, path string, o node.Options) *node.Node {
 	t.Helper()
 	o.Name = "edge"
 	if o.Logger == nil {
@@ -44,7 +44,7 @@ func embedded(t *testing.T, app durable.App, path string, o node.Options) *node.
 	return n
 }
 
-func embeddedPath(t *testing.T) string { return filepath.Join(t.TempDir(), "edge.db") }
+func embeddedPath(t testing.TB) string { return filepath.Join(t.TempDir(), "edge.db") }
 
 func wantEmbedError(t *testing.T, err, kind error, text string) {
 	t.Helper()

@@ -259,7 +259,18 @@ func followInputs(w *durable.Workflow, body []statement) error {
 // runFunction writes each result that the workflow sees to the file "seen". Such a result must have been committed.
 func runFunction(w *durable.Workflow, s statement) error {
 	run := func() (string, error) {
-		result, err := durable.Run(w, "request", s, request)
+		f, isAssigned := request, false
+		if s.ID[len(s.ID)-1]%2 == 0 { // only a closure makes the run replay
+			f = func(ctx context.Context, s statement) (string, error) {
+				isAssigned = true
+				return request(ctx, s)
+			}
+		}
+
+		result, err := durable.Run(w, "request", s, f)
+		if isAssigned {
+			panic("the workflow sees what its function has assigned")
+		}
 		if err == nil {
 			appendLine("seen", fmt.Sprintf("%q", result))
 		}
