@@ -39,7 +39,13 @@ func skipAppended(b []byte, i int, previous []byte, maxDepth int) (end int, ok b
 			i += n
 			break
 		}
-		if j = skipMember(head, j+1, maxDepth-1); j < len(head) {
+
+		// Members before a journal come and go, so the version that reaches it first waits for the other.
+		oldWaits, newWaits := bytes.HasPrefix(old[j:], journalMember), bytes.HasPrefix(b[i:], journalMember)
+		if !oldWaits || newWaits {
+			j = skipMember(head, j+1, maxDepth-1)
+		}
+		if j < len(head) && (!newWaits || oldWaits) {
 			i = skipMember(b, i+1, maxDepth-1)
 		}
 	}
@@ -106,6 +112,8 @@ func itemAround(b []byte, i int) (start, end int, ok bool) {
 
 // maxHeadMembers bounds the comparisons of skipAppended, each of which may read most of the value.
 const maxHeadMembers = 16
+
+var journalMember = []byte(`,"journal":[`)
 
 func hasByte(b []byte, i int, c byte) bool { return i < len(b) && b[i] == c }
 

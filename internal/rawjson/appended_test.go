@@ -17,6 +17,9 @@ func FuzzValidAfter(f *testing.F) {
 			}
 		}
 	}
+	for _, heads := range [][2]string{{`{"n":1,"next":{},`, `{"n":1,`}, {`{"n":1,`, `{"n":1,"next":{},`}, {`{"n":1,`, `{"n":1,"next":{,`}} {
+		f.Add(heads[0], heads[1], `"journal":[`+items, `,{}]}`)
+	}
 	for depth := MaxDepth - 3; depth <= MaxDepth; depth++ {
 		f.Add(`{"n":1,`, `{"n":2,`, `"j":[`+items, `,`+nested(depth)+`]}`)
 		f.Add(`{"n":1,`, `{"n":`+nested(depth)+`,`, `"j":[`+items, `]}`)
@@ -41,8 +44,10 @@ func FuzzValidAfter(f *testing.F) {
 
 func TestOldItemsAreNotParsedAgain(t *testing.T) {
 	const kept = `"journal":[` + items + `,unparsed,{}`
-	if !ValidAfter([]byte(`{"v":4,"open":[],`+kept+`,{}]}`), []byte(`{"v":4,"open":["a"],`+kept+`]}`)) {
-		t.Error("the whole value was parsed")
+	for _, head := range []string{`{"v":4,"open":[],`, `{"v":4,`, `{"v":4,"open":[],"next":{},`} {
+		if !ValidAfter([]byte(head+kept+`,{}]}`), []byte(`{"v":4,"open":["a"],`+kept+`]}`)) {
+			t.Errorf("the whole value was parsed after %s", head)
+		}
 	}
 }
 
