@@ -106,6 +106,8 @@ func First(w *Workflow, futures ...interface{ Done() bool }) (index int) {
 // All runs each function as a branch, as [Go] does, and waits until all have returned. The first error cancels the other
 // branches, so none of their calls can be approved any more. Unlike after [Future.Cancel], their undos stay on the list. All
 // returns that error, unless a later one is [ErrUncertain].
+//
+// If the run's journal, which holds 5,000 entries, has no room for the results, the run pauses before any call is made.
 func All(w *Workflow, branches ...func() error) (failure error) {
 	x := w.enter()
 	var started []*branch
