@@ -122,7 +122,9 @@ type Family struct {
 	Runs     []Awaited // the run itself comes first
 	State    []byte    // the state of Runs[0]
 	Position int64     // the position to pass to Milestones
-	Latest   int64     // the position of the node's newest step when the family was read
+
+	// Latest is the position of the node's newest step when the family was read. It is no API.
+	Latest int64
 }
 
 // maxNewRunAge is the number of the node's steps for which a run counts as new.
@@ -134,6 +136,8 @@ var newRunSQL = standingSQL + ", " + chain.Steps.LowerBound("r.live", "0") + `, 
 
 // ReadNewRun is a shortcut for ReadFamily with one statement. It reports false unless the run is new, has not ended and has
 // no obstacle. The family has only the run's Standing. Its position is the run's beginning, so Milestones finds every ask.
+//
+// It is for Postrider's own packages and is no API.
 func ReadNewRun(ctx context.Context, store *sqlite.Store, tenant, agent, run string) (f Family, ok bool) {
 	var s Standing
 	err := store.Get(sqlite.Brief(ctx, store), newRunSQL, []any{store.SteadyUS(), tenant, run, agent},

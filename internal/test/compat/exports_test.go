@@ -84,6 +84,9 @@ var ownExports = map[string]string{
 	"node.Node.AwaitResult":      "durable waits for a result with the node's watcher, and until the node stops.",
 	"node.OpenVirtual":           "durabletest runs a node in virtual time, and takes the place of its relay.",
 	"node.VirtualNode":           "See node.OpenVirtual.",
+
+	"query.ReadNewRun":    "The node's watcher needs a Standing, whose query only this package has.",
+	"query.Family.Latest": "The watcher compares it with the step that has ended a run.",
 }
 
 const exportAdvice = `The next release pins every exported name of an API package, and the exported
@@ -105,7 +108,7 @@ func TestNewExportsHaveAUsersNeed(t *testing.T) {
 func TestOwnExportsSayThatTheyAreNoAPI(t *testing.T) {
 	t.Parallel()
 	for name := range ownExports {
-		doc := exec.CommandContext(t.Context(), "go", "doc", "./"+name)
+		doc := exec.CommandContext(t.Context(), "go", "doc", "./"+strings.Replace(name, "query.", "executor/query.", 1))
 		doc.Dir, doc.Stderr = sourceDir(t), t.Output()
 		out, err := doc.Output()
 		if err != nil {

@@ -114,7 +114,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/history": {
 		"executor/internal/validate", "internal/delta", "internal/record", "internal/sqlite", "outbox",
-		"internal/sqlite/chain",
+		"internal/sqlite/chain", "internal/record/journal",
 	},
 	"executor/internal/inbox": {
 		"agent", "executor/internal/runstate", "internal/record/journal", "internal/sqlite/chain",
