@@ -20,7 +20,7 @@ const firstReply = (workflow) => step(appWith(workflow), "w", { input: START });
 /** Returns a Sim whose run r has an undo and executes body after a second, and the tools that it has called. */
 async function order(body, options = {}) {
   const [app, called] = [new App(), []];
-  for (const name of ["act", "revert"]) app.tool(name, (_value = null) => void called.push(name));
+  for (const name of ["act", "revert"]) app.tool(name, () => void called.push(name));
   app.workflow("w", options, async (ctx) => {
     ctx.undo("revert");
     await ctx.sleep("1s");
