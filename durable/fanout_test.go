@@ -170,7 +170,7 @@ func TestStateListsWhatIsOpenAfterResultsOutOfOrder(t *testing.T) {
 			return none{}, err
 		})
 		return "", fanOut(w, 3, func(w *W, i int) error {
-			_, err := charge.Call(w, []int{20, 10, 30}[i])
+			_, err := charge.Call(w, []int{2, 1, 30}[i])
 			if undo := refund.Undo(w, i); i == 0 {
 				undo.Withdraw()
 			}
@@ -178,7 +178,7 @@ func TestStateListsWhatIsOpenAfterResultsOutOfOrder(t *testing.T) {
 			return err
 		})
 	}, durable.NewWorkflow("slow", ship.Call)), func(t *testing.T, n *Node) {
-		n.Advance(25 * time.Second)
+		n.Advance(5 * time.Second)
 		j, _ := journal.Parse(n.Show("r").State)
 
 		var open []string
