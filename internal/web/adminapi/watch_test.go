@@ -65,7 +65,14 @@ func TestWaitFindsAChildThatWasAskedBeforeIt(t *testing.T) {
 	d.send(node.Input{Run: "parent", Type: "child", Data: []byte(asking)})
 	d.send(node.Input{Agent: "b", Run: "secret", Type: "pay"})
 
-	contains(t, d.do(200, "GET", runs+"parent/result?wait=10s", "", asSender), "in a child workflow, a call awaits approval")
+	api := adminapi.New(httpapi.NewAccess(httpapi.AccessOptions{}), adminapi.Options{Store: d.node.Store()})
+	response := make(chan []byte, 1)
+	go func() {
+		request := httpapi.ResultRequest{Tenant: "default", Agent: "a", Run: "parent", Wait: time.Hour}
+		body, _, _ := api.Result(t.Context(), request)
+		response <- body
+	}()
+	contains(t, testkit.Receive(t, "the result", response), "in a child workflow, a call awaits approval")
 }
 
 func TestEndThatARewindHasUndoneIsNotHandedOver(t *testing.T) {
