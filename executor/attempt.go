@@ -13,7 +13,6 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/internal/errcode"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/internal/trait"
 )
 
@@ -69,7 +68,7 @@ func (e *Executor) compute(ctx context.Context, a *attempt, onGoexit func()) {
 		a.traits = e.traitsOf(c.agent)
 	})
 	if c.input != nil { // the wait for a slot does not count, because the steps ahead of this one share the commit
-		w.pool.quick.Store(!a.begin.IsZero() && time.Since(a.begin) < sqlite.SuccessorTimeout)
+		w.pool.quick.Store(!a.begin.IsZero() && time.Since(a.begin) < maxStepWait)
 	}
 
 	if a.begin.IsZero() || a.err != nil {

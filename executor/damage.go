@@ -38,7 +38,7 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, w *worker, c *
 	}
 	var stopped claim
 	stop := func(pause bool) error {
-		return e.write(ctx, w, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		return e.write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			s := &stopped
 			if err := readDamagedRun(ctx, tx, s, run, token, checkpoint); err != nil {
 				return err

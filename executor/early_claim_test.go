@@ -94,7 +94,7 @@ func TestResultOfACallCostsTwoCommits(t *testing.T) {
 		}), Options{})
 		answer := make(chan json.RawMessage)
 		slow := agent.ToolFunc(func(context.Context, agent.ToolRequest) (json.RawMessage, error) { return <-answer, nil })
-		calls := runner.New(n.store, agent.Tools{"slow": slow}, runner.Options{WriteOutcome: n.WriteAndClaim})
+		calls := runner.New(n.store, agent.Tools{"slow": slow}, runner.Options{WriteOutcome: n.WriteOutcome})
 		n.o.Calls = calls
 		n.start(t)
 		startCalls(t, calls)

@@ -46,7 +46,7 @@ func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *loo
 		}
 
 		var g group
-		err := e.write(ctx, w, func(tctx context.Context, tx *sqlite.Tx) error {
+		err := e.write(ctx, func(tctx context.Context, tx *sqlite.Tx) error {
 			g = e.commitGroup(tctx, tx, c, l, limit, ctx.Err() != nil)
 			e.noteClaim(w, g.next)
 			return g.err

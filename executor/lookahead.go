@@ -53,9 +53,6 @@ func (e *Executor) startLookahead(ctx context.Context, first *attempt, w *worker
 	if first.next == nil {
 		return nil
 	}
-	if w.early.Settle() != nil { // the inputs may be those of another run that has got its ID
-		return nil
-	}
 
 	l.added = retry.NewWake()
 	l.removed = retry.NewWake()

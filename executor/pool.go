@@ -23,7 +23,9 @@ const (
 // slot, the slots would idle during every commit, and commits would never be grouped. So the capacity is the number of
 // steps that the slots complete in targetSlotWait, at the speed of the last invocation.
 type pool struct {
-	agent agent.Agent // nil for the agents that are not hosted
+	// agent is nil for the agents that are not hosted, and name is then empty.
+	agent agent.Agent
+	name  string
 	// The number of slots is fixed unless the agent is elastic or resizable.
 	elastic   trait.Elastic
 	resizable bool
@@ -46,7 +48,7 @@ type pool struct {
 	active    int64        // runs in flight; guarded by Executor.mu
 	// saturated means that more runs are ready than fit, so workers release their run after each step.
 	saturated atomic.Bool
-	// quick means that the last step with an input was fast enough to keep a transaction open for.
+	// quick means that the last step with an input was fast enough for the write of that input to wait for it.
 	quick atomic.Bool
 	// waitingUS is the wake time of the first due run that the last scan could not start, or 0.
 	waitingUS atomic.Int64

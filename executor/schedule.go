@@ -202,7 +202,7 @@ func (e *Executor) cancelFenced(ctx context.Context) (again bool, err error) {
 
 	for run, w := range inFlight {
 		branch := w.branch.Load()
-		if branch == 0 || !w.early.Committed() {
+		if branch == 0 {
 			again = true
 			continue
 		}

@@ -82,7 +82,7 @@ func TestRepeatedEventStartsNoSecondRun(t *testing.T) {
 	stale := decodeFor("{start}", "v/1", cloudEventWith("3", endRun), false)
 	stale[0].Gap = time.Hour
 	rules := &inbox.SkipRules{Skips: setup.Skips(map[string]time.Duration{"v/#": time.Minute}, nil)}
-	if out, err := inbox.Receive(t.Context(), n.store, n.store.Write, rules, stale); fmt.Sprint(out) != "[dead]" {
+	if out, err := inbox.Receive(t.Context(), n.store, inbox.PlainWrite(n.store), rules, stale); fmt.Sprint(out) != "[dead]" {
 		t.Errorf("a stale start: %v, %v", out, err)
 	}
 

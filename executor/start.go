@@ -64,6 +64,20 @@ func (e *Executor) addWorker(w *worker, g workerGroup) {
 	}
 }
 
+// moveWorker gives w the ID of its new run. It returns false if another worker has that run.
+func (e *Executor) moveWorker(w *worker, run int64) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if other := e.active[run]; other != nil {
+		return other == w
+	}
+	delete(e.active, w.run)
+	w.run = run
+	e.active[run] = w
+	return true
+}
+
 // runWorker calls work and then removes the worker. If work does not return normally, the run is released.
 func (e *Executor) runWorker(w *worker, work func()) {
 	returned := false
@@ -72,8 +86,9 @@ func (e *Executor) runWorker(w *worker, work func()) {
 			e.log.Error("step panicked", "run_id", w.run, "err", p, "stack", string(debug.Stack()))
 		}
 		if !returned {
-			e.releaseRun(w.ctx, w.run, w)
+			e.releaseRun(w.ctx, w.run)
 		}
+		e.collectSpeculation(w, nil)
 		e.removeWorker(w)
 	}()
 
@@ -88,7 +103,7 @@ func (e *Executor) removeWorker(w *worker) {
 }
 
 // deactivate frees w's run for another worker, unless that has happened. It wakes the scheduler, unless the run is idle
-// and no other waits for a worker.
+// or has ended, and no other waits for a worker.
 func (e *Executor) deactivate(w *worker, idle bool) {
 	w.pool.outage.leave(w)
 	e.alone.CompareAndSwap(w, nil)

@@ -34,8 +34,7 @@ func (e *Executor) settleTrace(ctx context.Context, c *claim) {
 }
 
 // continueStartTrace gives a claim the trace of the input that has started its workflow, or notes that there is none.
-// There is none after ctx.restart, whose start has no input, and after retention has deleted the step. Even in an early
-// step, the run's previous steps are committed.
+// There is none after ctx.restart, whose start has no input, and after retention has deleted the step.
 func (e *Executor) continueStartTrace(ctx context.Context, c *claim) {
 	start, started := journal.StartOf(c.state)
 	if !started {

@@ -40,7 +40,7 @@ func findWhileRouted(hosted int) func(*testing.T) {
 		exec("INSERT INTO agent (name, kind, hosted, first_us, last_us) VALUES ('a', 'go', 0, 0, 0)")
 		for call := int64(1); ; call++ {
 			exec("UPDATE agent SET hosted = 0")
-			sent, err := inbox.Submit(t.Context(), writer, writer.Write, inbox.Input{Tenant: "d", Agent: "a", Run: fmt.Sprint("r", call), Type: "t", Data: []byte("{}")})
+			sent, err := inbox.Submit(t.Context(), writer, inbox.PlainWrite(writer), inbox.Input{Tenant: "d", Agent: "a", Run: fmt.Sprint("r", call), Type: "t", Data: []byte("{}")})
 			testkit.Must(t, err)
 			var routed atomic.Bool
 			ctx := testkit.OnDoneCall(t.Context(), call, func() {
@@ -70,7 +70,7 @@ func TestInputsRejectsAnUnusableFilter(t *testing.T) {
 		return err
 	})
 	if err == nil {
-		_, err = inbox.Submit(ctx, store, store.Write, inbox.Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")})
+		_, err = inbox.Submit(ctx, store, inbox.PlainWrite(store), inbox.Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")})
 	}
 	testkit.Must(t, err)
 	for _, f := range []InputFilter{

@@ -117,7 +117,12 @@ func (r *Runner) concurrency(name string) int {
 // calls before it and the start of a process have their own.
 func (r *Runner) bind(ctx context.Context, s *slot) (agent.Tool, error) {
 	name := s.q.tool
-	tool, err := r.apps.Bind(ctx, name, func() bool { return s.early.Settle() == nil && r.isUnattendedCall(ctx, s.row) })
+	tool, err := r.apps.Bind(ctx, name, func() bool {
+		if s.reservation != nil {
+			return r.isUnattended(s.agent)
+		}
+		return r.isUnattendedCall(ctx, s.row)
+	})
 	if tool == nil {
 		return nil, cmp.Or(err, errNotConfigured)
 	}

@@ -125,6 +125,9 @@ func (w *world) restart() {
 	o, steps := w.options, w.steps
 	o.Logger = log
 	o.WriteOutcome = func(ctx context.Context, unit sqlite.Unit) error { return e.WriteOutcome(ctx, unit) }
+	o.WriteResult = func(ctx context.Context, r *runner.Result, unit sqlite.Unit) error {
+		return e.WriteResult(ctx, r, unit)
+	}
 	o.Unattended = func() []string { return e.Unattended() }
 	o.IsWorkflow = func(name string) bool { return e.IsWorkflow(name) }
 	r := runner.New(w.store, w.tools, o)

@@ -20,7 +20,7 @@ type queue struct {
 	tool string
 
 	mu       sync.Mutex
-	inFlight map[int64]bool // by row
+	inFlight map[int64]bool // by slot.row
 	outage   string         // why the tool was last unreachable; empty if it is reachable
 	failures int            // failed probes
 	retryAt  time.Time      // no call starts before this time
@@ -50,18 +50,15 @@ func (q *queue) setBacklog(backlog bool) {
 	q.backlog = backlog
 }
 
-// admitEarly is admit for a new call, which must neither overtake waiting calls nor be a probe. confirm has the last word.
-func (q *queue) admitEarly(row int64, limit int, confirm func() bool) bool {
+// admitNew is admit for a new call, which must neither overtake waiting calls nor be a probe.
+func (q *queue) admitNew(row int64, limit int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
 	if q.backlog || q.outage != "" {
 		return false
 	}
-	if q.inFlight[row] || q.refuses(limit) {
-		return false
-	}
-	if !confirm() {
+	if q.refuses(limit) {
 		return false
 	}
 	q.inFlight[row] = true

@@ -19,7 +19,7 @@ import (
 // abort, since it may fit without the other units' rows.
 //
 // Requests that arrive during the first run join the group. Otherwise callers that write again immediately would split
-// into two alternating groups, with an fsync each. The first run also waits for the successors of its units; see Hold.
+// into two alternating groups, with an fsync each.
 func (w *writer) commitGroup(group []*request, savepoints bool) {
 	if len(group) == 0 {
 		return
@@ -34,20 +34,15 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 		return
 	}
 
-	begun := time.Now()
-	t := &transaction{mayStayOpen: w.capacity > 0 && !begun.Before(w.noSuccessorsUntil)} // a rerun has no capacity
-	w.tx.current = t
-	defer w.endTransaction(t, false)
-
 	unitErrs := map[*request]error{}
 	for i := 0; i < len(group); i++ {
 		r := group[i]
-		err := w.runInChain(t, r, savepoints)
+		err := w.runUnit(r, savepoints)
 		if err != nil || w.tx.stmtFailed {
 			w.capacity = 0
 		}
 		if i == len(group)-1 {
-			if group = w.fillGroup(w.awaitSuccessor(t, group, begun)); i < len(group)-1 {
+			if group = w.fillGroup(group); i < len(group)-1 {
 				if _, serr := w.updateMeta(0); serr != nil { // a unit's times must not predate its submission
 					err = &abortedError{serr}
 				}
@@ -98,7 +93,6 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 		w.lastFailure.Store(nil)
 		w.publishClock(clock)
 		w.changes.committed(seq)
-		w.endTransaction(t, true)
 	}
 	w.duration.Observe(time.Since(start).Seconds())
 	w.units.Observe(float64(len(group)))
@@ -237,11 +231,9 @@ func (w *writer) commit() error {
 		return err
 	}
 
-	start := time.Now()
 	if err := w.walBuffer.during(func() error { return w.exec("COMMIT") }); err != nil {
 		return err
 	}
-	w.commitTook = time.Since(start)
 	return w.o.fault("committed")
 }
 

@@ -36,7 +36,6 @@ type Tx struct {
 	rows            []*sql.Rows // returned by Query during the current unit
 	afterCommit     []func()    // the callbacks of the current unit
 	notices         *noticeLog
-	current         *transaction
 	abortErr        error // the error that aborted the whole transaction
 	stmtFailed      bool  // a statement failed in this transaction
 }

@@ -16,8 +16,8 @@ import (
 )
 
 // Unit is a write unit: an atomic part of a write transaction. A unit may run more than once, so the caller must not act on
-// its results or cache them until Write returns nil, except under a Hold. A unit must not call Write, because it runs on
-// the writer's goroutine and would deadlock.
+// its results or cache them until Write returns nil. A unit must not call Write, because it runs on the writer's goroutine
+// and would deadlock.
 type Unit func(ctx context.Context, tx *Tx) error
 
 // Write runs unit in a transaction, together with any other queued units, and waits for the outcome. It returns nil only
@@ -61,7 +61,6 @@ type request struct {
 	state atomic.Int32
 	done  chan error // buffered, so that the writer never waits for the caller
 
-	deferred    bool     // the unit waits for a transaction that another write starts; see Store.Defer
 	madeRoom    bool     // the unit has failed on a full disk, and is being retried
 	afterCommit []func() // the callbacks from the unit's latest run
 }
@@ -93,10 +92,6 @@ type writer struct {
 
 	walLimit        atomic.Int64 // the size that the WAL normally stays within; see Store.LimitWAL
 	walLimitChanged chan struct{}
-
-	commitTook        time.Duration // the duration of the last COMMIT
-	waited            time.Duration // the time spent waiting for successors since the last gap
-	noSuccessorsUntil time.Time
 
 	// unrevisable marks the statements that have met a damaged page, and that revise therefore leaves out.
 	unrevisable [len(revisionStatements)]bool
@@ -241,7 +236,6 @@ func (w *writer) loop() {
 			w.commitGroup(w.withDeferred(w.fillGroup(w.addToGroup(nil, r))), false)
 			w.truncateWAL()
 			w.groupStarted.Store(nil)
-			w.leaveGap()
 			if pause.Stop(); w.walBuffer.offset >= checkpointBytes(w.walTarget)/16*15 {
 				pause.Reset(writeGap)
 			}

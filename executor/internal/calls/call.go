@@ -37,7 +37,8 @@ const ResultIDPrefix = validate.CommandIDPrefix + "call/"
 // maxError limits the text of a call's error, in bytes.
 const maxError = 16 << 10
 
-// Call is a row of table call, without its arguments and result. It is valid only in the transaction that loaded it.
+// Call is a row of table call, without its arguments and result. Its methods are valid only in the transaction that
+// loaded it.
 type Call struct {
 	Row                     int64
 	ID                      string // the operator's ID, and the idempotency key
@@ -68,6 +69,9 @@ type Call struct {
 
 	// Promoted means that the call's last change may have unblocked other calls of its run.
 	Promoted bool
+
+	// Expected is set if the runner has announced the result that FinishWith delivers.
+	Expected *Result
 
 	reportedStep int64 // the step that its last event follows, or noEvent
 	// rewinding is set while Rewind changes the call. Rewind reorders the run's calls once, at the end.
@@ -273,7 +277,14 @@ func (c *Call) resultData(r agent.CallResult) []byte {
 
 // deliver stores the input that carries the call's result.
 func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) error {
-	return inbox.DeliverResult(ctx, tx, c.Run, inbox.Arrival{
+	if c.Expected != nil {
+		return inbox.DeliverResult(ctx, tx, c.Run, c.Expected.Input)
+	}
+	return inbox.DeliverResult(ctx, tx, c.Run, c.input(r))
+}
+
+func (c *Call) input(r agent.CallResult) inbox.Arrival {
+	return inbox.Arrival{
 		Tenant:        c.Tenant,
 		Run:           c.RunName,
 		Agent:         c.Agent,
@@ -287,7 +298,7 @@ func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, r agent.CallResult) e
 		CreatedBranch: c.Branch,
 		CreatedStep:   c.Step,
 		RestoreMark:   c.RestoreMark,
-	})
+	}
 }
 
 // CheckResult returns an error unless result is JSON of at most limit bytes that can be nested in an input.

@@ -15,8 +15,9 @@
 // A call that finishes delivers one result, unless its step was undone. That input counts as created by the call's step,
 // so a rewind removes or redelivers it like a command that the run sent to itself.
 //
-// call.go loads and stores a call, create.go adds those of a step, start.go starts one, cancel.go cancels and expires
-// them, decide.go guards an operator's decision and replaces a resolved result, and status.go has the other transitions.
+// call.go loads and stores a call, create.go adds those of a step, start.go starts one, result.go ends one together with
+// its next step, cancel.go cancels and expires them, decide.go guards an operator's decision and replaces a resolved
+// result, and status.go has the other transitions.
 // Package callorder decides which calls may start.
 // held.go holds and releases calls while an approval pattern matches no tool.
 //

@@ -29,7 +29,11 @@ type BranchStart struct {
 	EventLSN   int64
 	Checkpoint int64 // checkpoint.id of the fork step
 	Reason     string
+	ID         string
 }
+
+// LastBranchSQL is the greatest ID that a branch has had, or ”.
+const LastBranchSQL = "max(COALESCE((SELECT max(ulid) FROM branch), ''), (SELECT expired_branch FROM meta WHERE id = 1))"
 
 // OpenBranch creates a branch with the run's next generation number, appends its first records and makes it live. Only
 // ~node starts without a record.
@@ -47,7 +51,9 @@ func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...rec
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
 
-	if ulid, err = branchIDAfter(ulid); err != nil {
+	if at.ID != "" {
+		ulid = at.ID
+	} else if ulid, err = branchIDAfter(ulid); err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
 

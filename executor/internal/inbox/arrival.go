@@ -1,11 +1,13 @@
 package inbox
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -44,8 +46,11 @@ type Arrival struct {
 	RestoreMark int64
 	// By the wall clock, the creation time of a command or tick that may be redelivered after a restore.
 	OriginUS int64
-	// TickUS is the steady time of a tick. A tick that is stored late still gets this position in its run's queue.
-	TickUS int64
+	// PositionUS is the steady time of a tick, or of a tool's return. The input gets this position in its run's queue,
+	// although it is stored later.
+	PositionUS int64
+	// Assumed is nil unless the input is announced to a WriteFunc.
+	Assumed *ingress.Assumed
 	// Queued means that the input goes before the run's overdue timers, as a message that a broker has queued does; see
 	// position.go.
 	Queued  bool
@@ -67,6 +72,16 @@ func (a *Arrival) due(tx *sqlite.Tx) int64 {
 	}
 	return tx.SteadyUS + max(0, a.In.Microseconds())
 }
+
+func (a *Arrival) assumed() ingress.Assumed {
+	if a.Assumed == nil {
+		return ingress.Assumed{}
+	}
+	return *a.Assumed
+}
+
+// arrived returns the input's arrived_us.
+func (a *Arrival) arrived(tx *sqlite.Tx) int64 { return cmp.Or(a.assumed().ArrivedUS, tx.NowUS) }
 
 // expireAt sets the expiry from a time by the wall clock. 0 means never.
 func (a *Arrival) expireAt(tx *sqlite.Tx, wallUS int64) {

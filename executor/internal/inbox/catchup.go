@@ -248,7 +248,7 @@ func (c *CatchUp) AwaitTopics(ctx context.Context) error {
 
 // Delay returns the longest time for which the input that a run is about to claim must wait, or 0.
 func (c *CatchUp) Delay(ctx context.Context, tx *sqlite.Tx, run, row int64) (time.Duration, error) {
-	if c == nil || row > c.lastInput || c.awaited.Load() == 0 {
+	if !c.MayDelay(row) {
 		return 0, nil
 	}
 	feeds, err := c.feedsOfTimer(ctx, tx, run, row)
@@ -264,6 +264,11 @@ func (c *CatchUp) Delay(ctx context.Context, tx *sqlite.Tx, run, row int64) (tim
 	}
 	c.waiting[run] = feeds
 	return max(0, time.Until(c.deadline)), nil
+}
+
+// MayDelay reports whether Delay could be positive for an inbox row. c may be nil.
+func (c *CatchUp) MayDelay(row int64) bool {
+	return c != nil && row <= c.lastInput && c.awaited.Load() != 0
 }
 
 // feedsOfTimer returns the feeds that may have a message which would stop a timer, and 0 for any other input. Nothing

@@ -141,7 +141,7 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	}
 	var original string
 	if run == 0 {
-		original = a.originalName()
+		original = a.RunText()
 	}
 
 	dueUS, received, err := a.position(ctx, tx, run)
@@ -156,8 +156,8 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 		)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		sqlite.NullIfZero(run), a.Tenant, a.Run, a.Agent, sqlite.NullIfZero(a.Node), a.ID, a.Type, a.Source, a.Hops,
-		sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace), tx.NowUS,
-		dueUS, sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step,
+		sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace),
+		a.arrived(tx), dueUS, sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step,
 		sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data, sqlite.NullIfZero(a.Attributes),
 		sqlite.NullIfZero(a.Topic), received, sqlite.NullIfZero(original), operator, sqlite.NullIfZero(a.Origin.Void))
 	if err != nil {

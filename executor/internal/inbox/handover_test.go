@@ -40,7 +40,8 @@ func newHandOverFixture(t *testing.T) *handOverFixture {
 		return err
 	}))
 	submit := func(agent, id string) []int64 {
-		out, err := Submit(t.Context(), f.store, f.store.Write, Input{Tenant: "d", Agent: agent, Run: "r", ID: id, Type: "t", Data: []byte("{}")})
+		out, err := Submit(t.Context(), f.store, PlainWrite(f.store),
+			Input{Tenant: "d", Agent: agent, Run: "r", ID: id, Type: "t", Data: []byte("{}")})
 		f.must(err)
 		return []int64{out.Row}
 	}

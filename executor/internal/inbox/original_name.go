@@ -13,8 +13,8 @@ import (
 // and travels to another node in the command's attributes. It is no part of any key or hash, so two copies of an input may
 // differ in it.
 
-// originalName returns the original name of the input's run, or "" if the input has none.
-func (a *Arrival) originalName() string {
+// RunText returns the original name of the input's run, or "" if the input has none.
+func (a *Arrival) RunText() string {
 	if a.OriginalName != "" {
 		return a.OriginalName
 	}
@@ -51,7 +51,7 @@ func (a *Arrival) attributesWithName(limit int) string {
 
 // learnName gives the input's original name to an existing run that has none.
 func learnName(ctx context.Context, tx *sqlite.Tx, run int64, a *Arrival) error {
-	name := a.originalName()
+	name := a.RunText()
 	if name == "" {
 		return nil
 	}

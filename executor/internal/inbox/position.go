@@ -7,8 +7,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A run consumes its inputs in the order (due_us, id). Two kinds of input stand for something that happened before they
-// were stored, and get a due_us in the past: a late tick, and a message that a broker has queued.
+// A run consumes its inputs in the order (due_us, id). Three kinds of input stand for something that happened before they
+// were stored, and get a due_us in the past: a late tick, a call's result, and a message that a broker has queued.
 
 const (
 	// delayedSQL is true if inbox row i is a timer, or was sent with a delay or a due time.
@@ -48,8 +48,8 @@ func (a *Arrival) position(ctx context.Context, tx *sqlite.Tx, run int64) (dueUS
 		return dueUS, tx.SteadyUS, nil
 	case run == 0 || a.AtUS != 0:
 		return dueUS, nil, nil
-	case a.TickUS != 0:
-		return min(dueUS, a.TickUS), nil, nil
+	case a.PositionUS != 0:
+		return min(dueUS, a.PositionUS), nil, nil
 	case !a.Queued:
 		return dueUS, nil, nil
 	}

@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,9 +43,9 @@ func Receive(
 	}
 
 	out := make([]record.Outcome, len(in))
-	storeRange := func(from, to int) error { return receiveAll(ctx, write, in[from:to], out[from:to]) }
+	storeRange := func(from, to int) error { return receiveAll(ctx, write, in[from:to], out[from:to], nil) }
 
-	err := storeRange(0, len(in))
+	err := receiveAll(ctx, write, in, out, expectReceived(ctx, store, in))
 	if err == nil || !sqlite.IsConstraint(err) {
 		return out, err
 	}
@@ -67,7 +68,7 @@ func Receive(
 
 // receiveAll stores messages with the counts of their rules, and sets their outcomes in out. If the counts are damaged,
 // it stores the messages alone. That takes a second transaction, because SQLite refuses writes in one that has met damage.
-func receiveAll(ctx context.Context, write WriteFunc, in []ingress.Inbound, out []record.Outcome) error {
+func receiveAll(ctx context.Context, write WriteFunc, in []ingress.Inbound, out []record.Outcome, expected []Arrival) error {
 	var damage error // set if the counts are damaged
 	unit := func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		counts := setup.Counts{}
@@ -93,7 +94,7 @@ func receiveAll(ctx context.Context, write WriteFunc, in []ingress.Inbound, out 
 		return err
 	}
 
-	err := write(ctx, unit)
+	err := write(ctx, unit, expected...)
 	if damage != nil && sqlite.IsDamage(err) {
 		return write(ctx, unit)
 	}
@@ -180,6 +181,7 @@ func arrivalOf(in *ingress.Inbound) Arrival {
 		Queued:      in.CatchingUp,
 
 		OriginalName: in.OriginalName,
+		Assumed:      in.Assumed,
 	}
 	if a.Data == nil {
 		a.Data = []byte{}
@@ -187,16 +189,24 @@ func arrivalOf(in *ingress.Inbound) Arrival {
 	return a
 }
 
-// complete sets the fields that only a valid message gets: a generated ID and run if it has none, and its expiry.
+// complete sets the fields that only a valid message gets: those of completeNames, and its expiry.
 func (a *Arrival) complete(tx *sqlite.Tx, in *ingress.Inbound) {
+	a.completeNames(in)
+	a.expireAt(tx, in.Expires)
+}
+
+// completeNames sets a generated ID and run if the message has none, and its sender's restore mark.
+func (a *Arrival) completeNames(in *ingress.Inbound) {
 	if !a.ExplicitID {
-		a.ID = ulid.Make().String()
+		a.ID = cmp.Or(a.assumed().ID, ulid.Make().String())
+	}
+	if a.Run == "" && in.Mode == "" {
+		a.Run = a.assumed().Run
 	}
 	if a.Run == "" {
 		a.Run = ulid.Make().String()
 	}
 
-	a.expireAt(tx, in.Expires)
 	if attributes, err := ingress.ParseAttributes(in.Attributes); err == nil {
 		a.RestoreMark = attributes.RestoreMark
 	}

@@ -55,7 +55,10 @@ func StartRun(
 		return 0, record.Skipped, RememberID(ctx, tx, key, 0, "")
 	}
 
-	a.Run = nextRunName(key.Run, latest, tx.WallUS)
+	a.Run = a.assumed().Run
+	if a.Run <= latest {
+		a.Run = nextRunName(key.Run, latest, tx.WallUS)
+	}
 	a.ExplicitID = false
 	if row, _, err = accept(ctx, tx, a); err != nil {
 		return 0, "", err

@@ -58,9 +58,6 @@ type Submitted struct {
 	Row       int64  `json:"-"`         // inbox.id; 0 for a duplicate
 }
 
-// WriteFunc commits the unit that stores inputs. It is Store.Write, or a function that adds to the unit.
-type WriteFunc func(context.Context, sqlite.Unit) error
-
 // Submit validates an input, checks the node's limits and stores the input durably. executor.Submit documents the
 // errors.
 func Submit(ctx context.Context, store *sqlite.Store, write WriteFunc, in Input) (Submitted, error) {
@@ -134,7 +131,7 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 			out[i] = Submitted{Tenant: a.Tenant, Run: a.Run, ID: a.ID, Duplicate: duplicate, Row: row}
 		}
 		return nil
-	})
+	}, expectSubmitted(store, batch, arrivals)...)
 	if err != nil {
 		return nil, err
 	}

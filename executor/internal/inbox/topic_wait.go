@@ -112,27 +112,38 @@ func receiveAwaited(ctx context.Context, tx *sqlite.Tx, a Arrival, in *ingress.I
 	if fresh, err := isNew(ctx, tx, key); !fresh && !errors.Is(err, validate.ErrConflict) {
 		return record.Duplicate, err
 	}
-	a.ExplicitID = false
-	a.Topic = "" // the wait has its own timeout, so no rule skips the input
 
+	for _, answer := range answersTo(waits, a, tx.SteadyUS) {
+		if _, _, err := accept(ctx, tx, answer); err != nil {
+			return "", err
+		}
+	}
+	return record.Stored, RememberID(ctx, tx, key, 0, "")
+}
+
+// answersTo returns a message as the input of each run that has one of the waits.
+func answersTo(waits []topicWait, message Arrival, steadyUS int64) (answers []Arrival) {
+	message.ExplicitID = false
+	message.Topic = "" // the wait has its own timeout, so no rule skips the input
+
+	a := message
 	var names [][]byte
 	for i, w := range waits {
 		names = append(names, w.data)
-		a.Queued = a.Queued || w.dueUS <= tx.SteadyUS
+		a.Queued = a.Queued || w.dueUS <= steadyUS
 		if i+1 < len(waits) && waits[i+1].run == w.run {
 			continue
 		}
 
 		a.Tenant = w.tenant
 		a.Run = w.name
-		a.Data = fmt.Appendf(nil, `%s,"waits":[%s]}`, in.Data[:len(in.Data)-1], bytes.Join(names, []byte(",")))
-		if _, _, err := accept(ctx, tx, a); err != nil {
-			return "", err
-		}
+		a.Data = fmt.Appendf(nil, `%s,"waits":[%s]}`, message.Data[:len(message.Data)-1], bytes.Join(names, []byte(",")))
+		answers = append(answers, a)
+
+		a = message
 		names = nil
-		a.Queued = in.CatchingUp
 	}
-	return record.Stored, RememberID(ctx, tx, key, 0, "")
+	return answers
 }
 
 var waitByID = inputstate.Select("",

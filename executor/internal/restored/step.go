@@ -22,8 +22,6 @@ type Step struct {
 	Cancelled            bool // the input is the run's cancellation
 	Grouped              bool // earlier steps of the run may be uncommitted too
 	Unattended, Workflow bool
-	// OpenTx is set if the step has started before its claim was committed.
-	OpenTx *sqlite.Hold
 
 	// CommandsDevice is set if the step's call is a device's command that follows from no hold of the backup. That call is
 	// safe to repeat.
@@ -82,9 +80,6 @@ func (r Restore) decideUnmarked(ctx context.Context, store *sqlite.Store, s *Ste
 		return mark, nil, nil
 	}
 
-	if err := s.OpenTx.Settle(); err != nil { // the claim's transaction may have changed the run's calls
-		return 0, nil, err
-	}
 	performed, err := sqlite.Column[string](ctx, store, "list the calls since the restore", `SELECT call_id
 		FROM call INDEXED BY call_step
 		WHERE run = ? AND step >= ? AND undone = 0 AND attempts > 0 AND replay_us = 0

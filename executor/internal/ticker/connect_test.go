@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"postrider/executor/internal/inbox"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
@@ -17,7 +18,7 @@ import (
 func TestManyConnectsDeferARoundButLoseNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, writes := testkit.NewStore(t, sqlite.Options{}), 0
-		write := func(context.Context, sqlite.Unit) error { writes++; return nil }
+		write := func(context.Context, sqlite.Unit, ...inbox.Arrival) error { writes++; return nil }
 		connects := slices.Repeat([]ingress.Connect{{Agent: "lamp", Run: "hall"}}, 1000)
 		c := NewConnector(store, write, connects, 0, slog.New(slog.DiscardHandler))
 

@@ -164,7 +164,7 @@ func (p *position) input(now clocks, revisions int) inbox.Arrival {
 		ID:         id,
 		ExplicitID: true,
 		OriginUS:   wallUS,
-		TickUS:     wallUS - now.wall + now.steady,
+		PositionUS: wallUS - now.wall + now.steady,
 
 		OriginalName: record.OriginalName(p.Run, p.OriginalName),
 	}

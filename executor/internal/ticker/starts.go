@@ -34,6 +34,16 @@ func (p *position) accept(ctx context.Context, tx *sqlite.Tx, tick inbox.Arrival
 	return row, err
 }
 
+// expect returns the input that accept will probably store, if any.
+func (p *position) expect(ctx context.Context, store *sqlite.Store, tick inbox.Arrival) []inbox.Arrival {
+	if !ingress.IsMode(p.Run) {
+		return []inbox.Arrival{tick}
+	}
+
+	tick.Type = journal.Start
+	return inbox.ExpectStart(ctx, store, tick, p.Spec.String(), p.Run == ingress.ModeOverlap)
+}
+
 // startsOnTime reports whether the due tick starts a run and is not late. Such a tick waits for nothing.
 func (p *position) startsOnTime(now clocks) bool {
 	return ingress.IsMode(p.Run) && now.of(p)-p.latest < lateTick.Microseconds()

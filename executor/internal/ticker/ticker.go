@@ -153,16 +153,19 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 		return false, err
 	}
 
+	tick := p.input(now, t.basis.revisions)
+	tick.Assumed = &ingress.Assumed{}
+
 	var row int64
 	err = t.write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if tx.Downtime().Revisions() != t.basis.revisions {
 			return errRevised
 		}
-		if row, err = p.accept(ctx, tx, p.input(now, t.basis.revisions)); err != nil {
+		if row, err = p.accept(ctx, tx, tick); err != nil {
 			return err
 		}
 		return p.save(ctx, tx, p.latest, row)
-	})
+	}, p.expect(ctx, t.store, tick)...)
 	if errors.Is(err, errRevised) {
 		return false, nil
 	}

@@ -61,6 +61,17 @@ type Inbound struct {
 	ArrivedUS int64     // Arrived in steady time; 0: now
 
 	Match Match
+
+	// Assumed is set by the executor if it may compute the message's step before the message is stored.
+	Assumed *Assumed
+}
+
+// Assumed has the values that the node otherwise chooses when it stores an input. A step that is computed earlier has seen
+// them, so the input must be stored with them. Each field may be empty.
+type Assumed struct {
+	ID, Run   string // if the node generates them
+	Branch    string // the ID of the first branch, if the input creates its run
+	ArrivedUS int64  // recorded time
 }
 
 // Command identifies a command of another node.

@@ -37,7 +37,7 @@ func (n *Node) SendMany(count, runs int) {
 
 // TrySend is like Send, but returns the error.
 func (n *Node) TrySend(agentName, run, id, data string) (inbox.Submitted, error) {
-	return inbox.Submit(context.Background(), n.Store(), n.Store().Write,
+	return inbox.Submit(context.Background(), n.Store(), inbox.PlainWrite(n.Store()),
 		inbox.Input{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Data: []byte(data), Source: "cli"})
 }
 
@@ -47,7 +47,7 @@ func (n *Node) Deliver(in ...ingress.Inbound) []record.Outcome {
 	rules, err := inbox.ReportedSkipRules(context.Background(), n.Store(), in)
 	testkit.Must(n.T, err)
 
-	out, err := inbox.Receive(context.Background(), n.Store(), n.Store().Write, rules, in)
+	out, err := inbox.Receive(context.Background(), n.Store(), inbox.PlainWrite(n.Store()), rules, in)
 	if err != nil {
 		n.T.Fatalf("receive: %v", err)
 	}

@@ -28,17 +28,24 @@ type chainNode struct {
 	*node
 	workflow            bool
 	stepTime, readyTime atomic.Int64 // durations
-	fail                atomic.Bool  // the next step fails
+	callTime            atomic.Int64
+	fail                atomic.Bool // the next step fails
 
 	mu        sync.Mutex
 	performed map[string][]string // the arguments by run
+	seen      map[string][]string // the types of the inputs that the agent has got, by run
+	inStep    map[string]bool
 }
 
 func newChainNode(t *testing.T, workflow bool, o Options, concurrency int) *chainNode {
-	n := &chainNode{node: newNode(t, nil, Options{}), workflow: workflow, performed: map[string][]string{}}
+	n := &chainNode{node: newNode(t, nil, Options{}), workflow: workflow}
+	n.performed, n.seen, n.inStep = map[string][]string{}, map[string][]string{}, map[string]bool{}
 	r := runner.New(n.store, agent.Tools{"t": n}, runner.Options{
 		Concurrency:  concurrency,
 		WriteOutcome: func(ctx context.Context, unit sqlite.Unit) error { return n.WriteOutcome(ctx, unit) },
+		WriteResult: func(ctx context.Context, r *runner.Result, unit sqlite.Unit) error {
+			return n.WriteResult(ctx, r, unit)
+		},
 	})
 	o.Calls = r
 	n.Executor = New(n.store, "n1", map[string]agent.Agent{"a": n}, o)
@@ -55,6 +62,7 @@ func newChainNode(t *testing.T, workflow bool, o Options, concurrency int) *chai
 func (n *chainNode) Traits() trait.Set { return trait.Set{Workflow: n.workflow} }
 
 func (n *chainNode) Step(ctx context.Context, s agent.Step) (e agent.Effects, err error) {
+	defer n.enter(s)()
 	select {
 	case <-time.After(time.Duration(n.stepTime.Load())):
 	case <-ctx.Done():
@@ -81,6 +89,31 @@ func (n *chainNode) Step(ctx context.Context, s agent.Step) (e agent.Effects, er
 	return e, err
 }
 
+func (n *chainNode) enter(s agent.Step) (leave func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.inStep[s.Run] {
+		n.T.Errorf("run %s has two steps at once", s.Run)
+	}
+	n.inStep[s.Run] = true
+	n.seen[s.Run] = append(n.seen[s.Run], s.Input.Type)
+
+	return func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.inStep[s.Run] = false
+	}
+}
+
+func (n *chainNode) mustHaveSeen(run string, steps int) {
+	n.T.Helper()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.seen[run]) != steps {
+		n.T.Errorf("the agent has got the inputs %v of run %s, want %d", n.seen[run], run, steps)
+	}
+}
+
 func (n *chainNode) Ready(context.Context) error {
 	<-time.After(time.Duration(n.readyTime.Load()))
 	if n.fail.Swap(false) {
@@ -93,6 +126,7 @@ func (n *chainNode) Call(_ context.Context, r agent.ToolRequest) (json.RawMessag
 	if n.Value("SELECT count(*) FROM call WHERE ulid = ? AND status = 'started'", r.Key) != "1" {
 		n.T.Errorf("call %s is performed without a committed start", r.Args)
 	}
+	<-time.After(time.Duration(n.callTime.Load()))
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -112,17 +146,14 @@ func (n *chainNode) begin(run string, calls int) {
 	synctest.Wait()
 }
 
-// rollBack makes the open transaction fail, so that its units are repeated.
-func (n *chainNode) rollBack() {
+// failGroup runs the writes of the next d in one transaction with a unit that fails, so that they are repeated.
+func (n *chainNode) failGroup(d time.Duration) {
+	go func() {
+		_ = n.store.Write(context.Background(), func(context.Context, *sqlite.Tx) error { <-time.After(d); return nil })
+	}()
+	advance(d - 1)
 	_ = n.store.Write(context.Background(), func(context.Context, *sqlite.Tx) error { return errors.New("injected") })
-}
-
-// reuseClaim gives the token of the second run's lost claim to another one.
-func (n *chainNode) reuseClaim() {
-	n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := n.claimAs(ctx, tx, 2, claimInfo{boot: n.boot})
-		return err
-	})
+	synctest.Wait()
 }
 
 func (n *chainNode) mustHavePerformed(run string, calls int) {
@@ -187,18 +218,17 @@ func TestStatementsOfACall(t *testing.T) {
 		short := count.Swap(0)
 		n.mustCost("long", 2, 3)
 
-		// An SDK's calls are parallel, and so do not search for the run's next call.
-		if perCall := count.Load() - short; perCall > 18+1 {
+		if perCall := count.Load() - short; perCall > 10 {
 			t.Errorf("a call and its step take %d statements", perCall)
 		}
 	})
 }
 
-func TestQueuedStepsStillStartEarly(t *testing.T) {
+func TestStepsThatWaitForASlotDoNotEndSpeculation(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
 		n.pools["a"].resize(1)
-		n.stepTime.Store(int64(sqlite.SuccessorTimeout / 2))
+		n.stepTime.Store(int64(maxStepWait / 2))
 		for run := range 6 {
 			n.begin(fmt.Sprint("r", run), 0)
 		}
@@ -224,20 +254,7 @@ func TestTimerOfAWorkflowCostsOneCommit(t *testing.T) {
 	})
 }
 
-func TestStepWithoutInputDoesNotStartEarly(t *testing.T) {
-	inParallelBubble(t, func(t *testing.T) {
-		n := newChainNode(t, true, Options{}, 0)
-		w, c := &worker{pool: n.pools["a"]}, &claim{agent: "a", state: []byte("null"), input: &claimedInput{}}
-		if !n.mayStartEarly(w, c) {
-			t.Fatal("a step with an input must wait")
-		}
-		if c.input = nil; n.mayStartEarly(w, c) {
-			t.Error("a step that may execute a function need not wait")
-		}
-	})
-}
-
-func TestSlowSuccessorDelaysOneCommit(t *testing.T) {
+func TestSlowStepOrToolDelaysOneCommit(t *testing.T) {
 	t.Parallel()
 	for _, table := range []string{"inbox", "call"} {
 		runInBubble(t, table, func(t *testing.T) {
@@ -248,68 +265,204 @@ func TestSlowSuccessorDelaysOneCommit(t *testing.T) {
 			}
 
 			if n.begin("r", 1); stored("r") {
-				t.Error("the transaction is not held")
+				t.Error("the write does not wait")
 			}
-			if advance(sqlite.SuccessorTimeout); !stored("r") {
-				t.Error("the transaction is held for too long")
+			if advance(maxStepWait); !stored("r") {
+				t.Error("the write waits too long")
 			}
 
 			advance(3 * time.Second)
 			if n.begin("s", 1); !stored("s") {
-				t.Error("the transaction is held although its successor is known to be slow")
+				t.Error("the write waits for work that is known to be slow")
 			}
 			advance(3 * time.Second)
+			n.mustHavePerformed("r", 1)
+			n.mustHaveSeen("r", 2) // the late step is not repeated
 		})
 	}
 }
 
-// After the rollback, the rows of the lost work exist again, and other work may have claimed them.
-func TestLostWorkLeavesNoTrace(t *testing.T) {
-	t.Parallel()
-	for _, slow := range []string{"step", "tool"} {
-		for _, fails := range []bool{false, true} {
-			runInBubble(t, fmt.Sprint(slow, "/", fails), func(t *testing.T) {
-				n := newChainNode(t, slow == "step", Options{}, 0)
-				delay := map[string]*atomic.Int64{"step": &n.stepTime, "tool": &n.readyTime}[slow]
-				delay.Store(int64(time.Millisecond))
-				n.begin("r", 2)
-
-				n.rollBack()
-				if slow == "step" {
-					n.reuseClaim()
-				}
-				n.fail.Store(fails)
-				advance(time.Millisecond)
-
-				traces := n.Value(`SELECT (SELECT count(*) FROM call WHERE error <> '' OR attempts > 0)
-					+ (SELECT count(*) FROM inbox WHERE run = 2 AND (attempts > 0 OR ? AND consumed_step))`, slow == "step")
-				if traces != "0" {
-					t.Error("lost work has changed the database")
-				}
-
-				n.releaseRun(t.Context(), 2, &worker{})
-				advance(time.Second)
-				n.mustHavePerformed("r", 2)
-			})
-		}
-	}
-}
-
-func TestLostStepDoesNotLookAhead(t *testing.T) {
+func TestWaitForAStepDelaysNoOtherWrite(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
-		n := newChainNode(t, false, pureA, 0)
-		n.stepTime.Store(int64(2 * time.Millisecond))
+		n := newChainNode(t, true, Options{}, 0)
+		n.stepTime.Store(int64(maxStepWait / 2))
 		n.begin("r", 0)
-		advance(time.Millisecond) // so that the repeated input follows the lost one
-		n.rollBack()
-		n.reuseClaim()
 
-		advance(time.Second)
-		n.mustHaveConsumed(t, "1 of 2")
+		begin := time.Now()
+		n.Write(func(context.Context, *sqlite.Tx) error { return nil })
+		if time.Since(begin) > 0 {
+			t.Errorf("the write has waited for %s", time.Since(begin))
+		}
+		advance(maxStepWait)
 	})
 }
 
-func TestEndOfEarlyWorkWakesWhatWaitsForItsPlace(t *testing.T) {
+func TestFailedSpeculativeStepCountsOnce(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		n.fail.Store(true)
+		n.begin("r", 1)
+
+		n.mustHaveSeen("r", 1)
+		n.mustHaveConsumed(t, "1 of 2")
+		if got := n.Value("SELECT status || ' ' || attempts FROM run WHERE name = 'r'"); got != "paused 1" {
+			t.Errorf("the run's status and attempts are %s", got)
+		}
+	})
+}
+
+func TestAgentDoesNotSeeAnInputThatItWillNotGet(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(n *chainNode, in *Input){
+		"repeated": func(_ *chainNode, in *Input) { in.ID = "once" },
+		"expired":  func(_ *chainNode, in *Input) { in.ExpiresUS = 1 },
+		"delayed":  func(_ *chainNode, in *Input) { in.In = time.Hour },
+		"paused": func(n *chainNode, _ *Input) {
+			n.Must(admin.Pause(n.T.Context(), n.store, "d", "r", "", ""))
+		},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			n := newChainNode(t, true, Options{}, 0)
+			in := inputFor("r")
+			in.ID, in.Data = "once", []byte("0")
+			n.Must(n.Submit(t.Context(), in))
+
+			in.ID = "other"
+			prepare(n, &in)
+			n.Must(n.Submit(t.Context(), in))
+			advance(time.Second)
+			n.mustHaveSeen("r", 1)
+		})
+	}
+}
+
+func TestInputDoesNotOvertakeTheResultOfAToolThatHasReturned(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		n.callTime.Store(int64(time.Second))
+		n.begin("r", 1)
+
+		n.stepTime.Store(int64(2 * time.Millisecond))
+		advance(time.Second + time.Millisecond)
+		n.begin("r", 0)
+		n.mustHaveConsumed(t, "2 of 3") // the input is stored first
+
+		advance(time.Second)
+		got := n.Value("SELECT group_concat(source ORDER BY consumed_step) FROM inbox WHERE run = 2 AND consumed_step > 1")
+		if !strings.HasPrefix(got, "call,") {
+			t.Errorf("the sources of the steps are %s", got)
+		}
+		n.mustHaveSeen("r", 3)
+	})
+}
+
+func TestResultDoesNotOvertakeAnEarlierInput(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		n.callTime.Store(int64(time.Second))
+		n.begin("r", 1)
+
+		// The input is due, but no executor has been told of it.
+		advance(time.Second - time.Millisecond)
+		in := inputFor("r")
+		in.Data = []byte("0")
+		n.Must(Submit(t.Context(), n.store, in))
+
+		advance(time.Second)
+		if got := n.Value("SELECT source FROM inbox WHERE run = 2 AND consumed_step = 3"); got != "call" {
+			t.Errorf("the source of the last step is %q", got)
+		}
+	})
+}
+
+// The operator acts while the step for the result is being computed.
+func TestOperatorFencesTheStepOfAResult(t *testing.T) {
+	t.Parallel()
+	for name, act := range map[string]func(n *chainNode){
+		"pause":  func(n *chainNode) { n.Must(admin.Pause(n.T.Context(), n.store, "d", "r", "", "")) },
+		"rewind": func(n *chainNode) { n.Rewind("r", 0) },
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			n := newChainNode(t, true, Options{}, 0)
+			n.callTime.Store(int64(time.Second))
+			n.begin("r", 2)
+
+			n.stepTime.Store(int64(2 * time.Millisecond))
+			advance(time.Second + time.Millisecond)
+			act(n)
+			advance(5 * time.Second)
+
+			if got := n.Value("SELECT group_concat(status) FROM call WHERE run = 2"); got != "done" {
+				t.Errorf("the calls are %s, want only the first, with its result", got)
+			}
+			if steps := n.Value("SELECT count(*) FROM checkpoint WHERE step = 2"); steps != "0" {
+				t.Error("the step of the result is committed")
+			}
+		})
+	}
+}
+
+func TestOlderCopyStartsNoCallWithItsStep(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		n.Write(func(ctx context.Context, tx *sqlite.Tx) error {
+			_, _, err := tx.Exec(ctx, "UPDATE meta SET outdated = 'a fold has seen more'")
+			return err
+		})
+
+		n.begin("r", 1)
+		advance(time.Second)
+		n.mustHaveConsumed(t, "2 of 2")
+		n.mustHavePerformed("r", 0)
+	})
+}
+
+// The second input creates the run while the step of the first is being computed for another branch.
+func TestTwoInputsCreateOneRun(t *testing.T) {
+	t.Parallel()
+	for _, first := range []time.Duration{time.Millisecond, time.Hour} {
+		runInBubble(t, first.String(), func(t *testing.T) {
+			n := newChainNode(t, true, Options{}, 0)
+			n.stepTime.Store(int64(first))
+			n.begin("r", 1)
+			n.stepTime.Store(0)
+			n.begin("r", 0)
+
+			advance(maxStepWait + discardGrace)
+			n.mustHavePerformed("r", 1)
+			n.mustHaveConsumed(t, "4 of 4")
+		})
+	}
+}
+
+func TestSpeculativeStepIsStoredAsItWasSeen(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		var seen []string
+		n := newNode(t, map[string]agent.Agent{"a": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			seen = append(seen, fmt.Sprint(s.Branch, " ", s.Input.ID, " ", s.Input.At.UnixMicro(), " ", string(s.Input.Data)))
+			clear(s.Input.Data)
+			<-time.After(time.Millisecond)
+			return agent.Effects{Commands: []agent.Command{{Type: "t", Data: []byte("1"), In: time.Hour}}}, nil
+		})}, pureA)
+		n.start(t)
+		synctest.Wait()
+
+		for _, run := range []string{"first", "r", "r"} {
+			n.Must(n.Submit(t.Context(), inputFor(run)))
+			advance(time.Second)
+		}
+		stored := n.Value(`SELECT group_concat(b.ulid || ' ' || input_id || ' ' || arrived_us || ' ' || CAST(data AS TEXT))
+			FROM inbox i JOIN branch b ON b.id = i.consumed_branch`)
+		if want := strings.Join(seen, ","); stored != want {
+			t.Errorf("the inputs are stored as\n%s\nbut the agent has seen\n%s", stored, want)
+		}
+		if own := n.Value("SELECT count(*) FROM inbox i JOIN run r ON r.id = i.run WHERE created_branch = r.live"); own != "3" {
+			t.Errorf("%s of 3 timers belong to the branch of their step", own)
+		}
+	})
+}
+
+func TestEndOfSpeculativeWorkWakesWhatWaitsForItsPlace(t *testing.T) {
 	t.Parallel()
 	runInBubble(t, "worker", func(t *testing.T) {
 		n := newChainNode(t, true, Options{Workers: 1}, 0)
@@ -323,43 +476,16 @@ func TestEndOfEarlyWorkWakesWhatWaitsForItsPlace(t *testing.T) {
 	})
 	runInBubble(t, "call", func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 1)
-		n.readyTime.Store(int64(2 * sqlite.SuccessorTimeout))
+		n.readyTime.Store(int64(2 * maxStepWait))
 		n.begin("r", 1)
 		n.begin("s", 1)
 
-		advance(4 * sqlite.SuccessorTimeout)
+		advance(8 * maxStepWait) // each call prepares its tool at most twice
 		n.mustHavePerformed("s", 1)
 	})
 }
 
-func TestLostStepThatHangsIsCancelled(t *testing.T) {
-	inParallelBubble(t, func(t *testing.T) {
-		n := newChainNode(t, true, Options{}, 0)
-		n.stepTime.Store(int64(time.Hour))
-		n.begin("r", 1)
-		n.stepTime.Store(0)
-
-		n.rollBack()
-		advance(discardGrace)
-		n.mustHavePerformed("r", 1)
-	})
-}
-
-func TestHeldClaimIsNotTakenForFenced(t *testing.T) {
-	inParallelBubble(t, func(t *testing.T) {
-		n := newChainNode(t, true, Options{}, 0)
-		n.stepTime.Store(int64(time.Millisecond))
-		n.begin("first", 1)
-
-		if again, err := n.cancelFenced(t.Context()); !again || err != nil {
-			t.Errorf("got %t and %v, want a later check", again, err)
-		}
-		advance(2 * time.Millisecond)
-		n.mustHaveConsumed(t, "3 of 3")
-	})
-}
-
-func TestRewindFencesAnEarlyStepAndItsCachedState(t *testing.T) {
+func TestRewindFencesASpeculativeStepAndItsCachedState(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
 		n.begin("r", 3)
@@ -378,7 +504,7 @@ func TestRewindFencesAnEarlyStepAndItsCachedState(t *testing.T) {
 	})
 }
 
-func TestNoStepCountsAsAloneBesideAnEarlyOne(t *testing.T) {
+func TestNoStepCountsAsAloneBesideASpeculativeOne(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
 		n.stepTime.Store(int64(time.Second))
@@ -392,9 +518,9 @@ func TestNoStepCountsAsAloneBesideAnEarlyOne(t *testing.T) {
 
 		n.pools["a"].quick.Store(true)
 		n.Must(n.SubmitBatch(t.Context(), []Input{inputFor("second"), inputFor("third")}))
-		n.begin("early", 0)
+		n.begin("speculative", 0)
 		if after := claims(); before != "1" || after != "000" || time.Since(begin) > 0 {
-			t.Errorf("claim_alone of the committed claims was %s and then %s, want 1 and 000 without a hold", before, after)
+			t.Errorf("claim_alone of the committed claims was %s and then %s, want 1 and 000 without a wait", before, after)
 		}
 		advance(2 * time.Second)
 	})
@@ -419,7 +545,7 @@ func TestChainsSurviveRandomRollbacks(t *testing.T) {
 				n.readyTime.Store(random.Int64N(int64(time.Millisecond)))
 				n.begin(fmt.Sprint("r", run), calls)
 				if advance(time.Duration(random.IntN(2000)) * time.Microsecond); run == rollBackAt {
-					n.rollBack()
+					n.failGroup(2 * time.Millisecond)
 				}
 			}
 
@@ -438,22 +564,23 @@ func TestStateCacheIsBoundedAndExact(t *testing.T) {
 	const runs, size = 10_000, 2000
 	state := make([]byte, size)
 	for i := range runs {
-		cache.store(&claim{branch: fmt.Sprint(i), step: 2, headID: 7, state: state})
+		cache.store(&claim{run: int64(i), branch: "b", step: 2, headID: 7, state: state}, true)
 	}
-	cache.store(&claim{branch: "huge", step: 2, headID: 7, state: make([]byte, maxCachedBytes)})
-	if n := len(cache.byBranch); n*size > maxCachedBytes || n != cache.order.Len() {
+	cache.store(&claim{run: runs, branch: "b", step: 2, headID: 7, state: make([]byte, maxCachedBytes)}, true)
+	if n := len(cache.byRun); n*size > maxCachedBytes || n != cache.order.Len() {
 		t.Errorf("the cache has %d states in its map and %d in its list", n, cache.order.Len())
 	}
 
 	for c, want := range map[*claim]bool{
-		{branch: "9999", step: 2, headID: 7}: true,
-		{branch: "9998", step: 3, headID: 7}: false,
-		{branch: "9997", step: 2, headID: 8}: false,
-		{branch: "0", step: 2, headID: 7}:    false,
-		{branch: "huge", step: 2, headID: 7}: false,
+		{run: 9999, branch: "b", step: 2, headID: 7}: true,
+		{run: 9998, branch: "b", step: 3, headID: 7}: false,
+		{run: 9997, branch: "b", step: 2, headID: 8}: false,
+		{run: 9996, branch: "c", step: 2, headID: 7}: false,
+		{run: 0, branch: "b", step: 2, headID: 7}:    false,
+		{run: runs, branch: "b", step: 2, headID: 7}: false,
 	} {
 		if cache.load(c); (c.state != nil) != want {
-			t.Errorf("branch %s got %d bytes", c.branch, len(c.state))
+			t.Errorf("run %d got %d bytes", c.run, len(c.state))
 		}
 	}
 }
