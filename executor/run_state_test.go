@@ -125,7 +125,7 @@ func TestFailedAttemptsStayWithTheirInput(t *testing.T) {
 			n.takeSteps(t.Context(), c.run, &worker{pool: newPool(nil, 1, 1)}, c, nil)
 		},
 		"requeue after a shutdown": func(n *node) {
-			n.releaseRun(t.Context(), n.claimRetry().run, &worker{})
+			n.releaseRun(t.Context(), n.claimRetry().run)
 			n.Requeue(1)
 		},
 	} {

@@ -318,7 +318,7 @@ func TestAgentDoesNotSeeAnInputThatItWillNotGet(t *testing.T) {
 		"expired":  func(_ *chainNode, in *Input) { in.ExpiresUS = 1 },
 		"delayed":  func(_ *chainNode, in *Input) { in.In = time.Hour },
 		"paused": func(n *chainNode, _ *Input) {
-			n.Must(admin.Pause(n.T.Context(), n.store, "d", "r", "", ""))
+			n.Must(admin.Pause(context.Background(), n.store, "d", "r", ""))
 		},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
@@ -379,7 +379,7 @@ func TestResultDoesNotOvertakeAnEarlierInput(t *testing.T) {
 func TestOperatorFencesTheStepOfAResult(t *testing.T) {
 	t.Parallel()
 	for name, act := range map[string]func(n *chainNode){
-		"pause":  func(n *chainNode) { n.Must(admin.Pause(n.T.Context(), n.store, "d", "r", "", "")) },
+		"pause":  func(n *chainNode) { n.Must(admin.Pause(context.Background(), n.store, "d", "r", "")) },
 		"rewind": func(n *chainNode) { n.Rewind("r", 0) },
 	} {
 		runInBubble(t, name, func(t *testing.T) {
