@@ -7,8 +7,6 @@ import (
 	"errors"
 	"math"
 
-	"github.com/oklog/ulid/v2"
-
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
@@ -140,12 +138,15 @@ func (e *Executor) readResting(ctx context.Context, condition string, args ...an
 
 // assumeNewRun returns the first claim of a run that an input would create, or nil. Its rows have no IDs yet.
 func (e *Executor) assumeNewRun(ctx context.Context, a *inbox.Arrival) *claim {
-	branch := ulid.Make().String()
-	var isNew bool
-	err := e.store.Get(context.WithoutCancel(ctx), `SELECT ?1 > `+history.LastBranchSQL+` AND NOT `+repeatSQL+`
-			AND NOT EXISTS (SELECT 1 FROM run WHERE tenant = ?2 AND name = ?3)`,
-		[]any{branch, a.Tenant, a.Run, a.ID}, &isNew)
-	if err != nil || !isNew {
+	var last string
+	err := e.store.Get(context.WithoutCancel(ctx), `SELECT `+history.LastBranchSQL+`
+		WHERE NOT `+repeatSQL+` AND NOT EXISTS (SELECT 1 FROM run WHERE tenant = ?2 AND name = ?3)`,
+		[]any{nil, a.Tenant, a.Run, a.ID}, &last)
+	if err != nil {
+		return nil
+	}
+	branch, err := history.BranchIDAfter(last)
+	if err != nil {
 		return nil
 	}
 

@@ -305,8 +305,8 @@ func TestFailedSpeculativeStepCountsOnce(t *testing.T) {
 
 		n.mustHaveSeen("r", 1)
 		n.mustHaveConsumed(t, "1 of 2")
-		if got := n.Value("SELECT status || ' ' || attempts FROM run WHERE name = 'r'"); got != "paused 1" {
-			t.Errorf("the run's status and attempts are %s", got)
+		if got := n.Value("SELECT outcome FROM inbox WHERE run = 2"); got != "dead" {
+			t.Errorf("the input has the outcome %q, want a dead letter", got)
 		}
 	})
 }

@@ -53,7 +53,7 @@ func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...rec
 
 	if at.ID != "" {
 		ulid = at.ID
-	} else if ulid, err = branchIDAfter(ulid); err != nil {
+	} else if ulid, err = BranchIDAfter(ulid); err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
 
@@ -129,9 +129,9 @@ func ReasonData(reason string) []byte {
 	return b
 }
 
-// branchIDAfter returns a new branch ID that is greater than last, even if the clock was set back. last may be empty.
+// BranchIDAfter returns a new branch ID that is greater than last, even if the clock was set back. last may be empty.
 // Folds rely on this order to tell expired runs from those that a restore has discarded. TestBranchIDsAscend.
-func branchIDAfter(last string) (string, error) {
+func BranchIDAfter(last string) (string, error) {
 	fresh := ulid.Make()
 	if id := fresh.String(); id > last {
 		return id, nil
