@@ -19,7 +19,7 @@ import (
 // abort, since it may fit without the other units' rows.
 //
 // Requests that arrive during the first run join the group. Otherwise callers that write again immediately would split
-// into two alternating groups, with an fsync each.
+// into two alternating groups, with an fsync each. On a slow disk, the first run also waits for them; see gather.go.
 func (w *writer) commitGroup(group []*request, savepoints bool) {
 	if len(group) == 0 {
 		return
@@ -42,7 +42,7 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 			w.capacity = 0
 		}
 		if i == len(group)-1 {
-			if group = w.fillGroup(group); i < len(group)-1 {
+			if group = w.fillGroup(w.gather(group)); i < len(group)-1 {
 				if _, serr := w.updateMeta(0); serr != nil { // a unit's times must not predate its submission
 					err = &abortedError{serr}
 				}
@@ -96,6 +96,7 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 	}
 	w.duration.Observe(time.Since(start).Seconds())
 	w.units.Observe(float64(len(group)))
+	w.noteRelease(group)
 	for _, r := range group {
 		for i := 0; i < len(r.afterCommit) && unitErrs[r] == nil; i++ {
 			r.afterCommit[i]()
@@ -227,6 +228,7 @@ func (w *writer) updateMeta(more int64) (seq int64, err error) {
 
 // commit runs COMMIT.
 func (w *writer) commit() error {
+	start := time.Now()
 	if err := w.o.fault("commit"); err != nil {
 		return err
 	}
@@ -234,6 +236,7 @@ func (w *writer) commit() error {
 	if err := w.walBuffer.during(func() error { return w.exec("COMMIT") }); err != nil {
 		return err
 	}
+	w.gathering.noteCommit(time.Since(start))
 	return w.o.fault("committed")
 }
 

@@ -11,7 +11,7 @@ type Deferred struct {
 
 // Defer queues unit for the next transaction that another write starts, and returns at once. The caller must call Finish.
 func (s *Store) Defer(unit Unit) *Deferred {
-	d := &Deferred{s.writer, &request{unit: unit, done: make(chan error, 1)}}
+	d := &Deferred{s.writer, &request{unit: unit, deferred: true, done: make(chan error, 1)}}
 	if w := s.writer; w != nil {
 		w.deferredMu.Lock()
 		defer w.deferredMu.Unlock()

@@ -61,6 +61,7 @@ type request struct {
 	state atomic.Int32
 	done  chan error // buffered, so that the writer never waits for the caller
 
+	deferred    bool     // the unit waits for a transaction that another write starts; see Store.Defer
 	madeRoom    bool     // the unit has failed on a full disk, and is being retried
 	afterCommit []func() // the callbacks from the unit's latest run
 }
@@ -92,6 +93,8 @@ type writer struct {
 
 	walLimit        atomic.Int64 // the size that the WAL normally stays within; see Store.LimitWAL
 	walLimitChanged chan struct{}
+
+	gathering gathering
 
 	// unrevisable marks the statements that have met a damaged page, and that revise therefore leaves out.
 	unrevisable [len(revisionStatements)]bool
@@ -236,6 +239,7 @@ func (w *writer) loop() {
 			w.commitGroup(w.withDeferred(w.fillGroup(w.addToGroup(nil, r))), false)
 			w.truncateWAL()
 			w.groupStarted.Store(nil)
+			w.leaveGap()
 			if pause.Stop(); w.walBuffer.offset >= checkpointBytes(w.walTarget)/16*15 {
 				pause.Reset(writeGap)
 			}
