@@ -29,7 +29,6 @@ type BranchStart struct {
 	EventLSN   int64
 	Checkpoint int64 // checkpoint.id of the fork step
 	Reason     string
-	ID         string
 }
 
 // LastBranchSQL is the greatest ID that a branch has had, or ”.
@@ -45,15 +44,13 @@ func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...rec
 		RETURNING
 			gens,
 			(SELECT epoch FROM meta WHERE id = 1),
-			max(COALESCE((SELECT max(ulid) FROM branch), ''), (SELECT expired_branch FROM meta WHERE id = 1))`,
+			`+LastBranchSQL,
 		[]any{at.Run}, &gen, &epoch, &ulid)
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
 
-	if at.ID != "" {
-		ulid = at.ID
-	} else if ulid, err = BranchIDAfter(ulid); err != nil {
+	if ulid, err = BranchIDAfter(ulid); err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
 

@@ -25,38 +25,36 @@ type Destination struct {
 	bestEffort bool
 	limit      int // maximum bytes of data for another node
 
-	// run is the run that takes the input. Only resolveOpenRun sets it and the two fields that describe it.
-	run     int64
-	running bool // the run has a step in flight
-	named   bool // the run has an original name
+	// Only resolveOpenRun sets the following.
+	resolved bool
+	run      int64 // the run that takes the input; 0: a new one
+	running  bool  // the run has a step in flight
+	named    bool  // the run has an original name
 }
 
 // Local reports whether the input stays on this node.
 func (d Destination) Local() bool { return d.node == "" }
 
 // resolveOpenRun answers Resolve, HasUnassignedBefore and OpenRun with one query for the usual input: its agent is
-// hosted, its run exists and is open, and no unassigned input has that run's name. For any other input, it returns the
-// zero Destination.
+// hosted, its run is open or new, and no unassigned input has that run's name. For any other input, it returns the zero
+// Destination.
 func resolveOpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (to Destination, err error) {
 	if a.Node != "" {
 		return Destination{}, nil
 	}
 
-	err = tx.Get(ctx, `SELECT r.id, r.status = 'running', r.original_name IS NOT NULL
-		FROM run r
-		JOIN agent g ON g.name = r.agent
-		WHERE r.tenant = ?
-			AND r.name = ?
-			AND r.agent = ?
+	err = tx.Get(ctx, `SELECT 1, COALESCE(r.id, 0), r.status IS 'running', r.original_name IS NOT NULL
+		FROM agent g
+		LEFT JOIN run r ON r.tenant = ?1 AND r.name = ?2
+		WHERE g.name = ?3
 			AND g.hosted = 1
-			AND r.status <> 'done'
-			AND r.status <> 'failed'
+			AND (r.id IS NULL OR r.agent = ?3 AND r.status <> 'done' AND r.status <> 'failed')
 			AND NOT EXISTS (
 				SELECT 1
 				FROM inbox i INDEXED BY inbox_stray
-				WHERE i.run IS NULL AND i.tenant = r.tenant AND i.run_name = r.name AND `+PendingSQL+`
+				WHERE i.run IS NULL AND i.tenant = ?1 AND i.run_name = ?2 AND `+PendingSQL+`
 			)`,
-		[]any{a.Tenant, a.Run, a.Agent}, &to.run, &to.running, &to.named)
+		[]any{a.Tenant, a.Run, a.Agent}, &to.resolved, &to.run, &to.running, &to.named)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return Destination{}, fmt.Errorf("look up run %s: %w", a.Run, err)
 	}

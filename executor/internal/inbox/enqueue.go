@@ -25,9 +25,9 @@ func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate
 	if err != nil {
 		return 0, false, err
 	}
-	if to.run == 0 {
+	if !to.resolved {
 		to, err = Resolve(ctx, tx, a)
-	} else if !to.named {
+	} else if to.run != 0 && !to.named {
 		err = learnName(ctx, tx, to.run, &a)
 	}
 
@@ -88,19 +88,10 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row
 		}
 	}
 
-	run := to.run // 0: unassigned
-	if to.Local() && run == 0 {
-		behind, err := HasUnassignedBefore(ctx, tx, a)
-		if err != nil {
-			return 0, false, err
-		}
-		if !behind {
-			if run, err = OpenRun(ctx, tx, a); err != nil {
-				return 0, false, err
-			}
-		}
+	run, err := runFor(ctx, tx, a, to)
+	if err != nil {
+		return 0, false, err
 	}
-
 	if row, err = Insert(ctx, tx, run, a, ""); err != nil {
 		return 0, false, err
 	}
@@ -112,6 +103,22 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row
 		err = runstate.Wake(ctx, tx, run, a.due(tx))
 	}
 	return row, false, err
+}
+
+// runFor finds or creates the run of a new input. It returns 0 if the input stays unassigned.
+func runFor(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (int64, error) {
+	switch {
+	case to.run != 0 || !to.Local():
+		return to.run, nil
+	case to.resolved:
+		return startRun(ctx, tx, a)
+	}
+
+	behind, err := HasUnassignedBefore(ctx, tx, a)
+	if err != nil || behind {
+		return 0, err
+	}
+	return OpenRun(ctx, tx, a)
 }
 
 // dropIfUnwanted stores a new local input as dropped if it must not reach its run, and then returns its row.

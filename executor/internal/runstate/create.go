@@ -12,13 +12,13 @@ import (
 	"postrider/outbox"
 )
 
-// Create stores an idle run, whose first branch the caller then opens. Its generation numbers start after gens.
-func Create(ctx context.Context, tx *sqlite.Tx, tenant, name, agent, originalName string, gens int64) (int64, error) {
+// Create stores an idle run, whose root the caller then stores. With the zero Root, the caller opens a branch instead.
+func Create(ctx context.Context, tx *sqlite.Tx, tenant, name, agent, originalName string, root history.Root) (int64, error) {
 	_, run, err := tx.Exec(ctx, `INSERT INTO run (
 			tenant, name, agent, live, gens, status, created_us, updated_us, original_name
 		)
-		VALUES (?, ?, ?, 0, ?, 'idle', ?, ?, ?)`,
-		tenant, name, agent, gens, tx.NowUS, tx.NowUS, sqlite.NullIfZero(originalName))
+		VALUES (?, ?, ?, ?, ?, 'idle', ?, ?, ?)`,
+		tenant, name, agent, root.Row, root.Gen, tx.NowUS, tx.NowUS, sqlite.NullIfZero(originalName))
 	return run, err
 }
 
@@ -34,7 +34,7 @@ func NodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, e
 		return h, err
 	}
 
-	run, err := Create(ctx, tx, tenant, record.NodeRun, record.NodeRun, "", 0)
+	run, err := Create(ctx, tx, tenant, record.NodeRun, record.NodeRun, "", history.Root{})
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("create run %s: %w", record.NodeRun, err)
 	}
