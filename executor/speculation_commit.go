@@ -85,14 +85,15 @@ func (e *Executor) commitResult(ctx context.Context, tx *sqlite.Tx, s *speculati
 	c.input = &in
 
 	var otherDueUS int64
-	err := tx.Get(ctx, `SELECT b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes,
+	var isIdle bool
+	err := tx.Get(ctx, `SELECT b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, r.status = 'idle',
 			EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0 AND id <> ?),
 			COALESCE((SELECT min(due_us) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`), ?)
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.id = ? AND r.claim + 1 = ? AND b.head_id = ? AND b.id = ? AND `+runstate.RestingSQL,
 		[]any{s.result.Row, int64(math.MaxInt64), c.run, c.token, c.headID, c.head.Branch},
-		&c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.hasCalls, &otherDueUS)
+		&c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &isIdle, &c.hasCalls, &otherDueUS)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
@@ -121,6 +122,7 @@ func (e *Executor) commitResult(ctx context.Context, tx *sqlite.Tx, s *speculati
 
 	s.matches = true
 	in.consumed = true
+	c.wasIdle = isIdle && otherDueUS == math.MaxInt64
 	return e.commitSpeculation(ctx, tx, s, &c)
 }
 

@@ -256,7 +256,12 @@ func (s *Store) ClockSinceUS() int64 {
 }
 
 // SteadyUS returns the Tx.SteadyUS that a transaction would get if it began now.
-func (s *Store) SteadyUS() int64 { return s.clock.now().steady }
+func (s *Store) SteadyUS() int64 {
+	up := s.clock.Uptime().Microseconds() // each reading of a clock is a system call, and the wall clock is not needed
+	s.clock.mu.Lock()
+	defer s.clock.mu.Unlock()
+	return s.clock.last.steady + max(0, up-s.clock.last.up)
+}
 
 // WallOffsetUS returns the Tx.WallUS - Tx.SteadyUS that a transaction would get if it began now. All processes share the
 // value, and it changes only when the wall clock has been set or has drifted by more than 10 ms.

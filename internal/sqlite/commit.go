@@ -19,7 +19,7 @@ import (
 // abort, since it may fit without the other units' rows.
 //
 // Requests that arrive during the first run join the group. Otherwise callers that write again immediately would split
-// into two alternating groups, with an fsync each. On a slow disk, the first run also waits for them; see gather.go.
+// into two alternating groups, with an fsync each. The first run also waits briefly for them; see gather.go.
 func (w *writer) commitGroup(group []*request, savepoints bool) {
 	if len(group) == 0 {
 		return

@@ -1,10 +1,12 @@
 package sqlite
 
-import "time"
+import (
+	"runtime"
+	"time"
+)
 
-// On a slow disk, callers that write again and again split into two groups: one computes while the other waits for its
-// fsync. So the writer waits briefly for the callers of the last commit, which halves the fsyncs. A single caller never
-// waits.
+// Callers that write again and again split into two groups: one computes while the other waits for its fsync. So the writer
+// waits briefly for the callers of the last commit, which halves the fsyncs. A single caller never waits.
 
 const (
 	// slowCommit is the duration of a commit from which waiting for callers costs less than a second commit.
@@ -53,12 +55,16 @@ func countCallers(group []*request) (n int) {
 func (w *writer) gather(group []*request) []*request {
 	g := &w.gathering
 	hasRoom := w.capacity > 0 && len(w.queue) == 0
-	if !hasRoom || g.usualCommit < slowCommit {
+	if !hasRoom || countCallers(group) >= g.callers {
+		return group
+	}
+	if g.usualCommit < slowCommit { // a timer is too coarse, but the callers that are runnable can go first
+		runtime.Gosched()
 		return group
 	}
 
 	start := time.Now()
-	if countCallers(group) >= g.callers || start.Sub(g.released) > g.usualCommit {
+	if start.Sub(g.released) > g.usualCommit {
 		return group
 	}
 
