@@ -19,19 +19,18 @@
 //
 // # How a step starts
 //
-// A step starts in one of six ways. Each must respect fences, crashes and shutdown, so do not add a seventh:
+// A step starts in one of five ways. Each must respect fences, crashes and shutdown, so do not add a sixth:
 //
 //	1 scheduled       schedule ──────────▶ claimStep ──▶ COMMIT ──┐
 //	2 isolated retry  scheduleIsolated ──▶ claimStep ──▶ COMMIT ──┤
-//	3 early claim     WriteAndClaim ─────▶ claimStep ──▶ COMMIT ──┤
-//	4 early step      as 1 or 3 ─────────▶ claimStep ──▶ Hold ────┼──▶ compute ──▶ commitStep
-//	5 next step       commitStep ────────▶ claimNext ──▶ COMMIT ──┤
-//	6 lookahead       compute ───────────▶ assumeNext ────────────┘
+//	3 early claim     WriteAndClaim ─────▶ claimStep ──▶ COMMIT ──┼──▶ compute ──▶ commitStep
+//	4 next step       commitStep ────────▶ claimNext ──▶ COMMIT ──┤
+//	5 assumed claim   speculateOn, assumeNext ────────────────────┘
 //
 // The scheduler finds every ready run (1), and after a crash it first retries the interrupted steps one at a time (2).
-// The other ways only save commits. A claim can share the transaction of its input (3) or of the previous step (5). A
-// step without side effects can start before its claim is committed (4). A pure run can compute a step before its claim
-// is made (6), and the result counts only if claimNext then makes the same claim.
+// The other ways only save commits. A claim can share the transaction of its input (3) or of the previous step (4). A
+// step without side effects can be computed before its claim is made (5): for an input that is about to be stored, or
+// after the uncommitted step of a pure run. The result counts only if its commit then makes the same claim.
 //
 // # Files
 //
@@ -67,11 +66,14 @@
 //
 // These files save commits:
 //
-//	early_claim.go  claims a run in the transaction that stores its input
-//	early_step.go   starts its step before that commit
-//	state_cache.go  keeps the states for those steps
-//	lookahead.go    computes the next steps of a pure run
-//	group.go        commits several of them at once
+//	early_claim.go         claims a run in the transaction that stores its input
+//	speculation.go         computes the step for that input first
+//	speculation_assume.go  assumes the claim of that step
+//	speculation_commit.go  makes the real claim, and commits the step with its input
+//	state_cache.go         keeps the states for those steps
+//	call_reservation.go    lets a step's commit start its calls
+//	lookahead.go           computes the next steps of a pure run
+//	group.go               commits several of them at once
 //
 // The other files support them:
 //

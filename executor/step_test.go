@@ -503,6 +503,9 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 			if strings.HasPrefix(q, history.WithBases) && (step == "SCAN b" || step == "SCAN base") {
 				continue // the bases of one state
 			}
+			if step == "SCAN sqlite_sequence" {
+				continue // one row for each table, which every insert scans too
+			}
 			scan, ok := strings.CutPrefix(step, "SCAN ")
 			if ok && scan != "w" && scan != "walk" && !strings.HasPrefix(scan, "run USING INDEX run_wake") && scan != "CONSTANT ROW" ||
 				strings.Contains(step, "TEMP B-TREE") {

@@ -14,7 +14,7 @@ const slowFsync = 10 * time.Millisecond
 // slowStore returns a store in a bubble whose commits take slowFsync, and their counter.
 func slowStore(t *testing.T) (*Store, *atomic.Int64) {
 	commits := new(atomic.Int64)
-	s := newStore(t, Options{Fault: func(point string) error {
+	s := newStore(t, Options{fault: func(point string) error {
 		if point == "commit" {
 			commits.Add(1)
 			<-time.After(slowFsync)

@@ -152,7 +152,7 @@ func (k *killLoop) killSoonAfterStart(limit time.Duration) {
 }
 
 // killAfterCleanStart kills the node soon after the first result of a new run. It first lets a process recover and stop
-// cleanly, because no step starts early just after a crash.
+// cleanly, because no step is speculative just after a crash.
 func (k *killLoop) killAfterCleanStart(run, tool string) {
 	runUntil := func(step int64) {
 		k.start()

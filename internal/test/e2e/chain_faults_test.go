@@ -52,7 +52,7 @@ func (n *chainNode) crashRepeatedly(crashes uint64, crash func()) {
 		n.resolve(interrupted)
 		n.awaitIdle()
 
-		stopRunning(n.T, n.proc, syscall.SIGTERM) // no step starts early in the first minute after a crash
+		stopRunning(n.T, n.proc, syscall.SIGTERM) // no step is speculative in the first minute after a crash
 		n.start()
 	}
 	n.checkEnd()
@@ -79,10 +79,10 @@ func (n *chainNode) resolve(calls []string) {
 	}
 }
 
-// The fsyncs fail and recover until that has lost early steps three times. No call becomes uncertain, because its chain
+// The fsyncs fail and recover until that has lost speculative steps three times. No call becomes uncertain, because its chain
 // would not end.
 //
-// It needs an idle machine, because strace slows the node, and a transaction waits for a step for only 10 ms.
+// It needs an idle machine, because strace slows the node, and a write waits for a step for only 10 ms.
 func TestSharedCommitsSurviveFailingSyncs(t *testing.T) {
 	n := newChainNode(t, t.TempDir)
 	n.awaitSharing()
@@ -116,7 +116,7 @@ func TestSharedCommitsSurviveFailingSyncs(t *testing.T) {
 	t.Logf("%d fsyncs have failed in %d outages", failed, outages)
 }
 
-// Transactions that wait for steps follow each other closely, but another process still gets the write lock.
+// The transactions of chains follow each other closely, but another process still gets the write lock.
 func TestSendSucceedsBetweenSharedCommits(t *testing.T) {
 	t.Parallel()
 	n := newChainNode(t, t.TempDir)

@@ -111,7 +111,7 @@ func (m *poweredMachine) boot() {
 	awaitReady(m.t, m.node.http)
 }
 
-// restart stops the processes cleanly and starts them again. No step starts early in the first minute after a crash.
+// restart stops the processes cleanly and starts them again. No step is speculative in the first minute after a crash.
 func (m *poweredMachine) restart() {
 	testkit.Eventually(m.t, "the interrupted steps are retried", func() bool {
 		return len(selectStrings(m.t, m.nodeDB, "SELECT name FROM run WHERE status = 'running'")) == 0

@@ -29,7 +29,7 @@ var gatewayFaults = []gatewayFault{
 		begin: (*scenario).killNode, end: (*scenario).startNode, recovered: displayUpdates,
 	},
 	{
-		// No step starts early in the first minute after a kill.
+		// No step is speculative in the first minute after a kill.
 		name: "the node is killed after a clean restart", parts: []string{"node"}, lasts: 2 * time.Second,
 		begin: func(s *scenario) { s.stopNode(); s.startNode() }, noticed: displayUpdates,
 		end: func(s *scenario) { s.killNode(); s.startNode() }, recovered: displayUpdates,

@@ -22,7 +22,7 @@ import (
 
 // An input kills the node whenever the pure agent gets it, and its sender repeats it after each restart. It is blamed
 // although the first crash leaves no trace of it, and the step of an ordinary agent that was in flight is not.
-func TestInputThatCrashesAnEarlyStepIsIsolated(t *testing.T) {
+func TestInputThatCrashesASpeculativeStepIsIsolated(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		before   func(*poisonedNode)
@@ -120,7 +120,7 @@ func (n *poisonedNode) await(what string, ok func() bool) {
 	testkit.Eventually(n, what, func() bool { return n.proc.Load().exited() || ok() })
 }
 
-// warmUp shows the node that the pure agent is quick, without which no step starts early.
+// warmUp shows the node that the pure agent is quick, without which no step is speculative.
 func (n *poisonedNode) warmUp() {
 	for range 3 {
 		n.await("an input is accepted", func() bool { return n.api.postTo("pure", "warm", rand.Text(), "{}") })
