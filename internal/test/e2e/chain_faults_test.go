@@ -34,10 +34,10 @@ func (n *chainNode) crashRepeatedly(crashes uint64, crash func()) {
 	for i := range crashes {
 		n.awaitSharing()
 		if i%8 == 5 {
-			n.loseStep(1 + random.Int64N(chainLength))
+			n.refuseDuringStep(1 + random.Int64N(chainLength))
 		}
 
-		stop := n.load(1 + int(i/4%2)*(1+random.IntN(4))) // a single sender's transactions stay open longest
+		stop := n.load(1 + int(i/4%2)*(1+random.IntN(4)))
 		for j := 0; i%8 == 6 && j < 10; j++ {
 			n.sendRefused()
 		}
@@ -62,7 +62,7 @@ func (n *chainNode) crashRepeatedly(crashes uint64, crash func()) {
 func (n *chainNode) freezeAt(kind string, count int64) {
 	node, frozen := n.proc.Process, make(chan error, 1)
 	freeze := func() { frozen <- node.Signal(syscall.SIGSTOP) }
-	if kind == sawInput { // the input's step must not end the transaction first
+	if kind == sawInput { // the node must have acknowledged the input
 		n.at(kind, count, func() { n.afterAck.Store(&freeze) })
 	} else {
 		n.at(kind, count, freeze)
@@ -86,7 +86,7 @@ func (n *chainNode) resolve(calls []string) {
 func TestSharedCommitsSurviveFailingSyncs(t *testing.T) {
 	n := newChainNode(t, t.TempDir)
 	n.awaitSharing()
-	n.loseStep(2)
+	n.refuseDuringStep(2)
 
 	var outages, failed int
 	for _, senders := range []int{1, 1, 3} {

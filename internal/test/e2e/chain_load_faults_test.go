@@ -234,7 +234,7 @@ func (n *chainNode) awaitSharing() {
 	})
 }
 
-// sendRefused sends an input to the lamp under the name of another agent. The refusal rolls back the open transaction.
+// sendRefused sends an input to the lamp under the name of another agent. The refusal rolls back its group of writes.
 func (n *chainNode) sendRefused() {
 	url := "http://" + n.api.http + "/v1/tenants/default/agents/other/runs/lamp/inputs"
 	resp, err := n.api.client.Post(url, "application/json", strings.NewReader("{}"))
@@ -249,14 +249,10 @@ func (n *chainNode) sendRefused() {
 	}
 }
 
-// loseStep sends a refused input during a step of a chain, until that has rolled back the step's claim.
-func (n *chainNode) loseStep(step int64) {
-	before := n.discardedSteps()
-	testkit.Eventually(n, "a refused input costs a step, or the test is inconclusive", func() bool {
-		n.at(sawStep, step, n.sendRefused)
-		n.runChain(n.Context())
-		return n.discardedSteps() > before
-	})
+// refuseDuringStep sends a refused input during a step of a chain.
+func (n *chainNode) refuseDuringStep(step int64) {
+	n.at(sawStep, step, n.sendRefused)
+	n.runChain(n.Context())
 }
 
 // at calls f when count more observations of a kind are made.
