@@ -48,13 +48,16 @@ func (e *Executor) speculateOn(ctx context.Context, a *inbox.Arrival, run int64)
 	if !c.isStored() {
 		a.Assumed.Branch = c.branch
 	}
-	a.Assumed.ArrivedUS = cmp.Or(a.Assumed.ArrivedUS, e.store.NowUS())
+	if a.Assumed.ArrivedUS == 0 { // the runs that wait for one message share it
+		a.Assumed.ArrivedUS = e.store.NowUS()
+		a.Assumed.SteadyUS = e.store.SteadyUS()
+	}
 	e.setInput(c, &claimedInput{
 		row:   math.MaxInt64, // newer than any restore
 		Input: agent.Input{ID: a.ID, Type: a.Type, Source: a.Source, Data: a.Data, Origin: a.Origin},
 
 		atUS:        a.Assumed.ArrivedUS,
-		dueUS:       cmp.Or(a.PositionUS, e.store.SteadyUS()),
+		dueUS:       cmp.Or(a.PositionUS, a.Assumed.SteadyUS),
 		restoreMark: a.RestoreMark,
 		correlation: cmp.Or(a.Correlation, a.ID),
 		traceID:     a.Trace,

@@ -18,6 +18,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/runner"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/trait"
 )
@@ -254,6 +255,29 @@ func TestTimerOfAWorkflowCostsOneCommit(t *testing.T) {
 	})
 }
 
+func TestMessageForAWorkflowCostsOneCommit(t *testing.T) {
+	t.Parallel()
+	for name, message := range map[string]ingress.Inbound{
+		"existing run":  {Run: "first"},
+		"new run":       {Run: "r"},
+		"generated run": {},
+		"series":        {Run: "dead", Mode: ingress.ModeStart, Topic: "button"},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			n := newChainNode(t, true, Options{}, 0)
+			message.Tenant, message.Agent, message.Type, message.Source = "d", "a", "t", "mqtt:button"
+			message.Data = []byte("0")
+
+			before := n.commits()
+			n.Must(n.Receive(t.Context(), []ingress.Inbound{message}))
+			synctest.Wait()
+			if n.mustHaveConsumed(t, "2 of 2"); n.commits() != before+1 {
+				t.Errorf("the message took %d commits", n.commits()-before)
+			}
+		})
+	}
+}
+
 func TestSlowStepOrToolDelaysOneCommit(t *testing.T) {
 	t.Parallel()
 	for _, table := range []string{"inbox", "call"} {
@@ -353,6 +377,23 @@ func TestInputDoesNotOvertakeTheResultOfAToolThatHasReturned(t *testing.T) {
 			t.Errorf("the sources of the steps are %s", got)
 		}
 		n.mustHaveSeen("r", 3)
+	})
+}
+
+func TestInputKeepsItsPlaceWhileItWaitsForItsStep(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		n.stepTime.Store(int64(2 * time.Millisecond))
+		n.begin("first", -1)
+		advance(time.Millisecond)
+		n.begin("first", -2)
+
+		advance(time.Second)
+		got := n.Value("SELECT group_concat(CAST(data AS TEXT) ORDER BY consumed_step) FROM inbox")
+		if got != "0,-1,-2" {
+			t.Errorf("the run has consumed %s", got)
+		}
+		n.mustHaveSeen("first", 3)
 	})
 }
 

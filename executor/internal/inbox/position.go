@@ -1,14 +1,16 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	"postrider/internal/sqlite"
 )
 
-// A run consumes its inputs in the order (due_us, id). Three kinds of input stand for something that happened before they
-// were stored, and get a due_us in the past: a late tick, a call's result, and a message that a broker has queued.
+// A run consumes its inputs in the order (due_us, id). Some inputs stand for something that happened before they were
+// stored, and get a due_us in the past: a late tick, a call's result, an input that has waited for its speculative step,
+// and a message that a broker has queued.
 
 const (
 	// delayedSQL is true if inbox row i is a timer, or was sent with a delay or a due time.
@@ -51,7 +53,7 @@ func (a *Arrival) position(ctx context.Context, tx *sqlite.Tx, run int64) (dueUS
 	case a.PositionUS != 0:
 		return min(dueUS, a.PositionUS), nil, nil
 	case !a.Queued:
-		return dueUS, nil, nil
+		return min(dueUS, cmp.Or(a.assumed().SteadyUS, dueUS)), nil, nil
 	}
 
 	err = tx.Get(ctx, "SELECT COALESCE(("+firstOverdueSQL+") - 1, ?2)", []any{run, dueUS, a.CreatedBranch != 0}, &dueUS)

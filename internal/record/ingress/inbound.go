@@ -72,6 +72,7 @@ type Assumed struct {
 	ID, Run   string // if the node generates them
 	Branch    string // the ID of the first branch, if the input creates its run
 	ArrivedUS int64  // recorded time
+	SteadyUS  int64  // the same moment, which gives the input its position in the queue
 }
 
 // Command identifies a command of another node.
