@@ -180,8 +180,8 @@ func (s *speculation) isFor(c *claim) bool {
 	}
 
 	assumed := &s.assumed
-	sameState := c.branch == assumed.branch && c.step == assumed.step
-	sameRun := c.agent == assumed.agent && c.originalName == assumed.originalName && c.continues == assumed.continues
+	sameState := c.branch == assumed.branch && c.step == assumed.step && c.continues == assumed.continues
+	sameRun := c.runName() == assumed.runName() && c.agent == assumed.agent && c.originalName == assumed.originalName
 	sameInput := c.cause == assumed.cause && c.input.sameContent(assumed.input)
 	return c.isPlain() && c.grouped == assumed.grouped && sameState && sameRun && sameInput
 }

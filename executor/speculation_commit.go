@@ -91,8 +91,9 @@ func (e *Executor) commitResult(ctx context.Context, tx *sqlite.Tx, s *speculati
 			COALESCE((SELECT min(due_us) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`), ?)
 		FROM run r
 		JOIN branch b ON b.id = r.live
-		WHERE r.id = ? AND r.claim + 1 = ? AND b.head_id = ? AND b.id = ? AND `+runstate.RestingSQL,
-		[]any{s.result.Row, int64(math.MaxInt64), c.run, c.token, c.headID, c.head.Branch},
+		WHERE r.id = ? AND r.claim + 1 = ? AND b.head_id = ? AND b.id = ? AND COALESCE(r.original_name, '') = ?
+			AND `+runstate.RestingSQL,
+		[]any{s.result.Row, int64(math.MaxInt64), c.run, c.token, c.headID, c.head.Branch, c.originalName},
 		&c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &isIdle, &c.hasCalls, &otherDueUS)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil

@@ -16,6 +16,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/admin"
+	"postrider/executor/internal/inbox"
 	"postrider/executor/runner"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
@@ -276,6 +277,52 @@ func TestMessageForAWorkflowCostsOneCommit(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Another message takes the name that the speculative step has seen.
+func TestStepIsNotCommittedToARunWithAnotherName(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		n.stepTime.Store(int64(2 * time.Millisecond))
+
+		var senders sync.WaitGroup
+		for range 2 {
+			senders.Go(func() {
+				n.Must(n.Receive(t.Context(), []ingress.Inbound{{
+					Tenant: "d", Agent: "a", Run: "dead", Type: "t", Source: "mqtt:button", Data: []byte("1"),
+					Mode: ingress.ModeOverlap, Topic: "button",
+				}}))
+			})
+		}
+		senders.Wait()
+		advance(time.Second)
+
+		runs := strings.Fields(n.Value("SELECT group_concat(name, ' ') FROM run WHERE id > 1"))
+		if len(runs) != 2 {
+			t.Fatalf("the runs are %v", runs)
+		}
+		for _, run := range runs {
+			n.mustHavePerformed(run, 1) // the call's argument has the name that the step has seen
+		}
+	})
+}
+
+// Only the second message is expected, as when it also answers the wait of another run.
+func TestSpeculationKeepsTheOrderOfABatch(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		n.stepTime.Store(int64(time.Millisecond))
+
+		first := ingress.Inbound{Tenant: "d", Agent: "a", Run: "first", Type: "t", Source: "mqtt:t", Data: []byte("-1")}
+		second := first
+		second.Data, second.Assumed = []byte("-2"), &ingress.Assumed{}
+		n.Must(inbox.Receive(t.Context(), n.store, n.WriteAndClaim, n.skip, []ingress.Inbound{first, second}))
+
+		advance(time.Second)
+		if got := n.Value("SELECT group_concat(CAST(data AS TEXT) ORDER BY consumed_step) FROM inbox"); got != "0,-1,-2" {
+			t.Errorf("the run has consumed %s", got)
+		}
+	})
 }
 
 func TestSlowStepOrToolDelaysOneCommit(t *testing.T) {

@@ -20,11 +20,12 @@ type queue struct {
 	tool string
 
 	mu       sync.Mutex
-	inFlight map[int64]bool // by slot.row
-	outage   string         // why the tool was last unreachable; empty if it is reachable
-	failures int            // failed probes
-	retryAt  time.Time      // no call starts before this time
-	probe    int64          // the row of the probe in flight; 0: none
+	inFlight map[int64]bool  // by slot.row
+	bound    map[int64]int64 // the row of each reserved slot's call, once that has started
+	outage   string          // why the tool was last unreachable; empty if it is reachable
+	failures int             // failed probes
+	retryAt  time.Time       // no call starts before this time
+	probe    int64           // the row of the probe in flight; 0: none
 	// backlog means that a due call has been refused, and no scan has admitted all due calls since.
 	backlog bool
 }
@@ -65,12 +66,29 @@ func (q *queue) admitNew(row int64, limit int) bool {
 	return true
 }
 
+// bind keeps admit from giving the call of a reserved slot a second attempt before that slot is free.
+func (q *queue) bind(reserved, row int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.bound[reserved] = row
+}
+
+// isBound reports whether a reserved slot has the call in a row. The caller holds q.mu.
+func (q *queue) isBound(row int64) bool {
+	for _, bound := range q.bound {
+		if bound == row {
+			return true
+		}
+	}
+	return false
+}
+
 // admit reports whether a call may be attempted now. If so, the caller must call leave.
 func (q *queue) admit(row int64, limit int) (admitted, full bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	if q.inFlight[row] {
+	if q.inFlight[row] || q.isBound(row) {
 		return false, false
 	}
 	if q.refuses(limit) {
@@ -90,6 +108,7 @@ func (q *queue) leave(row int64) (awaited bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.inFlight, row)
+	delete(q.bound, row)
 	if q.probe == row {
 		q.probe = 0
 	}
@@ -156,7 +175,7 @@ func (r *Runner) keepQueues(names []string) (list []*queue) {
 // queue returns the queue of a tool. The caller holds r.mu.
 func (r *Runner) queue(name string) *queue {
 	if r.queues[name] == nil {
-		r.queues[name] = &queue{tool: name, inFlight: map[int64]bool{}}
+		r.queues[name] = &queue{tool: name, inFlight: map[int64]bool{}, bound: map[int64]int64{}}
 	}
 	return r.queues[name]
 }

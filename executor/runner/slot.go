@@ -108,6 +108,7 @@ func (r *Runner) beginReserved(
 	if s.call == nil {
 		return nil, nil, nil
 	}
+	s.q.bind(s.row, s.call.Row)
 	if outcome.Err != nil {
 		return nil, nil, outcome.Err
 	}

@@ -73,6 +73,9 @@ func receiveAll(ctx context.Context, write WriteFunc, in []ingress.Inbound, out 
 	unit := func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		counts := setup.Counts{}
 		for i := range in {
+			if len(in) > 1 && in[i].Assumed != nil {
+				in[i].Assumed.SteadyUS = 0 // the message must not pass an earlier one of its batch
+			}
 			if out[i], err = receiveInOrder(ctx, tx, &in[i]); err != nil {
 				return err
 			}

@@ -58,6 +58,7 @@ func StartRun(
 	a.Run = a.assumed().Run
 	if a.Run <= latest {
 		a.Run = nextRunName(key.Run, latest, tx.WallUS)
+		a.Assumed = nil // it describes a run with another name
 	}
 	a.ExplicitID = false
 	if row, _, err = accept(ctx, tx, a); err != nil {
