@@ -1,6 +1,7 @@
 package agenthost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,8 +76,8 @@ func (e *Exec) check(ctx context.Context, p *process, step agent.Step) result {
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(checkGrace, cancel) })()
 
 	a := p.invoke(lenient, &step, frame, timeout)
-	if errors.Is(a.fault, ErrNoReply) {
-		a.fault = fmt.Errorf("no reply or heartbeat for %v", timeout) // without the advice for raw agents
+	if errors.Is(a.fault, ErrNoReply) { // without the advice for raw agents
+		a.fault = cmp.Or(context.Cause(lenient), fmt.Errorf("no reply or heartbeat for %v", timeout))
 	}
 	return a
 }
