@@ -447,11 +447,12 @@ func TestInputKeepsItsPlaceWhileItWaitsForItsStep(t *testing.T) {
 func TestResultDoesNotOvertakeAnEarlierInput(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
-		n.callTime.Store(int64(time.Second))
+		callTime := n.o.Poll / 2
+		n.callTime.Store(int64(callTime))
 		n.begin("r", 1)
 
-		// The input is due, but no executor has been told of it.
-		advance(time.Second - time.Millisecond)
+		// The input is due, but the executor has not polled for it yet.
+		advance(callTime / 2)
 		in := inputFor("r")
 		in.Data = []byte("0")
 		n.Must(Submit(t.Context(), n.store, in))
