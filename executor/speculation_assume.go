@@ -53,9 +53,13 @@ func (e *Executor) speculateOn(ctx context.Context, a *inbox.Arrival, run int64)
 		a.Assumed.SteadyUS = e.store.SteadyUS()
 	}
 	e.setInput(c, &claimedInput{
-		row:   math.MaxInt64, // newer than any restore
-		Input: agent.Input{ID: a.ID, Type: a.Type, Source: a.Source, Data: a.Data, Origin: a.Origin},
+		ID:     a.ID,
+		Type:   a.Type,
+		Source: a.Source,
+		Data:   a.Data,
+		Origin: a.Origin,
 
+		row:         math.MaxInt64, // newer than any restore
 		atUS:        a.Assumed.ArrivedUS,
 		dueUS:       cmp.Or(a.PositionUS, a.Assumed.SteadyUS),
 		restoreMark: a.RestoreMark,

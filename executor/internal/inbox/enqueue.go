@@ -183,6 +183,22 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	return row, answerDead(ctx, tx, row, deadReason, false)
 }
 
+// InsertConsumed is Insert for the result of a call without a restore mark, which a step of the branch consumes
+// in the same unit.
+func InsertConsumed(ctx context.Context, tx *sqlite.Tx, run int64, a *Arrival, branch, step int64) (row int64, err error) {
+	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (
+			run, tenant, run_name, agent, input_id, type, source, correlation, causation, trace,
+			arrived_us, due_us, created_branch, created_step, consumed_branch, consumed_step, data
+		)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		run, a.Tenant, a.Run, a.Agent, a.ID, a.Type, a.Source, a.correlationID(), a.Causation, sqlite.NullIfZero(a.Trace),
+		a.arrived(tx), min(a.PositionUS, tx.SteadyUS), a.CreatedBranch, a.CreatedStep, branch, step, a.Data)
+	if err != nil {
+		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
+	}
+	return row, nil
+}
+
 // InsertDeadLetter stores an undeliverable input, attached to its run if that exists. The sender need not retry; a
 // repeat with the same explicit ID and content changes nothing.
 func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, cause error) error {

@@ -24,21 +24,6 @@ func DeliverResult(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) err
 	return runstate.Wake(ctx, tx, run, tx.SteadyUS)
 }
 
-// InsertConsumed stores a result without a restore mark, which the step of a branch consumes in the same unit.
-func InsertConsumed(ctx context.Context, tx *sqlite.Tx, run int64, a *Arrival, branch, step int64) (row int64, err error) {
-	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (
-			run, tenant, run_name, agent, input_id, type, source, correlation, causation, trace,
-			arrived_us, due_us, created_branch, created_step, consumed_branch, consumed_step, data
-		)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		run, a.Tenant, a.Run, a.Agent, a.ID, a.Type, a.Source, a.correlationID(), a.Causation, sqlite.NullIfZero(a.Trace),
-		a.arrived(tx), min(a.PositionUS, tx.SteadyUS), a.CreatedBranch, a.CreatedStep, branch, step, a.Data)
-	if err != nil {
-		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
-	}
-	return row, nil
-}
-
 // PendingResults counts the results that a run has not consumed.
 func PendingResults(ctx context.Context, tx *sqlite.Tx, run int64) (n int64, err error) {
 	err = tx.Get(ctx, "SELECT count(*) FROM inbox i INDEXED BY inbox_pending WHERE i.run = ? AND "+pendingResultSQL,

@@ -110,7 +110,7 @@ var arrows = map[string][]string{
 		"executor/internal/callorder", "executor/internal/restored",
 		"executor/internal/inputstate", "executor/internal/runstate", "internal/sqlite/chain",
 		"agent", "executor/internal/history", "executor/internal/inbox", "executor/internal/validate",
-		"internal/record", "internal/sqlite", "outbox",
+		"internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
 	},
 	"executor/internal/history": {
 		"executor/internal/validate", "internal/delta", "internal/record", "internal/sqlite", "outbox",
