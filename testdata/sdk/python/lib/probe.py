@@ -24,9 +24,9 @@ def probe_cache(version: int) -> None:
     mode, generator = os.environ.get("PROBE"), random.Random(1)
     original_parse, original_init, original_resume = Cache.parse, Step.__init__, Step.resume
 
-    def parse(self: Cache, line: bytes) -> dict[str, Any]:
+    def parse(self: Cache, line: bytes | memoryview) -> dict[str, Any]:
         if mode == "record":
-            append(f"requests-{version}", line)
+            append(f"requests-{version}", bytes(line))
         if mode == "evict" and generator.random() < 0.05:
             self._drop_all()
         return original_parse(self, line)
