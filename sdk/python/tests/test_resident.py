@@ -59,9 +59,10 @@ class Resident:
         return self.read("id")
 
     def read(self, member):
-        """Returns the next line that has a member, and keeps the others."""
-        while member not in (line := json.loads(self.popen.stdout.readline())):
-            self.notices.append(line)
+        """Returns the next line that has a member, and keeps the others. It passes over the heartbeats of a slow step."""
+        while member not in (line := json.loads(self.popen.stdout.readline())) or "heartbeat" in line:
+            if "heartbeat" not in line:
+                self.notices.append(line)
         return line
 
     def write(self, *messages):
