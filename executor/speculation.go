@@ -15,7 +15,7 @@ import (
 // A step with an input has no side effects of its own if its agent is pure or a workflow. Such a step is computed first,
 // for the claim that the run is assumed to get. Then one unit stores everything:
 //
-//	input ──▶ assume ──▶ compute ──▶ [ input, claim, step, next calls as started ] ──▶ COMMIT ──▶ tool, relay, PUBACK
+//	input ──▶ assume ──▶ compute ──▶ [ input, claim, step, started calls ] ──▶ COMMIT ──▶ tool, relay
 //
 // The unit makes the real claim, and the step counts only if that is the assumed one. So the history is one that ordinary
 // steps could have produced, and no transaction waits for an agent. If the step is late or has failed, the unit stores only
