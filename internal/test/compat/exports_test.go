@@ -43,6 +43,7 @@ var newExports = map[string]string{
 	"durabletest.Device: Value Set Offline Online": "See durabletest.Node.Play.",
 	"durabletest.PlayOptions: Value Reports":       "See durabletest.Node.Play.",
 
+	"durabletest.Node.Embedded": "A test calls the program's own HTTP handlers, which need the node.",
 	"durabletest.Node.SkipUndo": "A test checks what a workflow does after an operator has skipped an undo.",
 
 	"durable: Undo UndoEffects":         "A workflow withdraws an undo that a later action has made wrong.",
