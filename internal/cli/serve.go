@@ -143,7 +143,22 @@ func withBrokerPortHint(err error, addr string) error {
 func (a *app) runUntilStopped(ctx context.Context, n *node.Node) error {
 	a.running.Store(n)
 	defer a.watchWAL(ctx, n.Store())()
-	return n.Run(ctx)
+	if a.program == nil || a.program.Serve == nil {
+		return n.Run(ctx)
+	}
+
+	// The node outlives Serve, whose last requests may need it.
+	serving, stopServing := context.WithCancel(ctx)
+	running, stopNode := context.WithCancel(context.WithoutCancel(ctx))
+	served := make(chan error, 1)
+	go func() {
+		defer stopNode()
+		served <- a.program.Serve(serving, n)
+	}()
+
+	err := n.Run(running)
+	stopServing()
+	return errors.Join(err, <-served)
 }
 
 // watchWAL lets an idle node poll less often until stop is called. Node.Run does not do this itself, so that programs can test

@@ -30,6 +30,8 @@ var newExports = map[string]string{
 
 	"node.Options.Validate": "A program checks new options before it stops the node that has the database and the ports.",
 
+	"cli.Options.Serve": "A program with the whole command line also has its own HTTP API, which needs the running node.",
+
 	"agent.Step.LastErrorCode": "An agent in Go learns that the node has refused its effects, as one in another language does.",
 
 	"query.Standing: StartRefused ForceCancelled": "A program that waits for a workflow says why it has not run, or has failed.",

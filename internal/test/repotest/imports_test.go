@@ -83,7 +83,7 @@ var arrows = map[string][]string{
 	},
 	"durable/cmd/durablevet": {"durable/durablevet"},
 	"durable/durablevet":     {},
-	"durable/cli":            {"durable", "internal/cli"},
+	"durable/cli":            {"durable", "internal/cli", "node"},
 	"durable/durabletest": {
 		"agent", "durable", "durable/internal/value", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
 		"internal/record/journal", "internal/setup", "internal/sqlite", "node", "internal/trait", "internal/device",
