@@ -38,6 +38,10 @@ type Order struct {
 }
 
 func shopMain(version string) {
+	if behavior, isService := strings.CutPrefix(version, "serve "); isService {
+		serviceMain(behavior)
+	}
+
 	flags := flag.NewFlagSet("", flag.ContinueOnError)
 	bankURL := flags.String("bank-url", "none", "`URL` of the bank")
 	if name, clashes := strings.CutPrefix(version, "flag "); clashes {

@@ -140,25 +140,14 @@ func withBrokerPortHint(err error, addr string) error {
 		net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port))
 }
 
-func (a *app) runUntilStopped(ctx context.Context, n *node.Node) error {
-	a.running.Store(n)
-	defer a.watchWAL(ctx, n.Store())()
-	if a.program == nil || a.program.Serve == nil {
-		return n.Run(ctx)
+func (h *appNode) runUntilStopped(ctx context.Context, n *node.Node) error {
+	h.running.Store(n)
+	defer h.watchWAL(context.WithoutCancel(ctx), n.Store())()
+
+	if h.hasServe() && ctx.Err() == nil {
+		return h.runWithServe(ctx, n)
 	}
-
-	// The node outlives Serve, whose last requests may need it.
-	serving, stopServing := context.WithCancel(ctx)
-	running, stopNode := context.WithCancel(context.WithoutCancel(ctx))
-	served := make(chan error, 1)
-	go func() {
-		defer stopNode()
-		served <- a.program.Serve(serving, n)
-	}()
-
-	err := n.Run(running)
-	stopServing()
-	return errors.Join(err, <-served)
+	return n.Run(ctx)
 }
 
 // watchWAL lets an idle node poll less often until stop is called. Node.Run does not do this itself, so that programs can test

@@ -56,13 +56,19 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 // timeAfterCalls is how long a node may take to stop once its calls have ended.
 const timeAfterCalls = 6 * time.Second
 
-// shutdownTimeout returns the time that the command has to stop. A node also gets the time for its calls.
+// shutdownTimeout returns the time that the command has to stop. A node also gets the time for its calls, and a
+// program for its Serve.
 func (a *app) shutdownTimeout() time.Duration {
 	var calls time.Duration
 	if n := a.running.Load(); n != nil {
 		calls = n.StopTimeout()
 	}
-	return max(cmdkit.ShutdownTimeout, calls+timeAfterCalls, calls) // the sum may overflow
+
+	limit := max(cmdkit.ShutdownTimeout, calls+timeAfterCalls, calls) // the sums may overflow
+	if a.hasServe() {
+		return max(limit, limit+serveGrace+serveLinger)
+	}
+	return limit
 }
 
 // watchNPX closes orphaned if npx has started this process, and its parent ends. npx passes SIGTERM only to the shell that
