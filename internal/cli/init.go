@@ -2,10 +2,11 @@ package cli
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,8 +23,8 @@ func (a *app) initCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "init DIR",
 		Short: "Write a working app in Python, JavaScript or Go (with --sdk), or a single agent",
-		Long: `Write a small program into DIR, and print the commands that run it from the current directory. It needs no network, and
-nothing to be installed but its language.
+		Long: `Write a small program into DIR, and print the commands that run it from the current directory. Except for a git URL, it
+needs no network, and nothing to be installed but its language.
 
 With --sdk, it is an app with a workflow, two tools and an agent. DIR/postrider gets a copy of the SDK. With
 --package, it is the same app, but imports the SDK that pip, uv or npm has installed. DIR then gets a pyproject.toml or
@@ -33,9 +34,10 @@ a package.json.
   --lang node     app.mjs and app.test.mjs, for Node.js 26 or later
   --lang go       main.go, main_test.go and go.mod; only with --sdk
 
-An app in Go gets no copy. Postrider's module has no public address, so the go.mod points at a checkout of its source:
-the one that --checkout names, or else the one that contains the current directory or this program. Go then downloads
-the module's dependencies.
+Postrider's Go module has no public address, so the go.mod of an app in Go has a relative path to its source. That is
+the checkout that --checkout names, or else the one that contains the current directory or this program. If --checkout
+is a git URL or a bare repository, git copies its default branch into DIR/third_party/postrider. Commit that copy with
+the project, which then builds on any machine. Go downloads the module's dependencies.
 
 Without these flags, it is one agent that is named after DIR. In a programming language, it uses the agent protocol
 directly, counts the inputs of each run, and emits an event for each.
@@ -45,15 +47,18 @@ directly, counts the inputs of each run, and emits an event for each.
   --lang go       main.go and go.mod, for Go 1.21 or later
   --lang llm      agent.md, an assistant for a model server such as Ollama
 
+A new Go module is named after DIR, and the .gitignore of a Go project gets patterns for the databases.
+
 DIR is created if it does not exist. No file is overwritten: an existing go.mod, pyproject.toml or package.json is
 kept, and so is an up-to-date copy of the SDK. If another of the files exists, the command writes nothing, and fails
 with exit code 4.`,
 		Example: "  postrider init shop --sdk\n  postrider init . --package --lang node\n" +
 			"  postrider init shop --sdk --lang go --checkout ~/src/postrider\n" +
+			"  postrider init shop --sdk --lang go --checkout https://git.example.com/postrider.git\n" +
 			"  postrider init counter --lang python\n  postrider init . --lang go",
 		Args: a.rejectFlags(a.args(1, "DIR"), "db", "tenant"),
-		RunE: func(_ *cobra.Command, given []string) error {
-			return a.initProject(given[0], lang, checkout, withSDK, withPackage)
+		RunE: func(c *cobra.Command, given []string) error {
+			return a.initProject(c.Context(), given[0], lang, checkout, withSDK, withPackage)
 		},
 
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
@@ -61,12 +66,12 @@ with exit code 4.`,
 	c.Flags().StringVar(&lang, "lang", "python", "`LANGUAGE` of the agent: python, node, go or llm")
 	c.Flags().BoolVar(&withSDK, "sdk", false, "write an app that uses the SDK, and its test; for python, node and go")
 	c.Flags().BoolVar(&withPackage, "package", false, "like --sdk, but use the installed pip or npm package instead of a copy")
-	c.Flags().StringVar(&checkout, "checkout", "", "`DIR` with Postrider's source, for --sdk --lang go")
+	c.Flags().StringVar(&checkout, "checkout", "", "`DIR` or git URL with Postrider's source, for --sdk --lang go")
 	config.AllowVariables(c.Flags(), "lang", "sdk")
 	return c
 }
 
-func (a *app) initProject(dir, lang, checkout string, withSDK, withPackage bool) error {
+func (a *app) initProject(ctx context.Context, dir, lang, checkout string, withSDK, withPackage bool) error {
 	language, err := starter.Lookup(lang)
 	if err != nil {
 		return cmdkit.Usagef("--lang: %w", err)
@@ -79,7 +84,7 @@ func (a *app) initProject(dir, lang, checkout string, withSDK, withPackage bool)
 	case language.Name == "go" && withPackage:
 		return cmdkit.Usagef("--package is only for python and node; for go, use --sdk")
 	case language.Name == "go" && withSDK:
-		return a.initGoApp(dir, checkout)
+		return a.initGoApp(ctx, dir, checkout)
 	case checkout != "":
 		return cmdkit.Usagef("--checkout needs --sdk and --lang go")
 	case withSDK || withPackage:
@@ -123,15 +128,30 @@ func (a *app) initApp(dir string, language starter.Language, withPackage bool) e
 	return a.printAppSteps(language.Name, files, steps)
 }
 
-func (a *app) initGoApp(dir, checkoutFlag string) error {
-	checkout, err := findCheckout(checkoutFlag)
-	if err != nil {
-		return err
+func (a *app) initGoApp(ctx context.Context, dir, source string) error {
+	var files []string
+	var setup [][]string
+	var uses string
+	var err error
+	if starter.IsRepository(source) {
+		uses = "its own copy of Postrider, which belongs in your commits"
+		files, setup, err = starter.WriteAppWithCopy(ctx, dir, source)
+	} else {
+		var checkout starter.Checkout
+		if checkout, err = findCheckout(source); err != nil {
+			return err
+		}
+		uses = "the checkout in " + cmdkit.Escape(checkout.Dir)
+		files, setup, err = checkout.WriteApp(dir)
 	}
-	files, setup, err := checkout.WriteApp(dir)
+
+	if errors.Is(err, starter.ErrNotPostrider) {
+		return cmdkit.Usagef("--checkout: %w", err)
+	}
 	if err != nil {
 		return fmt.Errorf("write the app: %w", err)
 	}
+	files = append(files, a.ignoreDatabases(dir)...)
 
 	goInDir := "go "
 	if filepath.Clean(dir) != "." {
@@ -142,11 +162,29 @@ func (a *app) initGoApp(dir, checkoutFlag string) error {
 		commands = append(commands, goInDir+quoteEach(args...))
 	}
 	return a.printAppSteps("go", files, appSteps{
-		next:    "\nThe app uses the checkout in " + cmdkit.Escape(checkout.Dir) + ". Get its dependencies, and test it",
+		next:    "\nThe app uses " + uses + ". Get its dependencies, and test it",
 		test:    strings.Join(commands, " && "),
 		dev:     goInDir + "run . dev",
 		program: goInDir + "run .",
 	})
+}
+
+// ignoreDatabases keeps the databases in dir out of git, and returns the .gitignore if that file is new. A failure is only
+// a warning, because the project has been written, and works.
+func (a *app) ignoreDatabases(dir string) (created []string) {
+	path := filepath.Join(dir, ".gitignore")
+	existed := cmdkit.Exists(path)
+
+	changed, err := starter.IgnoreDatabases(path)
+	switch {
+	case err != nil:
+		fmt.Fprintf(a.Stderr, "warning: git does not ignore the databases: %v\n", err)
+	case !existed:
+		return []string{path}
+	case changed:
+		fmt.Fprintf(a.Stderr, "Added the databases to %s.\n", path)
+	}
+	return nil
 }
 
 // findCheckout returns the checkout that --checkout names, or else the one around the current directory or this program.
@@ -167,7 +205,7 @@ func findCheckout(flag string) (starter.Checkout, error) {
 	}
 	return starter.Checkout{}, cmdkit.WithHint(
 		cmdkit.Usagef("an app in Go needs a checkout of Postrider's source, because go get cannot download its module"),
-		"name one with --checkout DIR; neither the current directory nor this program is in one")
+		"name one with --checkout DIR or --checkout URL; neither the current directory nor this program is in one")
 }
 
 // appSteps has the commands that try a new app.
@@ -210,6 +248,9 @@ func (a *app) initAgent(dir string, language starter.Language) error {
 	if err != nil {
 		return fmt.Errorf("write the agent: %w", err)
 	}
+	if language.Name == "go" {
+		files = append(files, a.ignoreDatabases(dir)...)
+	}
 
 	name := agentNameFrom(filepath.Base(absolute))
 	if language.IsLLM() {
@@ -225,7 +266,7 @@ func (a *app) initAgent(dir string, language starter.Language) error {
 	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\n"+
 		"Then, in a second terminal in this directory, send it an input:\n\n  %s\n\n"+
 		"To write workflows, tools and agents as ordinary functions, with tests, run init with --sdk.\n",
-		strings.Join(files, " and "), dev, send)
+		strings.Join(files, ", "), dev, send)
 	return err
 }
 
@@ -243,11 +284,5 @@ func (a *app) printModelStart(name string, files []string) error {
 	return err
 }
 
-var notInName = regexp.MustCompile(`[^A-Za-z0-9_]+`)
-
-// agentNameFrom derives a valid agent name from the name of a directory. The result never starts with "-", which send would
-// read as a flag.
-func agentNameFrom(base string) string {
-	name := strings.Trim(notInName.ReplaceAllString(base, "-"), "-")
-	return cmp.Or(name[:min(len(name), 64)], "agent")
-}
+// agentNameFrom derives a valid agent name from the name of a directory.
+func agentNameFrom(base string) string { return cmp.Or(starter.Name(base), "agent") }

@@ -33,7 +33,7 @@ var (
 )
 
 // goMod is not a template file, because go:embed cannot read from a directory that has a go.mod.
-const goMod = "module agent\n\ngo 1.21\n"
+func goMod(dir string) file { return file{"go.mod", "module " + moduleName(dir) + "\n\ngo 1.21\n"} }
 
 // ErrExists means that the directory already has a file that init would write.
 var ErrExists = errors.New("already exists")
@@ -45,7 +45,7 @@ type Language struct {
 	Name    string
 	aliases []string
 	source  file
-	support []file                            // written only if missing
+	support func(dir string) file             // may be nil; written only if missing
 	command func(dir, source string) []string // nil for an LLM agent, which is not a program
 	sdk     *sdkSupport                       // nil if the language has no SDK
 }
@@ -57,7 +57,7 @@ var languages = []Language{
 	{Name: "node", aliases: []string{"js", "javascript", "nodejs", "node.js"}, source: file{"agent.mjs", nodeSource},
 		command: interpretedBy("node"),
 		sdk:     nodeSDK},
-	{Name: "go", aliases: []string{"golang"}, source: file{"main.go", goSource}, support: []file{{"go.mod", goMod}}, command: goRun},
+	{Name: "go", aliases: []string{"golang"}, source: file{"main.go", goSource}, support: goMod, command: goRun},
 	{Name: "llm", aliases: []string{"markdown", "md"}, source: file{"agent.md", llmSource}},
 }
 
@@ -126,7 +126,12 @@ func (l Language) Write(dir string) (created []string, err error) {
 	if err := os.MkdirAll(filepath.Clean(dir), 0o777); err != nil {
 		return nil, err
 	}
-	for _, f := range append([]file{l.source}, l.support...) {
+
+	files := []file{l.source}
+	if l.support != nil {
+		files = append(files, l.support(dir))
+	}
+	for _, f := range files {
 		path := filepath.Join(dir, f.name)
 		switch err := create(path, f.text); {
 		case err == nil:

@@ -356,9 +356,10 @@ var onlyImporters = map[string][]string{
 	"os/exec": {
 		"internal/host/subprocess", "internal/host/tool", "internal/sqlite", "internal/test/benchtest",
 		"internal/test/bintest", "internal/test/pgtest", "internal/test/released", "packaging",
-		"executor/internal/test/storetest",
+		"executor/internal/test/storetest", "internal/cli/starter",
 	},
-	"net/http": { // mqtt: for websockets
+	"net/http": { // mqtt: for websockets; cli: for ErrServerClosed
+		"internal/cli",
 		"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint",
 		"internal/host/agenthost", "internal/host/llm", "internal/test/llmtest", "internal/mqtt",
 		"internal/test/testkit", "internal/test/benchtest", "internal/host/tool", "examples/go/assistant",
