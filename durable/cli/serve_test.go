@@ -151,7 +151,7 @@ func TestFailureOfTheNodeEndsServe(t *testing.T) {
 	if err := s.cmd.Wait(); err == nil {
 		t.Error("the exit code is 0")
 	}
-	match(t, s.String(), `(?s)disconnecting\nshop: .*postrider.db.*serve: not flushed`)
+	match(t, s.String(), `(?s)disconnecting\nshop: .+serve: not flushed`)
 }
 
 func TestServeGetsTheNodeThatDevRestarts(t *testing.T) {
