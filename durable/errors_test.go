@@ -110,6 +110,9 @@ func TestOrdinaryFailureDoesNotSettleALostAttempt(t *testing.T) {
 		start(t, appOf(order, flaky), func(t *testing.T, n *Node) {
 			n.Advance(time.Hour)
 			want(n, status+"; calls [charge]")
+			if !final {
+				n.Resolve("charge", "charged")
+			}
 		})
 	}
 }

@@ -42,6 +42,9 @@ func TestUnknownOutcomeIsNeverRetried(t *testing.T) {
 				start(t, durable.App{charge.Fake(failing(io.EOF)), child, flow}, func(t *testing.T, n *Node) {
 					n.Advance(time.Hour)
 					want(n, "failed; calls [charge];")
+					if inChild {
+						n.Show("c1") // expects its uncertain call
+					}
 				})
 			})
 		}
@@ -66,6 +69,7 @@ func TestFailureThatIsJoinedWithAnotherErrorIsUncertain(t *testing.T) {
 	}, charge.Fake(failing(errors.Join(io.EOF, durable.Fail("declined"))))), func(t *testing.T, n *Node) {
 		n.Advance(time.Hour)
 		want(n, "idle; calls [charge];")
+		n.Resolve("charge", "charged")
 	})
 }
 

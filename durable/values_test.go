@@ -180,6 +180,7 @@ func TestOversizedResultIsUncertain(t *testing.T) {
 			return err
 		})
 		want(n, "idle")
+		n.Resolve("charge", "charged")
 	})
 }
 

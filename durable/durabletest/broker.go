@@ -19,6 +19,7 @@ import (
 // Publish publishes an MQTT message, as a device would.
 func (n *Node) Publish(topic, payload string) {
 	n.T.Helper()
+	n.wait()
 	n.check(n.broker.publish(n.T.Context(), message{topic: topic, payload: []byte(payload)}))
 	n.settle()
 }
@@ -26,6 +27,7 @@ func (n *Node) Publish(topic, payload string) {
 // Retain is Publish for a message that the broker retains. An empty payload clears the topic's retained message.
 func (n *Node) Retain(topic, payload string) {
 	n.T.Helper()
+	n.wait()
 	n.check(n.broker.publish(n.T.Context(), message{topic: topic, payload: []byte(payload), retain: true}))
 	n.settle()
 }

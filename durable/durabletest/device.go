@@ -33,6 +33,7 @@ type PlayOptions struct {
 // follows and answers each command at once. A device with a Tool needs a fake of that tool instead.
 func (n *Node) Play(devices, name string, o PlayOptions) *Device {
 	n.T.Helper()
+	n.wait()
 	d, err := n.newDevice(devices, name, o)
 	if err != nil {
 		n.T.Fatalf("play %s %s: %v", devices, name, err)
@@ -66,6 +67,7 @@ func (n *Node) newDevice(devices, name string, o PlayOptions) (*Device, error) {
 
 // Value returns the value that the device has now, whatever the node knows. It is a string without its quotes, or else JSON.
 func (d *Device) Value() string {
+	d.n.wait()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.played.Value()
@@ -91,6 +93,7 @@ func (d *Device) Online() {
 
 func (d *Device) act(change func() ([]byte, error)) {
 	d.n.T.Helper()
+	d.n.wait()
 	d.n.check(d.change(d.n.T.Context(), change))
 	d.n.settle()
 }

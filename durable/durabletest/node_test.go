@@ -230,8 +230,8 @@ func TestOverlookedProblemsFailTheTest(t *testing.T) {
 		"dead letter":       {buggy, start, "^dead letter: r start: .*already started"},
 		"dead letter, read": {buggy, func(n *Node) { start(n); n.DeadLetters() }, "^$"},
 		"later dead letter": {buggy, func(n *Node) { start(n); n.DeadLetters(); start(n) }, "^dead letter"},
-		"error":             {panics, func(*Node) {}, "^the node has logged: level=ERROR .*panicked"},
-		"error, read":       {panics, func(n *Node) { n.Errors() }, "^$"},
+		"error":             {panics, func(n *Node) { n.Resolve("price", 1) }, "^the node has logged: level=ERROR .*panicked"},
+		"error, read":       {panics, func(n *Node) { n.Errors(); n.Resolve("price", 1) }, "^$"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mustMatch(t, reports(t, c.app, func(n *Node) { start(n); c.then(n) }), c.want)

@@ -3,6 +3,7 @@ package durabletest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -23,6 +24,7 @@ func (n *Node) DeadLetters() []string {
 
 // Errors returns the lines that the node has logged at the level Error. The test now counts as expecting them.
 func (n *Node) Errors() []string {
+	n.wait()
 	n.problems.mu.Lock()
 	defer n.problems.mu.Unlock()
 	return n.problems.logged.look()
@@ -33,6 +35,7 @@ type problems struct {
 	runs     map[string]runProblem // the latest problem of each run
 	dead     lines
 	deadRows []int64
+	calls    uncertainCalls
 
 	mu     sync.Mutex
 	logged lines
@@ -79,7 +82,7 @@ func (p *problems) search(ctx context.Context, s *node.Store) error {
 			p.dead.all = append(p.dead.all, r.run+" "+r.text)
 		}
 	}
-	return err
+	return errors.Join(err, p.calls.search(ctx, s))
 }
 
 // noteRun keeps a run's first problem until the test has expected it.
@@ -91,8 +94,9 @@ func (p *problems) noteRun(run, text string) {
 	}
 }
 
-// expect accepts the problem that a run has, if any.
+// expect accepts the problems that a run has, except for a call that waits for a decision.
 func (p *problems) expect(run string) {
+	p.calls.expect(run)
 	if known, ok := p.runs[run]; ok {
 		p.runs[run] = runProblem{known.text, true}
 	}
@@ -117,6 +121,7 @@ func (p *problems) overlooked() (list []string) {
 			list = append(list, "run "+run+" "+p.runs[run].text+"\nIf the test expects this, read it with Show.")
 		}
 	}
+	list = append(list, p.calls.overlooked()...)
 	for _, text := range p.dead.all[p.dead.seen:] {
 		list = append(list, "dead letter: "+text+"\nIf the test expects this, read it with DeadLetters.")
 	}

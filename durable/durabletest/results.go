@@ -22,9 +22,12 @@ type Run struct {
 	Error    string // set once a workflow has failed
 }
 
-// Show reads a run. If a bug has paused or aborted the run, the test now counts as expecting that.
+// Show reads a run. If a bug has paused or aborted the run, or if it is unattended and has continued after an uncertain
+// call, the test now counts as expecting that.
 func (n *Node) Show(run string) Run {
 	n.T.Helper()
+	n.settle()
+
 	var r query.RunDetail
 	n.read(func(ctx context.Context, s *node.Store) (err error) {
 		r, err = query.Show(ctx, s, record.DefaultTenant, node.RunName(run))
@@ -65,6 +68,7 @@ func (n *Node) EventData(typ string) []string {
 
 func (n *Node) list(statement string, args ...any) (list []string) {
 	n.T.Helper()
+	n.wait()
 	n.read(func(ctx context.Context, s *node.Store) (err error) {
 		list, err = sqlite.All(ctx, s, "read the results", statement, args, func(text *string) []any { return []any{text} })
 		return err

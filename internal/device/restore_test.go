@@ -401,6 +401,7 @@ func TestRestoreCommandsAToolOnlyToRest(t *testing.T) {
 		if len(calls) == 0 || slices.Contains(calls, 1) {
 			s.T.Fatalf("the tool has got the values %v, want only the rest", calls)
 		}
+		s.Show("pump-1") // expects the call that the restore has made uncertain
 	})
 }
 

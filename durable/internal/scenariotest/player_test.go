@@ -108,6 +108,11 @@ func (p *player) declare() {
 
 // expectProblems tells package durabletest that the scenario's own expectations cover the node's problems.
 func (p *player) expectProblems() {
+	p.n.Stop() // so that no run continues after its call
+	for _, tool := range p.callsWith("uncertain") {
+		p.n.Resolve(tool, errors.New("the scenario has ended"))
+	}
+
 	for _, run := range p.column("SELECT name FROM run WHERE name <> ?", record.NodeRun) {
 		p.n.Show(run)
 	}
