@@ -79,6 +79,7 @@
 //
 //	executor.go     Options, New, the scheduler loop and the health checks
 //	input.go        Submit, Receive and the limits on inputs
+//	transaction.go  an app's transaction, with its inputs and records
 //	register.go     stores the agents, routes and limits at startup
 //	start.go        starts and removes workers
 //	pool.go         limits the workers of each agent

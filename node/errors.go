@@ -20,6 +20,12 @@ var (
 	ErrNotConsumed = errors.New("input was not consumed") // returned by Node.Wait
 )
 
+// Errors of durable.Transact. Nothing was changed, and the transaction may be tried again.
+var (
+	ErrTooSlow    = sqlite.ErrTooSlow    // it has taken more than a second
+	ErrRolledBack = sqlite.ErrRolledBack // it was lost with another transaction of the same commit
+)
+
 // OptionError reports an option that cannot be used.
 type OptionError struct {
 	Option string // field name, such as "Steps.Workers"

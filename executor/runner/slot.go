@@ -61,7 +61,7 @@ func (s *slot) free() {
 // call's start. The tool is invoked after that commit. Reserve returns nil if the call must wait for a scan.
 func (r *Runner) Reserve(tool, agent string) *calls.Reservation {
 	_, key := r.find(tool)
-	if _, slow := r.slow.Load(key); slow {
+	if _, slow := r.slow.Load(key); slow || r.IsTransactional(tool) {
 		return nil
 	}
 	limit := r.concurrency(tool)

@@ -24,7 +24,8 @@ func (r *Runner) invocations() (all []*invocation) {
 	return all
 }
 
-// Stuck describes each tool that ignores its timeout, and each whose calls have had MaxAttempts without an outcome.
+// Stuck describes each tool that ignores its timeout, each whose calls have had MaxAttempts without an outcome, and each
+// whose transactions fail.
 func (r *Runner) Stuck(ctx context.Context) (problems []string) {
 	var last string
 	for _, c := range r.invocations() {
@@ -36,23 +37,28 @@ func (r *Runner) Stuck(ctx context.Context) (problems []string) {
 	}
 
 	type failing struct {
-		tool, oldest string
-		count        int64
+		tool, oldest  string
+		count         int64
+		transactional bool
 	}
-	tools, err := sqlite.All(ctx, r.store, "list the calls that keep failing", `SELECT tool, min(ulid), count(*)
+	tools, err := sqlite.All(ctx, r.store, "list the calls that keep failing", `SELECT tool, min(ulid), count(*), transactional IS 1
 		FROM call INDEXED BY call_unfinished
-		WHERE finished = 0 AND failures >= ?
-		GROUP BY tool
+		WHERE finished = 0 AND failures >= iif(transactional IS 1, 1, ?)
+		GROUP BY tool, transactional
 		ORDER BY tool`,
 		[]any{r.o.MaxAttempts},
-		func(f *failing) []any { return []any{&f.tool, &f.oldest, &f.count} })
+		func(f *failing) []any { return []any{&f.tool, &f.oldest, &f.count, &f.transactional} })
 	if err != nil {
 		return append(problems, err.Error())
 	}
 
 	for _, f := range tools {
-		problems = append(problems, fmt.Sprintf("tool %s has left the outcome of %d or more attempts unknown "+
-			"(calls: %d; see postrider calls show %s)", f.tool, r.o.MaxAttempts, f.count, f.oldest))
+		problem := fmt.Sprintf("has left the outcome of %d or more attempts unknown", r.o.MaxAttempts)
+		if f.transactional {
+			problem = "cannot commit its transaction"
+		}
+		problems = append(problems, fmt.Sprintf("tool %s %s (calls: %d; see postrider calls show %s)",
+			f.tool, problem, f.count, f.oldest))
 	}
 	return problems
 }

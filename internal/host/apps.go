@@ -9,6 +9,7 @@ import (
 	"postrider/internal/record/ingress"
 	"postrider/internal/reload"
 	"postrider/internal/replay"
+	"postrider/internal/sqlite"
 )
 
 // Apps is what a node needs to know about its apps, besides their agents, tools and schedules.
@@ -25,6 +26,8 @@ type Apps struct {
 	Approve, Idempotent []string
 
 	Version string // the version that a built-in app declares
+
+	Migrations []sqlite.Migration // of a built-in app's own tables
 
 	// Broker replaces the broker that node.Dev starts. It keeps its clients while the node restarts for a changed app,
 	// and the node does not close it.

@@ -12,7 +12,8 @@ import (
 
 // commitGroup runs a group in one transaction. Units seldom fail, and a savepoint adds a fifth to the cost of a small
 // unit, because SQLite copies each page that changes. So the group first runs without savepoints. If a unit fails, the
-// group is rolled back and rerun with one savepoint per unit.
+// group is rolled back and rerun with one savepoint per unit. An app's transaction often ends in a rollback, and cannot
+// always be repeated, so there are savepoints from a group's first Turn on.
 //
 // If a unit aborts the whole transaction (a full disk, an I/O error), every unit is retried separately. That includes
 // units that had failed, since they may have conflicted with rows that are now rolled back, and the unit that caused the
@@ -37,18 +38,21 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 	unitErrs := map[*request]error{}
 	for i := 0; i < len(group); i++ {
 		r := group[i]
+		savepoints = savepoints || r.turn
 		err := w.runUnit(r, savepoints)
-		if err != nil || w.tx.stmtFailed {
+
+		var aborted *abortedError
+		isRollback := r.turn && !errors.As(err, &aborted)
+		if err != nil && !isRollback || w.tx.stmtFailed && !r.turn {
 			w.capacity = 0
 		}
 		if i == len(group)-1 {
-			if group = w.fillGroup(w.gather(group)); i < len(group)-1 {
+			if group = w.extendGroup(group, start); i < len(group)-1 {
 				if _, serr := w.updateMeta(0); serr != nil { // a unit's times must not predate its submission
 					err = &abortedError{serr}
 				}
 			}
 		}
-		var aborted *abortedError
 		switch {
 		// This case includes a failed statement whose error the unit ignored. The failure may have rolled back the whole
 		// transaction, and only releasing a savepoint reveals that.
@@ -253,6 +257,9 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 		}
 	}
 
+	if r.turn {
+		defer w.noteTurn(time.Now())
+	}
 	err := callUnit(context.Background(), r.unit, w.tx)
 	r.afterCommit, w.tx.afterCommit = w.tx.afterCommit, nil
 	w.tx.endUnit()

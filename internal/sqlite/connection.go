@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+
+	"modernc.org/libc"
 )
 
 // connection is the writer's pinned connection. It stays open until it is replaced. BEGIN and COMMIT are prepared like any
@@ -25,6 +27,7 @@ func (l *connection) close() error {
 	var errs []error
 	if l.tx != nil {
 		errs = append(errs, l.tx.close())
+		l.tx.handle.tls.Close()
 	}
 	if l.conn != nil {
 		errs = append(errs, l.conn.Close())
@@ -54,7 +57,7 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 
 	var buffered string
 	l.walBuffer, buffered = newWALBuffer()
-	l.db = openPool(dsn(w.path, "rw", "&_busy_timeout=5000&_journal_mode=WAL"+durableParams+clearPages+buffered), 1)
+	l.db = openPool(dsn(w.path, "rw", "&_busy_timeout=5000&_journal_mode=WAL"+durableParams+appParams+clearPages+buffered), 1)
 	if l.conn, err = l.db.Conn(ctx); err != nil {
 		return l, err
 	}
@@ -85,6 +88,7 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 
 	l.tx = &Tx{conn: l.conn, stmts: map[string]*sql.Stmt{}, execs: map[string]driver.Stmt{}, beforeStatement: w.o.BeforeStatement}
 	l.tx.notices = &w.notices
+	l.tx.handle = &handle{db: l.walBuffer.db, tls: libc.NewTLS()}
 	return l, nil
 }
 

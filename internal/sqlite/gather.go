@@ -38,7 +38,7 @@ func (g *gathering) noteCommit(took time.Duration) {
 
 // noteRelease precedes the answers to a group.
 func (w *writer) noteRelease(group []*request) {
-	w.gathering.callers = countCallers(group) + len(w.queue)
+	w.gathering.callers = countCallers(group) + w.waiting()
 	w.gathering.released = time.Now()
 }
 
@@ -52,9 +52,10 @@ func countCallers(group []*request) (n int) {
 }
 
 // gather adds the next request to a group whose units have all run, if the callers of the last commit are still returning.
-func (w *writer) gather(group []*request) []*request {
+// turns is nil if no turn may join.
+func (w *writer) gather(group []*request, turns <-chan *request) []*request {
 	g := &w.gathering
-	hasRoom := w.capacity > 0 && len(w.queue) == 0
+	hasRoom := w.capacity > 0 && len(w.queue)+len(turns) == 0
 	if !hasRoom || countCallers(group) >= g.callers {
 		return group
 	}
@@ -70,6 +71,8 @@ func (w *writer) gather(group []*request) []*request {
 
 	select {
 	case r := <-w.queue:
+		group = w.addToGroup(group, r)
+	case r := <-turns:
 		group = w.addToGroup(group, r)
 	case <-time.After(g.usualCommit / gatherShare):
 	}

@@ -100,6 +100,7 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 			return nil, errors.Join(openError(path, err), s.read.Close())
 		}
 		s.changes.init(s.clock.now())
+		s.openAppPools()
 		return s, nil
 	}
 	if s.writer, err = newWriter(ctx, abs, s.clock, o); err != nil {
@@ -114,6 +115,7 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 		}
 		s.writer.registered = append(s.writer.registered, s)
 	}
+	s.openAppPools()
 	go s.writer.loop()
 	err = s.Write(ctx, func(ctx context.Context, tx *Tx) error {
 		if schema.Begin != nil {

@@ -6,6 +6,8 @@
 // cannot undo a write that was reported as successful. If a unit fails, the group is rerun with one savepoint per unit, so
 // that the other units still commit. Reads use a pool of read-only connections with a limited lifetime.
 //
+// An app's own transactions are units too; see [Turn].
+//
 // Every schema must define two tables for the writer:
 //
 //	meta (id = 1, boot, clock_us, up_us, wall_us, steady_us, skip_us, commit_seq, writer)
@@ -83,6 +85,8 @@ type Store struct {
 	path     string
 	file     os.FileInfo // identity of the opened file, for Check
 	read     *sql.DB
+	appRead  *sql.DB
+	turns    *sql.DB  // see turn_driver.go
 	stmts    sync.Map // query text → *sql.Stmt prepared on the read pool
 	clock    *clock
 	writer   *writer // nil when read-only
@@ -110,13 +114,13 @@ func (s *Store) Close() error {
 // readCloseTimeout limits the wait for reads that are still open when a store closes.
 const readCloseTimeout = 5 * time.Second
 
-// closeReaders closes the read pool and waits for its connections. sql.DB.Close does not wait for a connection whose transaction
-// was canceled and is being rolled back in the background.
+// closeReaders closes the pools and waits for their connections. sql.DB.Close does not wait for a connection whose
+// transaction was canceled and is being rolled back in the background.
 func (s *Store) closeReaders() error {
-	err := s.read.Close()
+	err := errors.Join(s.read.Close(), s.appRead.Close(), s.turns.Close())
 	ctx, cancel := context.WithTimeout(context.Background(), readCloseTimeout)
 	defer cancel()
-	for s.read.Stats().OpenConnections > 0 && retry.Sleep(ctx, time.Millisecond) {
+	for s.read.Stats().OpenConnections+s.appRead.Stats().OpenConnections > 0 && retry.Sleep(ctx, time.Millisecond) {
 	}
 	return err
 }

@@ -38,6 +38,11 @@ type Tx struct {
 	notices         *noticeLog
 	abortErr        error // the error that aborted the whole transaction
 	stmtFailed      bool  // a statement failed in this transaction
+
+	// These are for the statements of apps.
+	handle   *handle
+	guard    guard
+	appStmts map[string]driver.Stmt // nil until the guard is installed
 }
 
 // AfterCommit calls f if this run of the unit is committed. f runs on the writer's goroutine, before any Write of the
@@ -172,6 +177,7 @@ func (tx *Tx) endUnit() {
 // keeps a connection's locks and files open while any statement remains.
 func (tx *Tx) close() error {
 	tx.endUnit()
+	tx.closeAppStatements()
 	var errs []error
 	for _, st := range tx.stmts {
 		errs = append(errs, st.Close())

@@ -81,7 +81,7 @@ var truncateBackoff = retry.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.
 // checkpointInPause copies the WAL to the main file while no write is waiting. SQLite's own checkpoint runs inside a COMMIT, so
 // the caller of that write waits for it, several times as long as for the commit itself.
 func (w *writer) checkpointInPause() {
-	if len(w.queue) > 0 {
+	if w.waiting() > 0 {
 		return
 	}
 	now := w.o.Clocks.Wall()

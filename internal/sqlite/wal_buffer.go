@@ -28,6 +28,7 @@ const (
 // walBuffer belongs to one connection, and is used only by the goroutine that runs that connection's statements.
 type walBuffer struct {
 	id         int64
+	db         uintptr // the connection's sqlite3, which the driver does not reveal
 	collecting bool
 	size       int64  // the size of the file, as far as this buffer has written it
 	data       []byte // lives in C memory, while the WAL is open
@@ -82,11 +83,11 @@ func openBuffered(tls *libc.TLS, vfs, name, file uintptr, flags int32, outFlags 
 	if rc != lib.SQLITE_OK || flags&lib.SQLITE_OPEN_WAL == 0 {
 		return rc
 	}
-	found, ok := walBuffersByID.Load(lib.Xsqlite3_uri_int64(tls, name, cString(walBufferParam), 0))
-	if !ok {
+	b := bufferNamedIn(tls, name)
+	if b == nil {
 		return rc
 	}
-	b, f := found.(*walBuffer), pointerAt[lib.Tsqlite3_file](file)
+	f := pointerAt[lib.Tsqlite3_file](file)
 	b.base = pointerAt[lib.Tsqlite3_io_methods](f.FpMethods)
 	b.main.fd = descriptorOf(lib.Xsqlite3_database_file_object(tls, name))
 	bufferedMethodsOnce.Do(func() { // the default VFS has the same methods for every WAL
@@ -99,6 +100,13 @@ func openBuffered(tls *libc.TLS, vfs, name, file uintptr, flags int32, outFlags 
 	walBuffersByFile.Store(file, b)
 	f.FpMethods = bufferedMethods
 	return rc
+}
+
+// bufferNamedIn returns the buffer in the parameters of a sqlite3_filename, or nil.
+func bufferNamedIn(tls *libc.TLS, name uintptr) *walBuffer {
+	found, _ := walBuffersByID.Load(lib.Xsqlite3_uri_int64(tls, name, cString(walBufferParam), 0))
+	b, _ := found.(*walBuffer)
+	return b
 }
 
 type readWriteFunc = func(tls *libc.TLS, file, data uintptr, n int32, offset int64) int32

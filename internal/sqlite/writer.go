@@ -40,11 +40,15 @@ func (s *Store) WriteBulk(ctx context.Context, unit Unit) error {
 }
 
 func (s *Store) write(ctx context.Context, unit Unit) error {
-	if s.writer == nil {
-		return fmt.Errorf("write %s: database is open read-only", s.path)
+	if err := s.checkWrite(ctx); err != nil {
+		return err
 	}
-	err := s.writer.submit(ctx, unit)
-	if IsDiskFull(err) {
+	return asDiskFull(s.writer.submit(ctx, &request{unit: unit, done: make(chan error, 1)}))
+}
+
+// asDiskFull makes an error that means a full disk match ErrFull.
+func asDiskFull(err error) error {
+	if IsDiskFull(err) && !errors.Is(err, ErrFull) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err
@@ -61,6 +65,7 @@ type request struct {
 	state atomic.Int32
 	done  chan error // buffered, so that the writer never waits for the caller
 
+	turn        bool     // the unit is that of a Turn
 	deferred    bool     // the unit waits for a transaction that another write starts; see Store.Defer
 	madeRoom    bool     // the unit has failed on a full disk, and is being retried
 	afterCommit []func() // the callbacks from the unit's latest run
@@ -73,6 +78,7 @@ type writer struct {
 	o        Options
 	log      *slog.Logger
 	queue    chan *request
+	turns    turnQueue
 	quit     chan struct{}
 	once     sync.Once
 	done     chan struct{}
@@ -130,6 +136,7 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 			Buckets: prometheus.ExponentialBuckets(1, 2, 8),
 		}),
 	}
+	w.turns.requests = make(chan *request, 4096)
 	w.notices = noticeLog{log: w.log, history: map[string]*noticeHistory{}}
 	w.walLimit.Store(DefaultWALLimit)
 	w.walLimitChanged = make(chan struct{}, 1)
@@ -168,21 +175,31 @@ func (w *writer) cleanup() error {
 	return w.connection.close()
 }
 
-func (w *writer) submit(ctx context.Context, unit Unit) error {
+func (w *writer) enqueue(ctx context.Context, r *request) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
-
-	r := &request{unit: unit, done: make(chan error, 1)}
 	if retry.Closed(w.quit) {
 		return ErrClosed
 	}
+
+	queue := w.queue
+	if r.turn {
+		queue = w.turns.requests
+	}
 	select {
-	case w.queue <- r:
+	case queue <- r:
+		return nil
 	case <-w.quit:
 		return ErrClosed
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+}
+
+func (w *writer) submit(ctx context.Context, r *request) error {
+	if err := w.enqueue(ctx, r); err != nil {
+		return err
 	}
 
 	select {
@@ -232,18 +249,29 @@ func (w *writer) loop() {
 		case <-w.walLimitChanged:
 			w.nextWALCheck = time.Time{}
 			w.truncateWAL()
+		case <-w.turns.rest:
+			w.turns.rest = nil
+		case r := <-w.turns.ready():
+			w.runGroup(r, pause)
 		case r := <-w.queue:
-			now := w.o.Clocks.Wall()
-			w.groupStarted.Store(&now)
-			w.capacity = w.o.MaxGroup
-			w.commitGroup(w.withDeferred(w.fillGroup(w.addToGroup(nil, r))), false)
-			w.truncateWAL()
-			w.groupStarted.Store(nil)
-			w.leaveGap()
-			if pause.Stop(); w.walBuffer.offset >= checkpointBytes(w.walTarget)/16*15 {
-				pause.Reset(writeGap)
-			}
+			w.runGroup(r, pause)
 		}
+	}
+}
+
+// runGroup commits the group that begins with a request. It sets pause if a checkpoint is nearly due.
+func (w *writer) runGroup(first *request, pause *time.Timer) {
+	now := w.o.Clocks.Wall()
+	w.groupStarted.Store(&now)
+	w.capacity = w.o.MaxGroup
+	w.commitGroup(w.withDeferred(w.fillGroup(w.addToGroup(nil, first))), false)
+	w.truncateWAL()
+	w.groupStarted.Store(nil)
+	w.leaveGap()
+
+	pause.Stop()
+	if w.walBuffer.offset >= checkpointBytes(w.walTarget)/16*15 {
+		pause.Reset(writeGap)
 	}
 }
 
@@ -263,6 +291,9 @@ func (w *writer) fillGroup(group []*request) []*request {
 	}
 	return group
 }
+
+// waiting counts the requests that could start now.
+func (w *writer) waiting() int { return len(w.queue) + len(w.turns.ready()) }
 
 // sleep waits for d. It returns false if the store is closed first.
 func (w *writer) sleep(d time.Duration) bool {

@@ -67,6 +67,9 @@ type Call struct {
 	// same declaration from the process that would get the retry.
 	DeclaredIdempotent bool
 
+	// Transactional means that the call's start, effect and result are one transaction. It has no effect before it is done.
+	Transactional bool
+
 	// Promoted means that the call's last change may have unblocked other calls of its run.
 	Promoted bool
 
@@ -94,7 +97,7 @@ func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 			c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error,
 			c.outcome, c.undone, c.needs_approval, c.approved, c.repeat_risk, c.attempts, c.failures, c.next_us,
 			c.replay_us, c.correlation, c.trace, c.reported_step, c.parallel IS 1, c.first,
-			COALESCE(c.expires_us, 0), COALESCE(c.stopped, ''), c.idempotent IS 1,
+			COALESCE(c.expires_us, 0), COALESCE(c.stopped, ''), c.idempotent IS 1, c.transactional IS 1,
 			b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
 		FROM call c
 		JOIN run r ON r.id = c.run
@@ -104,7 +107,8 @@ func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 		&c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error,
 		&c.Outcome, &c.Undone, &c.NeedsApproval, &c.Approved, &c.RepeatRisk, &c.Attempts, &c.Failures, &c.NextUS,
 		&c.RestoreMark, &c.Correlation, &c.Trace, &c.reportedStep, &c.Parallel, &c.Unblocked, &c.ExpiresUS, &c.Stopped,
-		&c.DeclaredIdempotent, &c.headStep, &c.head.Branch, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
+		&c.DeclaredIdempotent, &c.Transactional,
+		&c.headStep, &c.head.Branch, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = validate.ErrNotFound
 	}
@@ -201,13 +205,14 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 			expires_us = ?,
 			stopped = ?,
 			idempotent = NULLIF(?, 0),
+			transactional = NULLIF(?, 0),
 			finished = ?,
 			result = COALESCE(?, result),
 			updated_us = ?
 		WHERE id = ?`,
 		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts,
 		c.Failures, c.NextUS, c.RestoreMark, c.reportedStep, sqlite.NullIfZero(c.ExpiresUS),
-		sqlite.NullIfZero(string(c.Stopped)), c.DeclaredIdempotent, c.finished(), c.result, tx.NowUS, c.Row)
+		sqlite.NullIfZero(string(c.Stopped)), c.DeclaredIdempotent, c.Transactional, c.finished(), c.result, tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)
 	}

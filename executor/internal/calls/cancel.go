@@ -102,7 +102,7 @@ func cancel(
 		if err != nil {
 			return 0, err
 		}
-		if olderCopy { // its original may have performed the call
+		if olderCopy && !c.Transactional { // its original may have performed the call
 			c.RepeatRisk = max(c.RepeatRisk, restored.RiskSameKey)
 		}
 

@@ -12,6 +12,8 @@
 // performed, it becomes uncertain instead. A restore makes every unfinished call uncertain. For an unattended agent,
 // the runner gives up an uncertain call, which is then done with the outcome uncertain.
 //
+// A transactional call goes from pending to done in one transaction, so it is never uncertain.
+//
 // A call that finishes delivers one result, unless its step was undone. That input counts as created by the call's step,
 // so a rewind removes or redelivers it like a command that the run sent to itself.
 //

@@ -14,6 +14,7 @@ import (
 	"postrider/internal/errcode"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
@@ -87,15 +88,11 @@ func (e *BatchError) Unwrap() error { return e.Err }
 func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batch []Input) ([]Submitted, error) {
 	arrivals := make([]Arrival, len(batch))
 	for i, in := range batch {
-		if err := in.Validate(); err != nil {
+		a, err := in.checkedArrival()
+		if err != nil {
 			return nil, &BatchError{i, err}
 		}
-		a, _ := ingress.ParseAttributes(in.Attributes) // Validate has parsed them
-		if a.From != nil || a.ReplyTo != "" || a.Types != nil {
-			err := errors.New("only a run's command may have types, from or reply_to")
-			return nil, &BatchError{i, &validate.FieldError{Field: "attributes", Err: err}}
-		}
-		arrivals[i] = in.arrival()
+		arrivals[i] = a
 	}
 
 	for i, a := range arrivals {
@@ -115,20 +112,14 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 	out := make([]Submitted, len(batch))
 	err = write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for i, a := range arrivals {
-			a.expireAt(tx, batch[i].ExpiresUS)
-			row, duplicate, err := accept(ctx, tx, a)
+			s, err := batch[i].store(ctx, tx, &node, a)
 			if isRejection(err) {
 				return &BatchError{i, err}
 			}
 			if err != nil {
 				return err
 			}
-			if !duplicate {
-				if err := AuditLock(ctx, tx, &node, a, row); err != nil {
-					return err
-				}
-			}
-			out[i] = Submitted{Tenant: a.Tenant, Run: a.Run, ID: a.ID, Duplicate: duplicate, Row: row}
+			out[i] = s
 		}
 		return nil
 	}, expectSubmitted(store, batch, arrivals)...)
@@ -137,6 +128,36 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 	}
 
 	return out, nil
+}
+
+// store stores the input, of which a is the arrival. node is the result of readSetupForAudit.
+func (in *Input) store(ctx context.Context, tx *sqlite.Tx, node *setup.Node, a Arrival) (Submitted, error) {
+	a.expireAt(tx, in.ExpiresUS)
+	row, duplicate, err := accept(ctx, tx, a)
+	if err != nil {
+		return Submitted{}, err
+	}
+
+	if !duplicate {
+		if err := AuditLock(ctx, tx, node, a, row); err != nil {
+			return Submitted{}, err
+		}
+	}
+	return Submitted{Tenant: a.Tenant, Run: a.Run, ID: a.ID, Duplicate: duplicate, Row: row}, nil
+}
+
+// checkedArrival validates and converts an input.
+func (in Input) checkedArrival() (Arrival, error) {
+	if err := in.Validate(); err != nil {
+		return Arrival{}, err
+	}
+
+	a, _ := ingress.ParseAttributes(in.Attributes) // Validate has parsed them
+	if a.From != nil || a.ReplyTo != "" || a.Types != nil {
+		err := errors.New("only a run's command may have types, from or reply_to")
+		return Arrival{}, &validate.FieldError{Field: "attributes", Err: err}
+	}
+	return in.arrival(), nil
 }
 
 // arrival converts a valid input, and generates its ID and run name if it has none.

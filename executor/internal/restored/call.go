@@ -33,12 +33,17 @@ type Call struct {
 	Run         int64
 	Correlation string
 	Mark        int64 // the restore mark of the call's step
+
+	Transactional bool // it acts only on this database
 }
 
 // NewCall returns the mark and the risk of a new call. With any risk, it starts as uncertain.
 func (r CallRules) NewCall(ctx context.Context, tx *sqlite.Tx, c Call) (mark, risk int64, err error) {
 	if r.commandsDevice {
 		return 0, NoRisk, nil
+	}
+	if c.Transactional { // its effect in the lost history is lost too, unlike that of the calls that follow from it
+		return c.Mark, NoRisk, nil
 	}
 
 	repeats, err := r.repeatsUncertain(ctx, tx, c)

@@ -40,6 +40,7 @@
 //	  belongs to a marked step                            marked, uncertain, RiskOtherKey      CallRules.NewCall
 //	  repeats one that an unattended agent has given up   unmarked and performed, unless its   CallRules.NewCall
 //	                                                      step's input was in the backup
+//	  is transactional                                    marked as any other, but performed   CallRules.NewCall
 //	  commands a device                                   unmarked and performed               CallRules.NewCall
 //	  undoes an action of the backup, unattended          uncertain, RiskOtherKey              CallRules.NewCall
 //	  has RiskOtherKey, or an attended workflow's risk    no automatic retry                   MayRetry

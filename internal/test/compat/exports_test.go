@@ -62,6 +62,15 @@ var newExports = map[string]string{
 
 	"durablevet: Test Analyzer": "An app checks its workflows in a test, or in its own set of analyzers.",
 
+	"durable: Transact Tx Migrations":  "A service commits its own rows with its messages.",
+	"durable.Tx: Tx Publish Emit Send": "See durable.Transact.",
+	"durable.NewTxTool":                "A workflow changes the app's rows exactly once.",
+	"durable: Sender":                  "A program starts a workflow in a transaction.",
+	"durable.Sender.Send":              "See durable.Sender.",
+	"durable.ErrConstraint":            "A service tells a duplicate or an invalid row from an outage.",
+	"node: ErrTooSlow ErrRolledBack":   "A service tells its client that it may try again.",
+	"node.Node.DB":                     "A service reads its own tables.",
+
 	"durable.Failure.Is": "A workflow tests for a declared Failure with errors.Is.",
 
 	"durable.Devices.Confirmed": "A workflow waits until a device has the value that it holds.",
@@ -84,7 +93,6 @@ var ownExports = map[string]string{
 	"node.Options.WithApps":      "The command line and durable give a node the declarations and the checker of their apps.",
 	"node.RelayOptions.WithApps": "A separate relay needs the apps' subscriptions too.",
 	"node.Options.Diagnose":      "doctor applies the rules and the warnings of a node without opening one.",
-	"node.Node.AwaitResult":      "durable waits for a result with the node's watcher, and until the node stops.",
 	"node.OpenVirtual":           "durabletest runs a node in virtual time, and takes the place of its relay.",
 	"node.VirtualNode":           "See node.OpenVirtual.",
 

@@ -77,6 +77,7 @@ var arrows = map[string][]string{
 	"examples/go/light":     {"durable", "durable/cli"},
 	"examples/go/order":     {"durable", "durable/cli"},
 	"durable": { // never internal/cli, which a program that embeds a node must not link
+		"executor", "executor/runner", "internal/embedded", "internal/sqlite",
 		"agent", "internal/device", "durable/internal/value", "executor/query", "internal/builtin", "internal/delta",
 		"internal/record", "internal/record/ingress", "internal/record/journal", "internal/setup", "node",
 		"internal/trait",
@@ -172,7 +173,7 @@ var arrows = map[string][]string{
 		"internal/sqlite", "internal/sqlite/idempotency", "internal/record/journal",
 	},
 	"internal/backups": {"executor", "internal/record", "internal/sqlite"},
-	"internal/builtin": {"agent", "internal/host", "internal/record/ingress", "internal/replay", "node", "internal/trait"},
+	"internal/builtin": {"agent", "internal/host", "internal/record/ingress", "internal/replay", "node", "internal/trait", "internal/sqlite"},
 	"internal/cli": {
 		"internal/backups", "internal/builtin", "internal/device", "internal/setup",
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/cli/bench", "internal/cli/chat",
@@ -221,7 +222,7 @@ var arrows = map[string][]string{
 	"internal/freeport":                 {},
 	"internal/glob":                     {},
 	"internal/host": {
-		"internal/mqtt/devbroker", "internal/record/ingress", "internal/reload", "internal/replay",
+		"internal/mqtt/devbroker", "internal/record/ingress", "internal/reload", "internal/replay", "internal/sqlite",
 	},
 	"internal/host/endpoint":  {"internal/glob", "internal/host/variables"},
 	"internal/host/variables": {"internal/secret"},
@@ -264,6 +265,7 @@ var arrows = map[string][]string{
 		"agent", "internal/record", "internal/record/ingress", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
 		"internal/trait",
 	},
+	"internal/embedded":           {"executor", "internal/record"},
 	"internal/errcode":            {},
 	"internal/retry":              {},
 	"internal/operator":           {},
@@ -320,7 +322,7 @@ var arrows = map[string][]string{
 		"internal/record/control", "internal/record/ingress",
 		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
 		"internal/web/httpapi", "outbox", "relay",
-		"internal/ops", "internal/reload", "internal/host", "internal/setup", "internal/trait",
+		"internal/ops", "internal/reload", "internal/host", "internal/setup", "internal/trait", "internal/embedded",
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",
