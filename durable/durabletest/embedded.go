@@ -109,11 +109,7 @@ func (e *embedding) check() {
 }
 
 func (e *embedding) describe(waited time.Duration) string {
-	text := fmt.Sprintf("the test is still waiting after %s of virtual time", waited.Round(time.Minute))
-	if line := e.watchdog.testLine(); line != "" {
-		text += ", at " + line
-	}
-
+	text := fmt.Sprintf("the test still waits%s after %s of virtual time", e.watchdog.testPlace(), waited.Round(time.Minute))
 	text += describeRuns(context.Background(), e.lent.Store())
 	if e.outdated {
 		text += "\n" + outdatedAdvice

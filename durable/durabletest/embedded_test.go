@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/durable"
+	"postrider/executor/query"
 	"postrider/node"
 )
 
@@ -60,7 +61,11 @@ func TestMethodsSeeTheWorkOfAHandler(t *testing.T) {
 		"[orders unpaid]": func(n *Node) any { return n.Messages() },
 		"[placed]":        func(n *Node) any { return n.Events() },
 		"2":               func(n *Node) any { return n.Show("r").Step },
-		"1":               func(n *Node) any { n.Cancel("r"); return len(n.Calls()) },
+		"idle": func(n *Node) any {
+			r, _ := query.Show(context.Background(), n.Embedded().Store(), "default", "r")
+			return r.Status
+		},
+		"1": func(n *Node) any { n.Cancel("r"); return len(n.Calls()) },
 	} {
 		Test(t, shop, func(t *testing.T, n *Node) {
 			serve(routes(n.Embedded()), "PUT", "/unpaid")

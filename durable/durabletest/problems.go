@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +37,7 @@ type problems struct {
 	dead     lines
 	deadRows []int64
 	calls    uncertainCalls
+	retries  map[string]string // by tool, the latest error of a call that had to wait for a retry; the log omits it
 
 	mu     sync.Mutex
 	logged lines
@@ -82,7 +84,19 @@ func (p *problems) search(ctx context.Context, s *node.Store) error {
 			p.dead.all = append(p.dead.all, r.run+" "+r.text)
 		}
 	}
-	return errors.Join(err, p.calls.search(ctx, s))
+	return errors.Join(err, p.calls.search(ctx, s), p.searchRetries(ctx, s))
+}
+
+func (p *problems) searchRetries(ctx context.Context, s *node.Store) error {
+	type row struct{ tool, text string }
+	rows, err := sqlite.All(ctx, s, "search for retries",
+		"SELECT tool, error FROM call WHERE finished = 0 AND status = 'pending' AND error <> ''",
+		nil, func(r *row) []any { return []any{&r.tool, &r.text} })
+
+	for _, r := range rows {
+		p.retries[r.tool] = r.text
+	}
+	return err
 }
 
 // noteRun keeps a run's first problem until the test has expected it.
@@ -129,10 +143,15 @@ func (p *problems) overlooked() (list []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, text := range p.logged.all[p.logged.seen:] {
+		if tool := loggedTool.FindStringSubmatch(text); tool != nil && p.retries[tool[1]] != "" {
+			text += "\nThe call's error: " + p.retries[tool[1]]
+		}
 		list = append(list, "the node has logged: "+text+"\nIf the test expects this, read it with Errors.")
 	}
 	return list
 }
+
+var loggedTool = regexp.MustCompile(` tool=(\S+)`)
 
 // nodeLog passes the lines of a slog.TextHandler to the test, and keeps the errors.
 type nodeLog struct{ n *Node }

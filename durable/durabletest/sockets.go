@@ -54,7 +54,7 @@ func findSocketWait(bubble []goroutine) socketWait {
 	wait := socketWait{
 		stacks:  strings.Join(stacks, "\n"),
 		limit:   idleSocketChecks,
-		problem: "the test is blocked by the network:\n  " + strings.Join(slices.Compact(places), "\n  ") + "\n" + socketAdvice,
+		problem: "\n  " + strings.Join(slices.Compact(places), "\n  ") + "\n" + socketAdvice,
 	}
 	if awaitsAnswer && !hasServer {
 		wait.limit = answerChecks

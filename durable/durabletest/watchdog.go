@@ -62,7 +62,7 @@ func (w *watchdog) run(t *testing.T, f func(*testing.T)) {
 
 		unchanged++
 		if wait.limit > 0 && unchanged >= wait.limit {
-			t.Fatal(wait.problem)
+			t.Fatalf("the network blocks the test%s:%s", w.testPlace(), wait.problem)
 		}
 	}
 }
@@ -75,12 +75,12 @@ func (w *watchdog) check() socketWait {
 	return socketWait{}
 }
 
-// testLine returns the line of the user's code at which the test's goroutine is, or "".
-func (w *watchdog) testLine() string {
+// testPlace returns " at FILE:LINE" if the test's goroutine is in the user's code.
+func (w *watchdog) testPlace() string {
 	test := w.test.Load()
 	for _, g := range test.neighbors() {
-		if g.id == test.id {
-			return g.userLine()
+		if line := g.userLine(); g.id == test.id && line != "" {
+			return " at " + line
 		}
 	}
 	return ""

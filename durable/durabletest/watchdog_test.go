@@ -48,7 +48,7 @@ var failingTests = map[string]struct {
 	"idle connection": {func(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(greet))
 		Test(t, inTool(func(ctx context.Context) (string, error) { return get(ctx, server.Client(), server.URL) }), startOnly)
-	}, `goroutine of net/http.\(\*Transport\).dialConn waits for a socket.*NewTestServer`},
+	}, `test at node_test.go:\d+:.*goroutine of net/http.\(\*Transport\).dialConn waits for a socket.*NewTestServer`},
 
 	"no answer": {func(t *testing.T) {
 		listener, _ := net.Listen("tcp", "127.0.0.1:0")
@@ -61,12 +61,12 @@ var failingTests = map[string]struct {
 	}, `watchdog_test.go:\d+ waits for a socket`},
 
 	"input that never comes": {func(t *testing.T) { Test(t, shop, awaitUnpaid) },
-		`still waiting after .*, at embedded_test.go:\d+\s+run r waits for input paid`},
+		`still waits at embedded_test.go:\d+ after .*run r waits for input paid`},
 
 	"endless wait beside a schedule": {func(t *testing.T) {
 		tick := durable.NewAgent("tick", durable.OnSchedule("@every 1m", "", func(*none, *durable.Step, any) error { return nil }))
 		Test(t, append(durable.App{tick}, shop...), awaitUnpaid)
-	}, `still waiting after .*run r waits for input paid`},
+	}, `still waits .*run r waits for input paid`},
 
 	"node from before Deploy": {func(t *testing.T) {
 		Test(t, shop, func(t *testing.T, n *Node) {
