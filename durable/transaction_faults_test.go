@@ -106,6 +106,19 @@ func TestHeldValveClosesWhateverTransactionsDo(t *testing.T) {
 		"endless insert":              repeating(endless + "INSERT INTO item (at) SELECT zeroblob(1000) FROM c"),
 		"larger than the disk":        repeating(insertBlob, 2*smallDiskBytes),
 
+		"publishes more than the disk holds": func(ctx context.Context, t *testing.T, g garden) {
+			publish := func(_ context.Context, tx *durable.Tx) error {
+				for range 200 {
+					tx.Publish("k", durable.Message{Topic: "large", Payload: make([]byte, 100<<10)})
+				}
+				return nil
+			}
+			err := durable.Transact(context.Background(), g.Node, publish)
+			if !errors.Is(err, node.ErrRefused) && !errors.Is(err, node.ErrTooSlow) {
+				t.Errorf("the transaction returned %v", err)
+			}
+			g.inLoops(ctx, publish)
+		},
 		"fills the disk": func(ctx context.Context, t *testing.T, g garden) {
 			for size := 4 << 20; size > 1000; size /= 4 {
 				g.untilRefused(t, insertBlob, size)

@@ -2,6 +2,7 @@ package durable_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +13,9 @@ import (
 
 	"postrider/durable"
 	"postrider/durable/durabletest"
+	"postrider/executor/admin"
+	"postrider/internal/test/testkit"
+	"postrider/node"
 )
 
 var addItem = durable.NewTxTool("add", func(ctx context.Context, tx *durable.Tx, name string) (id int, err error) {
@@ -108,6 +112,28 @@ func TestTxToolWithABugWaitsForTheFix(t *testing.T) {
 			n.Errors()
 		})
 	}
+}
+
+func TestFailingTxToolDegradesHealthUntilItsCallEnds(t *testing.T) {
+	t.Parallel()
+	broken := durable.NewTxTool("add", func(context.Context, *durable.Tx, string) (int, error) { return 0, sql.ErrNoRows })
+	flow := addsItem(broken)
+	n := embedded(t, durable.App{shopTables, broken, flow}, embeddedPath(t), node.Options{Listen: "127.0.0.1:0"})
+	isReported := func() bool {
+		_, body, err := testkit.Fetch(t.Context(), "http://"+n.HTTPAddr()+"/readyz")
+		testkit.Must(t, err)
+		return strings.Contains(string(body), "tool add cannot commit its transaction")
+	}
+
+	testkit.Must(t, flow.Start(t.Context(), n, "a", "lamp"))
+	testkit.Eventually(t, "the call is reported", isReported)
+
+	_, err := admin.FailCall(t.Context(), n.Store(), selectText(t, n, "SELECT ulid FROM call"), "given up", "")
+	testkit.Must(t, err)
+	if got, err := flow.Result(t.Context(), n, "a"); got != "0 given up false" {
+		t.Errorf("the result is %q, %v", got, err)
+	}
+	testkit.Eventually(t, "the report ends", func() bool { return !isReported() })
 }
 
 func TestTxToolWaitsForItsApproval(t *testing.T) {

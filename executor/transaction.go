@@ -164,16 +164,12 @@ func (t *Tx) Commit(ctx context.Context, outcome sqlite.Unit) (err error) {
 		return sql.ErrTxDone
 	}
 
-	last := func(ctx context.Context, tx *sqlite.Tx) error {
-		for _, s := range t.streams {
-			if err := inbox.AppendToKey(ctx, tx, s.key, s.records); err != nil {
-				return err
-			}
-		}
-		if outcome == nil {
-			return nil
-		}
-		return outcome(ctx, tx)
+	if len(t.streams) > 0 {
+		_ = t.Do(ctx, t.appendStreams) // within the turn's limits of time and space; its commit returns an error
+	}
+	last := outcome
+	if last == nil {
+		last = func(context.Context, *sqlite.Tx) error { return nil }
 	}
 
 	t.mu.Lock()
@@ -185,12 +181,8 @@ func (t *Tx) Commit(ctx context.Context, outcome sqlite.Unit) (err error) {
 		err = t.Turn.Commit(ctx, last)
 	}
 
-	if errors.Is(err, sqlite.ErrReserve) {
-		t.e.Wake() // retention may be able to free space
-		return fmt.Errorf("%w: %w", ErrRefused, err)
-	}
 	if err != nil {
-		return err
+		return t.asRefusal(err)
 	}
 
 	if hasInputs {
@@ -202,8 +194,27 @@ func (t *Tx) Commit(ctx context.Context, outcome sqlite.Unit) (err error) {
 	return nil
 }
 
+func (t *Tx) appendStreams(ctx context.Context, tx *sqlite.Tx) error {
+	for _, s := range t.streams {
+		if err := inbox.AppendToKey(ctx, tx, s.key, s.records); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// asRefusal makes an error that means a lack of disk space match ErrRefused.
+func (t *Tx) asRefusal(err error) error {
+	if !errors.Is(err, sqlite.ErrReserve) && !errors.Is(err, sqlite.ErrFull) {
+		return err
+	}
+
+	t.e.Wake() // retention may be able to free space
+	return fmt.Errorf("%w: %w", ErrRefused, err)
+}
+
 // Rollback is that of sqlite.Turn.
 func (t *Tx) Rollback() error {
 	t.end()
-	return t.Turn.Rollback()
+	return t.asRefusal(t.Turn.Rollback())
 }

@@ -163,13 +163,19 @@ func (t *Turn) Do(_ context.Context, unit Unit) error {
 	run := func(tx *Tx) error {
 		defer tx.handle.setLastRowID(tx.handle.lastRowID()) // the app's next statement may read it
 		defer tx.endUnit()
-		return cmp.Or(callUnit(context.Background(), unit, tx), tx.abortErr)
+
+		err := cmp.Or(callUnit(context.Background(), unit, tx), tx.abortErr)
+		if tx.handle.interrupted.Load() {
+			tx.abortErr = nil // the store has not failed
+			return ErrTooSlow
+		}
+		return err
 	}
 
 	return t.use(func(tx *Tx) error {
 		err := run(tx)
 		t.repeats = append(t.repeats, func(tx *Tx) bool { return sameError(run(tx), err) })
-		t.err = t.blame(tx, err)
+		t.err = asDiskFull(err)
 		return t.err
 	})
 }
@@ -179,14 +185,6 @@ func sameError(a, b error) bool {
 		return a == nil && b == nil
 	}
 	return a.Error() == b.Error()
-}
-
-// blame returns the error that the app gets for a failure on the connection.
-func (t *Turn) blame(tx *Tx, err error) error {
-	if err != nil && tx.handle.interrupted.Load() {
-		return ErrTooSlow
-	}
-	return asDiskFull(err)
 }
 
 // Check returns the error that Commit would return for the app's statements so far.

@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -131,12 +132,15 @@ func (t *Turn) execute(s appStatement) (result appResult, err error) {
 			return sameError(againErr, err) && reflect.DeepEqual(again, first)
 		})
 
-		endsTurn := tx.abortErr != nil || IsDamage(err) || !tx.handle.inTransaction() || tx.handle.interrupted.Load()
-		if err != nil && endsTurn {
-			t.err = t.blame(tx, err)
-			return t.err
+		switch {
+		case err == nil:
+			return nil
+		case tx.handle.interrupted.Load():
+			t.err = ErrTooSlow
+		case tx.abortErr != nil, IsDamage(err), !tx.handle.inTransaction():
+			t.err = asDiskFull(err)
 		}
-		return err
+		return cmp.Or(t.err, err)
 	})
 	return result, err
 }

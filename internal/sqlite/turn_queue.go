@@ -38,15 +38,11 @@ func (w *writer) noteTurn(begun time.Time) {
 	}
 
 	// A large transaction must not keep its space in the WAL until another commit, which may wait for that space.
-	if w.truncateFailures == 0 && w.mayOutgrowWAL() {
+	isLarge := w.walBuffer.offset > w.walTarget
+	diskIsLow := w.walTarget < w.walLimit.Load()
+	if (isLarge || diskIsLow) && w.truncateFailures == 0 {
 		w.nextWALCheck = time.Time{}
 	}
-}
-
-// mayOutgrowWAL reports whether the WAL could exceed its limit if SQLite wrote its whole cache.
-func (w *writer) mayOutgrowWAL() bool {
-	const cacheBytes = 2 << 20 // SQLite's default, beyond which it writes to the WAL before the commit
-	return w.walBuffer.offset > w.walTarget || w.walTarget < DefaultWALLimit && w.walBuffer.offset+cacheBytes > w.walTarget
 }
 
 // joinableTurns returns the channel of the turns that may join a group which has begun at a time, or nil.
