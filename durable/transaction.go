@@ -25,10 +25,13 @@ var ErrConstraint = sqlite.ErrConstraint
 // network or the node inside it. If Publish, Emit or Send fails, so does the whole transaction.
 type Tx struct {
 	*sql.Tx
+	senderHandle
 	tx *executor.Tx
 }
 
-func newTx(tx *executor.Tx) *Tx { return &Tx{Tx: tx.SQL, tx: tx} }
+func newTx(tx *executor.Tx) *Tx {
+	return &Tx{Tx: tx.SQL, senderHandle: embedded.NewSenderHandle(txSender{tx}), tx: tx}
+}
 
 // Transact calls f once, and commits all that it has done, unless f returns an error or panics, or ctx has ended. It returns
 // when the commit is durable.
@@ -87,7 +90,23 @@ func (tx *Tx) Send(ctx context.Context, in node.Input) (node.Sent, error) {
 	return node.Sent{Tenant: s.Tenant, Run: s.Run, ID: s.ID, Duplicate: s.Duplicate}, err
 }
 
-// Sender is a [*node.Node], or a [*Tx] for an input that is committed with the app's rows.
+// Sender is a [*node.Node], or a [*Tx] for an input that is committed with the app's rows. A struct that embeds either
+// is one too. An error of Start, Send or Cancel with a Tx fails that transaction.
 type Sender interface {
 	Send(context.Context, node.Input) (node.Sent, error)
+	senderHolder
+}
+
+// These are unexported names for what Tx and Sender embed.
+type (
+	senderHandle = embedded.SenderHandle
+	senderHolder = embedded.SenderHolder
+)
+
+// txSender implements embedded.Sender.
+type txSender struct{ *executor.Tx }
+
+func (s txSender) Submit(ctx context.Context, in executor.Input) error {
+	_, err := s.Tx.Submit(ctx, in)
+	return err
 }

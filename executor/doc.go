@@ -80,6 +80,8 @@
 //	executor.go     Options, New, the scheduler loop and the health checks
 //	input.go        Submit, Receive and the limits on inputs
 //	transaction.go  an app's transaction, with its inputs and records
+//	workflow_run.go a program's signals and cancellations, which need a run that has a start
+//	progress.go     tells those who watch a workflow's run about its steps
 //	register.go     stores the agents, routes and limits at startup
 //	start.go        starts and removes workers
 //	pool.go         limits the workers of each agent

@@ -14,10 +14,13 @@ import (
 // transaction. Close closes it. To write, use durable.Transact.
 func (n *Node) DB() *sql.DB { return sqlite.AppReader(n.db.store) }
 
-// nodeHandle is an unexported name for the field of Node.
-type nodeHandle = embedded.NodeHandle
+// These are unexported names for the fields of Node.
+type (
+	nodeHandle   = embedded.NodeHandle
+	senderHandle = embedded.SenderHandle
+)
 
-// internals implements embedded.Node.
+// internals implements embedded.Node and embedded.Sender.
 type internals struct{ *Node }
 
 func (n internals) Begin(ctx context.Context) (*executor.Tx, error) {
@@ -26,8 +29,30 @@ func (n internals) Begin(ctx context.Context) (*executor.Tx, error) {
 	}
 
 	tx, err := n.executor.Begin(ctx)
-	if errors.Is(err, sqlite.ErrClosed) {
-		return nil, ErrStopped
+	return tx, stoppedIfClosed(err)
+}
+
+func (n internals) Submit(ctx context.Context, in executor.Input) error {
+	if n.lifetime.Err() != nil {
+		return ErrStopped
 	}
-	return tx, err
+
+	_, err := n.executor.Submit(ctx, in)
+	return stoppedIfClosed(err)
+}
+
+func (n internals) Cancel(ctx context.Context, workflow, run, reason string) error {
+	if n.lifetime.Err() != nil {
+		return ErrStopped
+	}
+	return stoppedIfClosed(n.executor.Cancel(ctx, workflow, run, reason))
+}
+
+func (internals) Fail(err error) error { return err }
+
+func stoppedIfClosed(err error) error {
+	if errors.Is(err, sqlite.ErrClosed) {
+		return ErrStopped
+	}
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"iter"
 	"time"
 
 	"postrider/executor"
@@ -20,6 +21,10 @@ type Node interface {
 	// until settled returns true, which it must for a run that is done. The result has the form of the HTTP route
 	// for results.
 	AwaitResult(ctx context.Context, agent, run string, settled func(result []byte) bool) error
+
+	// Watch yields such a result for a workflow's run at once, and after each step or event that may have changed it. It ends
+	// after the run's end or an error. The result has no private text.
+	Watch(ctx context.Context, workflow, run string) iter.Seq2[[]byte, error]
 }
 
 // NodeHandle holds a Node.
@@ -32,6 +37,31 @@ func (h NodeHandle) node() Node { return h.n }
 
 // NodeOf returns the Node of a value that embeds a NodeHandle.
 func NodeOf(holder interface{ node() Node }) Node { return holder.node() }
+
+// Sender stores inputs: a node at once, and an app's transaction with its commit.
+type Sender interface {
+	Submit(context.Context, executor.Input) error
+
+	// Cancel is executor.Executor.Cancel.
+	Cancel(ctx context.Context, workflow, run, reason string) error
+
+	// Fail keeps a transaction from committing, and returns the first reason for that. A node returns err.
+	Fail(err error) error
+}
+
+// SenderHandle holds a Sender.
+type SenderHandle struct{ s Sender }
+
+// NewSenderHandle returns the handle for s.
+func NewSenderHandle(s Sender) SenderHandle { return SenderHandle{s} }
+
+func (h SenderHandle) sender() Sender { return h.s }
+
+// SenderHolder is a value that embeds a SenderHandle.
+type SenderHolder interface{ sender() Sender }
+
+// SenderOf returns the Sender of a holder.
+func SenderOf(holder SenderHolder) Sender { return holder.sender() }
 
 // Input is a node.Input, which converts to it.
 type Input struct {

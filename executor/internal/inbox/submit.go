@@ -42,6 +42,8 @@ type Input struct {
 	ExpiresUS  int64  // by the wall clock; 0: never
 
 	origin agent.Origin // only FromOperator grants admin access
+
+	needsStart bool // see AfterStart
 }
 
 // FromOperator returns in as the input of a sender with admin access. name is that of the sender's token, or "".
@@ -132,6 +134,12 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 
 // store stores the input, of which a is the arrival. node is the result of readSetupForAudit.
 func (in *Input) store(ctx context.Context, tx *sqlite.Tx, node *setup.Node, a Arrival) (Submitted, error) {
+	if in.needsStart {
+		if err := CheckKnown(ctx, tx, a.Tenant, a.Agent, a.Run); err != nil {
+			return Submitted{}, err
+		}
+	}
+
 	a.expireAt(tx, in.ExpiresUS)
 	row, duplicate, err := accept(ctx, tx, a)
 	if err != nil {

@@ -60,6 +60,13 @@ var newExports = map[string]string{
 	"agent.Mismatch: ID Operation Effect": "See agent.Error.Mismatch.",
 	"agent.Mismatch":                      "See agent.Error.Mismatch.",
 
+	"durable: NewSignal Signal":             "A service and its workflow agree on the name and the type of an input.",
+	"durable.Signal: Receive Case":          "See durable.NewSignal.",
+	"durable.WorkflowDef: Send Cancel":      "A service signals or cancels a run with its own rows, and learns that there is no such run.",
+	"durable.WorkflowDef: Status Watch":     "A service shows its user how far a run has come.",
+	"durable.Status":                        "See durable.WorkflowDef.Status.",
+	"durable.Status: State Progress Reason": "See durable.WorkflowDef.Status.",
+
 	"durablevet: Test Analyzer": "An app checks its workflows in a test, or in its own set of analyzers.",
 
 	"durable: Transact Tx Migrations":  "A service commits its own rows with its messages.",

@@ -86,6 +86,14 @@ func (a *API) AwaitChange(ctx context.Context, q ops.ResultQuery, f query.Family
 	return q.Done(end.State)
 }
 
+// AwaitChangeUntil returns when the family may differ from what was read, or when until ends. That must be derived from ctx,
+// and unlike ctx it interrupts no query.
+func (a *API) AwaitChangeUntil(ctx, until context.Context, f query.Family) {
+	unchanged, wake := context.WithCancel(until)
+	defer wake()
+	a.join(ctx, unchanged, wake, f)
+}
+
 // join takes part in the shared queries until unchanged ends. They call wake if the family may have changed.
 func (a *API) join(ctx, unchanged context.Context, wake context.CancelFunc, f query.Family) {
 	// Without a pause, the end of each child would cause a read of all others.
