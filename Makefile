@@ -1,6 +1,6 @@
 # make help lists the targets that have a ## comment. The stages of CI are in .ci/stages.sh.
 
-.PHONY: all help demo build shop test slow stress race lint ci release-check test-brokers docs sdk-types site dist bench bench-report fuzz
+.PHONY: all help demo build shop test slow stress race lint ci release-check test-brokers docs sdk-types site dist bench bench-report bench-transaction fuzz
 
 all: build test
 
@@ -130,6 +130,10 @@ bench-report: # measures and rewrites the tables in docs/internals/benchmarks.md
 	@{ go $(RUN_REPORT) ./internal/test/compat ./executor ./durable ./relay ./fold ./node ./internal/postgres ./internal/test/e2e ./internal/test/sdktest; \
 		go -C internal/test/peerbench $(RUN_REPORT) .; } | awk -v all=$(if $(value BENCH),0,1) -f testdata/bench-report.awk - \
 			docs/reference/performance.md docs/internals/benchmarks.md testdata/bench-targets.txt
+
+# BENCH selects DISK/CLIENTS/ENGINE, for example BENCH='fast/^32$/onekey'.
+bench-transaction: # a row with a message, against an outbox table and River; takes about five minutes
+	go -C internal/test/peerbench test -run '^$$' -bench 'Transaction/$(value BENCH)' -benchtime 1x -timeout 30m .
 
 FUZZTIME ?= 10s
 FUZZ_PACKAGES ?= ./...
