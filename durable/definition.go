@@ -25,6 +25,7 @@ type workflowOptions struct {
 	bind func(start content, isNew bool) (func(*Workflow) (any, error), error)
 
 	unattended        bool
+	concurrency       int    // 0: no limit; negative: invalid
 	startMode         string // ingress.ModeOverlap or ModeStart, if the app has chosen
 	topics            []Topic
 	schedules, listen []string
@@ -47,6 +48,13 @@ func NewWorkflow[In, Out any](name string, f func(*Workflow, In) (Out, error)) W
 // performs the undo list and fails the run.
 func (d WorkflowDef[In, Out]) Unattended() WorkflowDef[In, Out] {
 	d.o.unattended = true
+	return d
+}
+
+// Concurrency limits the workflow to n active runs on this node. The others wait in the order of their starts, also
+// across restarts. A run keeps its place until it has ended, which is after its undo list.
+func (d WorkflowDef[In, Out]) Concurrency(n int) WorkflowDef[In, Out] {
+	d.o.concurrency = cmp.Or(n, -1)
 	return d
 }
 
@@ -94,6 +102,9 @@ func (d WorkflowDef[In, Out]) declare(p *program) error {
 	o := d.o
 	if o.bind == nil {
 		return fmt.Errorf("the workflow %s has no function", o.name)
+	}
+	if o.concurrency < 0 {
+		return fmt.Errorf("the concurrency of the workflow %s must be at least 1; omit it for no limit", o.name)
 	}
 	if err := o.checkOverlap(); err != nil {
 		return err

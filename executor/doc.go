@@ -87,6 +87,7 @@
 //	pool.go         limits the workers of each agent
 //	traits.go       combines the traits of an agent with the options
 //	trace.go        decides which trace a step belongs to
+//	concurrency.go  makes the runs of a workflow with a concurrency limit wait for a place
 //	cancel.go       the step that an operator requests to cancel a run, even if its workflow is gone
 //	device_start.go makes the stopped runs of declared devices work again, with the devices paused
 //	drain.go        lets holds end while a node that stops waits for its calls

@@ -28,6 +28,9 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 	if err := e.registerAgents(ctx, tx); err != nil {
 		return err
 	}
+	if err := e.registerConcurrency(ctx, tx); err != nil {
+		return err
+	}
 
 	if err := e.registerRoutes(ctx, tx); err != nil {
 		return err

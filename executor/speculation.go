@@ -103,6 +103,9 @@ func (e *Executor) speculates(agent, source string) bool {
 	if p == nil || !p.quick.Load() {
 		return false
 	}
+	if e.isLimited(agent) { // the code of a run without a place must not run
+		return false
+	}
 
 	caution := resendPeriod
 	if source == inbox.SourceCall {

@@ -28,7 +28,7 @@ type liveRun struct {
 	id                    int64
 	tenant, name, agent   string
 	status, operatorPause string
-	cancellable           bool
+	cancellable           bool  // also before the first step of a workflow whose runs may wait for a place
 	claimInput            int64 // inbox.id of the claimed input; 0: none
 	branch                string
 	branchID              int64
@@ -42,7 +42,9 @@ func readLiveRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (*live
 	run := liveRun{tenant: tenant, name: name}
 	err := tx.Get(ctx, `
 		SELECT
-			r.id, r.agent, r.status, COALESCE(r.hold, ''), r.cancellable IS 1, COALESCE(r.claim_input, 0),
+			r.id, r.agent, r.status, COALESCE(r.hold, ''),
+			r.cancellable IS 1 OR (SELECT concurrency FROM agent WHERE name = r.agent) IS NOT NULL,
+			COALESCE(r.claim_input, 0),
 			b.ulid, b.id, b.head_step, r.oldest
 		FROM run r
 		JOIN branch b ON b.id = r.live

@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"slices"
 
 	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/inbox"
@@ -57,6 +58,7 @@ const blockedCallsSQL = `SELECT format('run %s/%s: the %s call %s of %s holds up
 	LIMIT ?`
 
 // DescribeBlocked names some of the runs in which a failure or an uncertain call holds up a due timer or a later call.
+// It also names the workflows whose waiting runs can get no place.
 func DescribeBlocked(ctx context.Context, store *sqlite.Store) ([]string, error) {
 	timers, err := sqlite.Column[string](ctx, store, "find blocked timers", blockedTimersSQL,
 		store.SteadyUS(), maxExaminedRuns, maxBlocked)
@@ -65,5 +67,10 @@ func DescribeBlocked(ctx context.Context, store *sqlite.Store) ([]string, error)
 	}
 
 	calls, err := sqlite.Column[string](ctx, store, "find blocked calls", blockedCallsSQL, maxBlocked)
-	return append(timers, calls...), err
+	if err != nil {
+		return nil, err
+	}
+
+	queues, err := describeStuckQueues(ctx, store)
+	return slices.Concat(timers, calls, queues), err
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Lag describes the input of an agent that has been due for longest. It leaves out the inputs of steps in flight, and
-// those of paused, done and failed runs.
+// those of paused, done and failed runs. The wait for a place under a concurrency limit does not count.
 type Lag struct {
 	Agent       string
 	Hosted      bool
@@ -23,15 +23,15 @@ type Lag struct {
 
 // lagSQL reads one index entry for each of up to ?2 runs of each kind. Runs come in the order of their wake times, so
 // those that are due precede those that only wait for a timer. ?1 is steady time, ?3 the agent, and ?4 whether
-// it is hosted.
+// it is hosted. The inner max is NULL for a run that waits for a place.
 const lagSQL = `SELECT o.tenant, o.name, oldest.due
 	FROM (
-		SELECT r.id, min((
+		SELECT r.id, min(max(iif(p.run IS NULL, 0, p.held_us), (
 			SELECT ` + inbox.WaitingSinceSQL + `
 			FROM main.inbox i INDEXED BY inbox_pending
 			WHERE i.run = r.id AND i.due_us <= ?1 AND i.id IS NOT r.in_flight AND ` + inbox.PendingSQL + `
 			ORDER BY i.due_us LIMIT 1
-		)) AS due
+		))) AS due
 		FROM (
 			SELECT id, iif(claim_alone IS NULL, NULL, claim_input) AS in_flight
 			FROM main.run INDEXED BY run_running
@@ -51,6 +51,7 @@ const lagSQL = `SELECT o.tenant, o.name, oldest.due
 				ORDER BY id LIMIT ?2
 			)
 		) r
+		LEFT JOIN postrider_place p ON p.run = r.id
 	) oldest
 	CROSS JOIN main.run o ON o.id = oldest.id
 	WHERE oldest.due IS NOT NULL`

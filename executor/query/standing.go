@@ -8,6 +8,7 @@ import (
 
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/errcode"
 	"postrider/internal/record"
@@ -87,15 +88,20 @@ type Awaited struct {
 	Branch string
 	Step   int64
 
-	head int64
+	// AwaitsPlace means that the run waits for a place under a concurrency limit. It is no API.
+	AwaitsPlace bool
+
+	tenant string
+	head   int64
 }
 
 func (a *Awaited) dest() []any {
-	return append(a.Standing.dest(), &a.Run, &a.Agent, &a.LastError, &a.Branch, &a.Step, &a.head)
+	return append(a.Standing.dest(), &a.Run, &a.Agent, &a.LastError, &a.Branch, &a.Step, &a.head, &a.tenant, &a.AwaitsPlace)
 }
 
 // awaitedSQL selects the fields of Awaited. Callers append a WHERE clause on r.
-const awaitedSQL = standingSQL + `, r.name, r.agent, COALESCE(r.last_error, ''), COALESCE(o.ulid, ''), b.head_step, b.head_id
+const awaitedSQL = standingSQL + `, r.name, r.agent, COALESCE(r.last_error, ''), COALESCE(o.ulid, ''), b.head_step, b.head_id,
+		r.tenant, ` + runstate.AwaitsPlaceSQL + `
 	FROM run r
 	CROSS JOIN branch b ON b.id = r.live
 	LEFT JOIN branch o ON o.id = (SELECT branch FROM checkpoint WHERE id = b.head_id)`

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/waits"
 	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
@@ -17,6 +18,8 @@ type waitRow struct {
 	index    int
 	retrying bool
 	failure  string
+	// awaitsPlace means that the workflow is at its concurrency limit.
+	awaitsPlace bool
 	// calls has pairs of a status and a tool, as JSON. The calls that need a person come first.
 	calls string
 	// large is the journal.Waits of a run with a large state, as JSON. It is nil for other runs.
@@ -31,6 +34,7 @@ var waitsSQL = fmt.Sprintf(`SELECT
 		j.key,
 		r.last_error IS NOT NULL AND r.status = 'waiting',
 		`+waits.FailureSQL+`,
+		`+runstate.AwaitsPlaceSQL+`,
 		(
 			SELECT json_group_array(json_array(status, tool) ORDER BY status NOT IN ('awaiting_approval', 'uncertain'), id)
 			FROM (SELECT id, status, tool FROM call WHERE run = r.id AND finished = 0 ORDER BY id LIMIT 100)
@@ -52,7 +56,7 @@ func addWaits(ctx context.Context, tx sqlite.Querier, runs []RunInfo) error {
 	list, _ := json.Marshal(branches) // strings always marshal
 
 	rows, err := sqlite.All(ctx, tx, "read what runs wait for", waitsSQL, []any{string(list)}, func(w *waitRow) []any {
-		return []any{&w.index, &w.retrying, &w.failure, &w.calls, &w.large, &w.head, &w.state}
+		return []any{&w.index, &w.retrying, &w.failure, &w.awaitsPlace, &w.calls, &w.large, &w.head, &w.state}
 	})
 	if err != nil {
 		return err
@@ -94,6 +98,8 @@ func (w *waitRow) describe(r *RunInfo, workflow *journal.Waits) string {
 	switch {
 	case r.Status == "paused":
 		items = append(items, "resume")
+	case w.awaitsPlace:
+		return journal.FreePlace
 	case w.retrying:
 		items = append(items, "retry")
 	case r.Status == "waiting" && r.WakeUS != 0 && waitsForNothingElse:

@@ -143,13 +143,14 @@ the input that directly caused the row's record or input. An external input has 
 				if d.LastError != "" {
 					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(ops.Cause(d.LastError), 1000))
 				}
-				if d.WaitsFor != "" && !journal.Is(d.State) { // a workflow lists all its waits
+				awaitsPlace := d.WaitsFor == journal.FreePlace
+				if awaitsPlace || d.WaitsFor != "" && !journal.Is(d.State) { // a workflow lists all its other waits
 					pairs = append(pairs, "waiting", d.WaitsFor)
 				}
 				if d.PendingFailure != "" {
 					pairs = append(pairs, "pending failure", d.PendingFailure)
 				}
-				pairs = append(pairs, workflowFields(d.State, d.Status == "done" || d.Status == "failed")...)
+				pairs = append(pairs, workflowFields(d.State, awaitsPlace || d.Status == "done" || d.Status == "failed")...)
 				pairs = append(pairs, undoFields(ctx, store, &d)...)
 				if d.Held {
 					pairs = append(pairs, "held", "yes: an operator has paused it, so no call starts until it is resumed by name")

@@ -18,12 +18,12 @@ import (
 
 // workflowFields returns a workflow's progress, waits, unread inputs and outcome, as pairs for runs show. It returns
 // nothing if the state is not a journal of a known version.
-func workflowFields(state []byte, ended bool) (pairs []string) {
+func workflowFields(state []byte, withoutWaits bool) (pairs []string) {
 	j, ok := journal.Summarize(state)
 	if !ok {
 		return nil
 	}
-	if ended { // runs cancel --force leaves the journal as it was
+	if withoutWaits { // the journal does not show runs cancel --force, or the wait for a place
 		j.Waiting = nil
 	}
 

@@ -40,7 +40,8 @@ func (c rowCopier) copyTable(ctx context.Context, table schemaObject) error {
 			"ORDER BY tenant DESC, run_name DESC, input_id DESC")
 	case "age", "size_sample":
 		_, err = c.copyByKey(ctx, table.name, "seen_us", "ORDER BY seen_us", "ORDER BY seen_us DESC")
-	case "device_message", "setup", "postrider_wait", "rule_count", "writer", "reload", "resend", "resend_vain":
+	case "device_message", "setup", "postrider_wait", "postrider_place", "rule_count", "writer", "reload", "resend",
+		"resend_vain":
 		return nil
 	}
 	return err

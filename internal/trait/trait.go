@@ -30,6 +30,8 @@ type Set struct {
 
 	// Workflow means that the state is a journal, and that a step may run functions with side effects.
 	Workflow bool
+	// Concurrency is the number of a workflow's runs that may be active at once, or 0 for no limit. It must not change.
+	Concurrency int
 	// CannotSkipUndo marks a workflow whose SDK does not know journal.TypeSkipUndo.
 	CannotSkipUndo bool
 	// Strict means that the agent belongs to a strict app. Its questions never wait for an operator to requeue them.

@@ -155,6 +155,22 @@ func RunEnded(ctx context.Context, tx *sqlite.Tx, run int64, unattended bool) er
 	return settleQueue(ctx, tx, run, "the run has ended", unattended)
 }
 
+// DropQueue drops the pending inputs of a run, except for the questions and answers, which RunEnded settles.
+func DropQueue(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
+	rows, err := sqlite.RowIDs(ctx, tx, "list pending inputs",
+		"SELECT id FROM inbox i INDEXED BY inbox_pending WHERE run = ? AND "+PendingSQL+" AND ("+questionSQL+") IS NOT TRUE", run)
+	if err != nil {
+		return err
+	}
+
+	for _, row := range rows {
+		if err := inputstate.Drop(ctx, tx, row, inputstate.Reason{Text: reason}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // RunAborted answers all who wait for a run that an operator has ended by force, or is about to remove. That includes the
 // askers in its state.
 func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {

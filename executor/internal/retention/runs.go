@@ -326,6 +326,7 @@ func DeleteRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) erro
 		"DELETE FROM receipt WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
 		"DELETE FROM damage WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
 		waits.DeleteSQL,
+		"DELETE FROM postrider_place WHERE run = ?", // a run whose start was dropped while it waited
 		"DELETE FROM branch WHERE run = ?",
 		"DELETE FROM run WHERE id = ?",
 	} {

@@ -28,6 +28,7 @@
 //   - A run that an operator has paused (column hold) takes no step except for a cancellation. Its calls wait during
 //     that pause or a cancellation, apart from a device's command to rest (see callorder.SuspendedSQL).
 //   - An ended run has no operator's pause and no cancellation, and is counted in table meta.
+//   - An ended run has no place under a concurrency limit. After a Commit that ends such a run, the caller calls FreePlace.
 //
 // Its tests are in packages executor and admin.
 package runstate

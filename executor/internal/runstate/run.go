@@ -133,6 +133,9 @@ func (r *row) reset(ctx context.Context, tx *sqlite.Tx, guard, status string, f 
 		if err := waits.Delete(ctx, tx, r.id); err != nil {
 			return err
 		}
+		if _, err := FreePlace(ctx, tx, r.id); err != nil {
+			return err
+		}
 	}
 	if r.status == Running || Ended(status) { // a run may have functions in flight with any status
 		if err := cancelAgent(ctx, tx); err != nil {

@@ -83,6 +83,9 @@ func Repair(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) (report Re
 	if err := runstate.WakePostponed(ctx, tx); err != nil {
 		return Report{}, err
 	}
+	if err := runstate.ForgetPlaces(ctx, tx); err != nil {
+		return Report{}, err
+	}
 
 	report.Tables = slices.Sorted(maps.Keys(left.Tables))
 	return report, report.audit(ctx, tx)

@@ -14,6 +14,9 @@ import (
 // maxWaits is the number of open operations that ReadWaits reads.
 const maxWaits = 20
 
+// FreePlace words the wait of a run whose workflow is at its concurrency limit.
+const FreePlace = "free place"
+
 // Waits is the part of a Summary that a list of runs shows.
 type Waits struct {
 	PendingFailure string   // a failure that the workflow's code gets only after a wait
@@ -58,6 +61,19 @@ func ReadWaits(state []byte) (w Waits) {
 		i, more, _ = rawjson.NextMember(state, end) // more is false after an error
 	}
 	return w
+}
+
+// HasStarted reports whether a state is that of a workflow which no longer waits for its start.
+func HasStarted(state []byte) bool {
+	waiting := ReadWaits(state).Waiting
+	if waiting == nil { // it is empty, or follows a member that ReadWaits does not know
+		s, ok := Summarize(state)
+		if !ok {
+			return false
+		}
+		waiting = s.Waiting
+	}
+	return !slices.Equal(waiting, []string{Start})
 }
 
 // memberAt returns the name of the member at b[i], and the index after its colon.

@@ -28,6 +28,8 @@ var newExports = map[string]string{
 	"durable.Workflow.Cleanup":          "A workflow bills what was used, or closes a valve, after it has been cancelled.",
 	"node.Node.StopTimeout":             "A program that limits its own shutdown must leave the node the time for its calls.",
 
+	"durable.WorkflowDef.Concurrency": "A site with four chargers runs at most four sessions at once, and the others wait in order.",
+
 	"node.Options.Validate": "A program checks new options before it stops the node that has the database and the ports.",
 
 	"cli.Options.Serve": "A program with the whole command line also has its own HTTP API, which needs the running node.",
@@ -105,6 +107,8 @@ var ownExports = map[string]string{
 
 	"query.ReadNewRun":    "The node's watcher needs a Standing, whose query only this package has.",
 	"query.Family.Latest": "The watcher compares it with the step that has ended a run.",
+
+	"query.Awaited.AwaitsPlace": "The result route reads it in the same snapshot as the rest of a run.",
 }
 
 const exportAdvice = `The next release pins every exported name of an API package, and the exported

@@ -203,12 +203,13 @@ Outcome:
 
 RunResult:
   description: What has become of a run. Only done has result, and only failed and cancelled have code.
-  optional: [result, reason, cause, code]
+  optional: [waits_for, result, reason, cause, code]
   properties:
     tenant: *text
     agent: *text
     run: *text
     status: {type: string, enum: [running, needs_operator, done, failed, cancelled]}
+    waits_for: {type: string, description: 'With running: "free place" while the workflow is at its concurrency limit.'}
     result: {$ref: "#/components/schemas/UserJSON"}
     reason: {type: string, description: Why the run has failed or needs an operator.}
     cause:

@@ -38,6 +38,8 @@ func runNotice(d *query.RunDetail, pausedAt int64, back string) g.Node {
 			g.If(!journal.HasEnded(d.State), actions(form(runURL(r.Tenant, r.Run)+"/reopen", back, button("Reopen", "")))))
 	case r.Cancelling && r.Attempts == 0:
 		content = notice("warn", h.P(g.Text("A cancellation waits for its step. No call of the run starts before that.")))
+	case r.WaitsFor == journal.FreePlace:
+		content = notice("", h.P(g.Text("This run waits for a free place, because its workflow is at its concurrency limit.")))
 	case isRetrying(r):
 		content = notice("warn", h.P(g.Text("The next step has not succeeded yet, and will be retried"),
 			g.If(r.WakeUS != 0, g.Group{g.Text(" "), relativeTime(r.WakeUS)}), g.Text(". "),

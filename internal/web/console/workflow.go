@@ -22,7 +22,7 @@ func (w *workflow) summary() g.Node {
 		return card("awaited", "Failure", padded(codeBlock(text(record.Shorten(w.Outcome.Error, previewBytes)))), w.unread())
 	case w.Ended():
 		return card("awaited", "Result", padded(jsonBlock(w.Outcome.Result, previewBytes)), w.unread())
-	case hasEnded(w.run):
+	case hasEnded(w.run), w.run.WaitsFor == journal.FreePlace: // a notice says so
 		return nil
 	}
 
