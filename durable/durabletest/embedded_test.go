@@ -92,6 +92,27 @@ func TestHandlerWaitsInVirtualTime(t *testing.T) {
 	})
 }
 
+func TestHandlerStreamsInVirtualTime(t *testing.T) {
+	wash := durable.NewWorkflow("wash", func(w *flow, _ none) (none, error) {
+		for _, phase := range []string{"soak", "rinse"} {
+			w.Status(phase)
+			_ = w.Sleep(24 * time.Hour)
+		}
+		return none{}, nil
+	})
+
+	Test(t, durable.App{wash}, func(t *testing.T, n *Node) {
+		n.Send("wash", "r", "start", none{})
+		begin := time.Now()
+		stream := serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			for s, err := range wash.Watch[string](r.Context(), n.Embedded(), "r") {
+				fmt.Fprintln(w, time.Since(begin).Round(time.Minute), s.State, s.Progress, err)
+			}
+		}), "GET", "/")
+		mustMatch(t, stream, `^0s running soak <nil>\n24h0m0s running rinse <nil>\n48h0m0s done \w* <nil>\n$`)
+	})
+}
+
 func TestHandlerBehindAServerInMemoryFollowsDeploy(t *testing.T) {
 	Test(t, shop, func(t *testing.T, n *Node) {
 		client := httptest.NewTestServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
