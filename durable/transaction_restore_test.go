@@ -29,6 +29,7 @@ func TestRestoreRepeatsATransactionButNoPaymentThatFollowsIt(t *testing.T) {
 		if _, err := tx.Exec("INSERT INTO item (name) VALUES (?)", name); err != nil {
 			return struct{}{}, err
 		}
+		_, _ = tx.Send(ctx, node.Input{Agent: "bill@bank", Run: "remote-" + name, Type: "start"}) // the commit reports an error
 		return struct{}{}, bill.Start(ctx, tx, "bill-"+name, name)
 	})
 	order := durable.NewWorkflow("order", func(w *durable.Workflow, name string) (int64, error) {
@@ -72,6 +73,9 @@ func TestRestoreRepeatsATransactionButNoPaymentThatFollowsIt(t *testing.T) {
 
 	if names := itemNames(t, n); len(strings.Fields(names)) != 3 || payments.Load() != 4 {
 		t.Errorf("the rows are %s, after %d payments", names, payments.Load())
+	}
+	if marked := selectText(t, n, "SELECT count(*) FROM inbox WHERE node = 'bank' AND attributes ->> 'replay_us' > 0"); marked != "2" {
+		t.Errorf("%s inputs for the other node have a restore mark", marked)
 	}
 	if events := selectText(t, n, "SELECT count(*) FROM outbox WHERE type = 'postrider.call.uncertain'"); events != "4" {
 		t.Errorf("%s calls have been uncertain", events)

@@ -76,7 +76,10 @@ func TestTxToolWithABugWaitsForTheFix(t *testing.T) {
 		"no such table": func(_ context.Context, tx *durable.Tx) error { _, err := tx.Exec("DELETE FROM typo"); return err },
 		"panicked":      func(context.Context, *durable.Tx) error { panic("bug") },
 		"longer than":   func(ctx context.Context, _ *durable.Tx) error { <-ctx.Done(); return durable.Fail("%v", ctx.Err()) },
-		"wildcard":      func(_ context.Context, tx *durable.Tx) error { tx.Publish("k", durable.Message{Topic: "#"}); return nil },
+		"wildcard": func(_ context.Context, tx *durable.Tx) error {
+			tx.Publish("k", durable.Message{Topic: "#"})
+			return nil
+		},
 	} {
 		var attempts atomic.Int64
 		broken := durable.NewTxTool("add", func(ctx context.Context, tx *durable.Tx, name string) (int, error) {

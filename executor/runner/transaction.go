@@ -68,7 +68,12 @@ func (r *Runner) attemptTransaction(ctx context.Context, s *slot, tool transacti
 
 	request, err := r.start(ctx, tx.Do, s, needsApproval)
 	if err == nil && request == nil { // the call may have got another status
-		err = tx.Commit(ctx, nil)
+		err = tx.Commit(ctx, func(context.Context, *sqlite.Tx) error {
+			if s.call != nil { // the transaction is being repeated, and the call has become due meanwhile
+				return sqlite.ErrRolledBack
+			}
+			return nil
+		})
 		r.o.Notify()
 	}
 	if err != nil {

@@ -74,6 +74,11 @@ func (g *guard) authorize(action sqlite.AuthorizerActionCode, first, second, dat
 		g.refusal = err
 		return sqlite.AuthorizerDeny
 	}
+
+	// SQLite then empties a table row by row, which can be interrupted. For its schema table, it would skip a DROP.
+	if action == sqlite.AuthDelete && !g.migrating && !strings.HasPrefix(first, "sqlite_") {
+		return sqlite.AuthorizerIgnore
+	}
 	return sqlite.AuthorizerOK
 }
 

@@ -18,7 +18,9 @@ const (
 // turnQueue holds the turns that wait for the connection. Only the writer's goroutine calls its methods.
 type turnQueue struct {
 	requests chan *request
-	rest     <-chan time.Time // not nil while turns must wait
+
+	slowSince time.Time        // the start of a slow turn of the current group, if it has one
+	rest      <-chan time.Time // not nil while turns must wait
 }
 
 // ready returns the channel of the turns that may start now, or nil.
@@ -29,25 +31,33 @@ func (q *turnQueue) ready() <-chan *request {
 	return q.requests
 }
 
+// endGroup begins the rest after a slow turn. That turn's time includes the commit, which may have had much to write.
+func (q *turnQueue) endGroup() {
+	if !q.slowSince.IsZero() {
+		q.rest = time.After(time.Since(q.slowSince) / restShare)
+		q.slowSince = time.Time{}
+	}
+}
+
 // noteTurn follows a turn that has had the connection since a time.
 func (w *writer) noteTurn(begun time.Time) {
 	took := time.Since(begun)
 	w.gathering.waited += took
 	if took >= slowTurn {
-		w.turns.rest = time.After(took / restShare)
+		w.turns.slowSince = begun
 	}
 
 	// A large transaction must not keep its space in the WAL until another commit, which may wait for that space.
-	isLarge := w.walBuffer.offset > w.walTarget
 	diskIsLow := w.walTarget < w.walLimit.Load()
-	if (isLarge || diskIsLow) && w.truncateFailures == 0 {
+	if (w.outgrewWAL() || diskIsLow) && w.truncateFailures == 0 {
 		w.nextWALCheck = time.Time{}
 	}
 }
 
 // joinableTurns returns the channel of the turns that may join a group which has begun at a time, or nil.
 func (w *writer) joinableTurns(begun time.Time) <-chan *request {
-	if time.Since(begun) >= max(turnWindow, w.gathering.usualCommit) {
+	isOld := time.Since(begun) >= max(turnWindow, w.gathering.usualCommit)
+	if isOld || !w.turns.slowSince.IsZero() {
 		return nil
 	}
 	return w.turns.ready()

@@ -29,8 +29,8 @@ func (tx *Tx) measure(ctx context.Context) (e extent, err error) {
 	return e, nil
 }
 
-// checkRoom returns ErrReserve if a turn that began at before keeps disk space of the reserve. One that only deletes or
-// overwrites rows is accepted, because it may be the only way to free space. However, while a reader keeps the WAL from
+// checkRoom returns ErrReserve if a turn that began at before keeps disk space of the reserve. One that deletes rows, or
+// overwrites a few, is accepted, because it may be the only way to free space. However, while a reader keeps the WAL from
 // being emptied, every change needs space.
 func (w *writer) checkRoom(ctx context.Context, reserve Reserve, before extent) error {
 	if w.tx.handle.changes() == before.changes {
@@ -40,7 +40,10 @@ func (w *writer) checkRoom(ctx context.Context, reserve Reserve, before extent) 
 	if err != nil {
 		return err
 	}
-	keepsSpace := after.usedPages() > before.usedPages() || w.truncateFailures > 0
+
+	growth := after.usedPages() - before.usedPages()
+	overwritesMuch := growth == 0 && w.outgrewWAL()
+	keepsSpace := growth > 0 || overwritesMuch || w.truncateFailures > 0
 	if !keepsSpace {
 		return nil
 	}

@@ -3,9 +3,11 @@ package sqlite
 import (
 	"context"
 	"errors"
+	"math"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func noReserve(float64) float64 { return 0 }
@@ -111,13 +113,52 @@ func TestTurnMustNotGrowIntoTheReserve(t *testing.T) {
 			{free - 1<<20, "INSERT INTO item VALUES (2, zeroblob(2000000))", ErrReserve},
 			{2 * free, "INSERT INTO item VALUES (3, zeroblob(10000))", ErrReserve},
 			{2 * free, "UPDATE item SET data = randomblob(500000)", nil},
-			{2 * free, "DELETE FROM item", nil},
-			{2 * free, "INSERT INTO item VALUES (4, zeroblob(10000))", ErrReserve}, // free pages belong to the reserve too
+			{0, "INSERT INTO item VALUES (6, zeroblob(9000000))", nil},
+			{3 * free, "UPDATE item SET data = randomblob(length(data))", ErrReserve}, // a reader could keep it in the WAL
+			{3 * free, "DELETE FROM item WHERE id = 6", nil},
+			{3 * free, "DELETE FROM item", nil},
+			{3 * free, "INSERT INTO item VALUES (4, zeroblob(10000))", ErrReserve}, // free pages belong to the reserve too
 			{free, "INSERT INTO item VALUES (5, zeroblob(400000))", nil},
 		} {
 			if err := transact(t, s, func(float64) float64 { return c.reserve }, c.query); !errors.Is(err, c.want) {
 				t.Errorf("%s: %v", c.query, err)
 			}
+		}
+	})
+}
+
+func TestTurnCanDeleteAgainOnceAReaderHasReleasedTheWAL(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newAppStore(t, Options{})
+		limit := s.LimitWAL(0)
+		remove := func() error {
+			time.Sleep(truncateBackoff.Max)
+			mustWrite(t, s, nothing)
+			return transact(t, s, func(float64) float64 { return math.MaxFloat64 }, "DELETE FROM item")
+		}
+
+		reader, err := AppReader(s).Begin()
+		if err == nil {
+			err = reader.QueryRow("SELECT count(*) FROM item").Scan(new(int))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustWrite(t, s, statement("INSERT INTO item (data) VALUES (zeroblob(?))", 2*limit))
+		if err := remove(); !errors.Is(err, ErrReserve) {
+			t.Errorf("beside the reader: %v", err)
+		}
+
+		if err := reader.Rollback(); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if size := s.WAL(t.Context(), limit); size != 0 {
+			t.Fatalf("the WAL has %d bytes", size)
+		}
+		if err := remove(); err != nil {
+			t.Errorf("afterwards: %v", err)
 		}
 	})
 }

@@ -92,6 +92,10 @@ func (w *writer) checkpointInPause() {
 	}
 }
 
+// outgrewWAL reports whether the last write to the WAL was beyond its limit. A transaction writes to it before the commit
+// if its changes exceed SQLite's cache of 2 MiB.
+func (w *writer) outgrewWAL() bool { return w.walBuffer.offset > w.walTarget }
+
 // truncateWAL empties a WAL that has outgrown its limit. SQLite's automatic checkpoint never waits, so with constantly
 // overlapping readers the WAL would never restart. This checkpoint blocks writers for up to 50 ms until the current
 // readers finish; new readers do not need the WAL meanwhile. It backs off while a long-running reader blocks it. It runs
@@ -107,6 +111,7 @@ func (w *writer) truncateWAL() {
 		return
 	}
 	if w.adaptToDisk(fi.Size()); fi.Size() <= w.walTarget {
+		w.truncateFailures = 0 // another connection may have emptied it
 		return
 	}
 	if err := w.checkpointAfterReaders(); err == nil {

@@ -267,6 +267,7 @@ func (w *writer) runGroup(first *request, pause *time.Timer) {
 	w.commitGroup(w.withDeferred(w.fillGroup(w.addToGroup(nil, first))), false)
 	w.truncateWAL()
 	w.groupStarted.Store(nil)
+	w.turns.endGroup()
 	w.leaveGap()
 
 	pause.Stop()

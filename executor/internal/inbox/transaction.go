@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/restored"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -19,7 +21,12 @@ func SubmitWithin(
 	if err != nil {
 		return Submitted{}, err
 	}
+
 	a.RestoreMark = restoreMark
+	delayUS := max(a.In.Microseconds(), a.AtUS-store.Wall(store.SteadyUS()))
+	if mark := restored.Delayed(restoreMark, delayUS); mark > 0 { // the input may go to another node
+		a.Attributes = ingress.MarkAttributes(mark)
+	}
 
 	node, err := readSetupForAudit(ctx, store, []Arrival{a})
 	if err != nil {

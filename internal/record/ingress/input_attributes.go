@@ -71,6 +71,11 @@ func CommandAttributes(from Sender, replyTo string, restoreMark int64) string {
 	return string(append(b, '}'))
 }
 
+// MarkAttributes returns the stored form of Attributes that have only a restore mark.
+func MarkAttributes(restoreMark int64) string {
+	return string(rawjson.AppendNumber(nil, `{"replay_us":`, restoreMark)) + "}"
+}
+
 // WithUnattended sets Attributes.Unattended in a result of CommandAttributes.
 func WithUnattended(attributes string) string {
 	return attributes[:len(attributes)-1] + `,"unattended":true}`
