@@ -16,6 +16,7 @@
 //	skip*.go                               stale MQTT inputs
 //	position.go, catchup.go                the order of inputs after downtime
 //	workflow.go                            the inputs that a workflow waits for
+//	started.go                             a program's signals and cancellations, which need a run that has a start
 //	question.go, answer.go                 the answers that the node gives in place of a run, and late answers
 //	cancel.go                              the cancellation of a run, by an operator or by its parent
 //	qualify.go                             the IDs of commands after a rollback

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/runstate"
@@ -31,11 +30,12 @@ func CheckKnown(ctx context.Context, from sqlite.Querier, tenant, agent, run str
 	return err
 }
 
-// knownRun is a run that CheckKnown accepts. It is the zero value while the start is unassigned.
+// knownRun is a run that CheckKnown accepts. Its id may be 0 while the start is unassigned.
 type knownRun struct {
 	id, head          int64
 	status, errorCode string
 	cancellable       bool
+	awaitsStart       bool // its start is pending
 	cancelling        bool // a cancellation is pending, and no rewind of another run can remove it
 }
 
@@ -72,7 +72,7 @@ func findKnown(ctx context.Context, from sqlite.Querier, a Arrival) (r knownRun,
 	if owner != a.Agent {
 		return r, fmt.Errorf("%w: it belongs to agent %s", validate.ErrConflict, owner)
 	}
-	if runstate.Ended(r.status) {
+	if runstate.Ended(r.status) || r.cancelling {
 		return r, nil
 	}
 
@@ -84,7 +84,7 @@ func findKnown(ctx context.Context, from sqlite.Querier, a Arrival) (r knownRun,
 		if err != nil {
 			return r, fmt.Errorf("read the state of run %s: %w", a.Run, err)
 		}
-		if !slices.Equal(journal.ReadWaits(state).Waiting, []string{journal.Start}) {
+		if journal.HasStarted(state) {
 			return r, nil
 		}
 	}
@@ -96,6 +96,8 @@ func findKnown(ctx context.Context, from sqlite.Querier, a Arrival) (r knownRun,
 	if err != nil {
 		return r, fmt.Errorf("look up the start of run %s: %w", a.Run, err)
 	}
+
+	r.awaitsStart = true
 	return r, nil
 }
 
@@ -122,6 +124,12 @@ func CancelKnown(ctx context.Context, tx *sqlite.Tx, cause Arrival, reason strin
 	}
 	if !r.cancellable && !isWorkflow {
 		return fmt.Errorf("%w: the node hosts no workflow %s", validate.ErrConflict, cause.Agent)
+	}
+
+	if r.awaitsStart { // nothing will take them, and they would keep the run from expiring
+		if err := DropQueue(ctx, tx, run, "the run was cancelled before it started"); err != nil {
+			return err
+		}
 	}
 	return CancelRun(ctx, tx, run, cause, reason)
 }
