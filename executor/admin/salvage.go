@@ -26,8 +26,9 @@ type Salvaged struct {
 
 // Salvage writes a backup of the damaged database at path to the new file named by to. Records and checkpoints that are
 // unreadable, and records that do not match their checksums, are replaced by placeholders. The placeholder of an event
-// is a mark. Unreadable inputs, input IDs and calls are left out. The database is not modified, and its node must be
-// stopped. If progress is not nil, it is called every second with the bytes written and the estimated total.
+// is a mark. Unreadable inputs, input IDs, calls and rows of an app's tables are left out. The database is not modified,
+// and its node must be stopped. If progress is not nil, it is called every second with the bytes written and the
+// estimated total.
 func Salvage(ctx context.Context, path, to string, progress func(done, total int64)) (Salvaged, error) {
 	var r salvage.Report
 	info, err := sqlite.Salvage(ctx, path, to, func(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) (err error) {

@@ -53,6 +53,9 @@ func (a *app) printSalvaged(file string, s admin.Salvaged) error {
 	if len(s.Lost)+len(s.LostWork) == 0 {
 		fields = append(fields, "lost", "no record, no checkpoint and no pending work")
 	}
+	if app := slices.DeleteFunc(slices.Clone(s.DamagedTables), sqlite.IsOwnName); len(app) > 0 {
+		fields = append(fields, "lost rows", "in the app's tables "+strings.Join(app, ", ")+"; a backup may have them")
+	}
 	if slices.Contains(s.DamagedTables, "inbox") {
 		fields = append(fields, "past inputs", "some may be lost; a rewind cannot deliver those again, and replay skips their steps")
 	}

@@ -21,8 +21,8 @@ type LeftOut struct {
 type Repair func(ctx context.Context, tx *Tx, left *LeftOut) error
 
 // Salvage is like Backup, for a damaged node database. It leaves out the unreadable rows of the tables that copyTable
-// names, and rebuilds all indexes. It then upgrades the copy if necessary, and runs repair on it. Damage in any other table
-// is an error.
+// names and of an app's tables, and rebuilds all indexes. It then upgrades the copy if necessary, and runs repair on it.
+// Damage in any other table is an error.
 //
 // The database is not modified. Salvage cannot read it in one snapshot, so it fails with ErrLocked while a node or relay
 // is running, and with ErrBusy if another process writes meanwhile.
@@ -108,10 +108,8 @@ func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Sc
 
 	exec(schema.layoutPragmas())
 	exec(fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d; PRAGMA cell_size_check = ON", schema.AppID, version))
-	for _, o := range objects {
-		if o.kind != "trigger" {
-			exec(o.sql)
-		}
+	if err == nil {
+		err = createAllButTriggers(ctx, conn, objects)
 	}
 	exec("ATTACH ? AS old", dsn(from, "ro", ""))
 	exec("INSERT INTO main.meta SELECT * FROM old.meta")
@@ -119,12 +117,16 @@ func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Sc
 
 	c := rowCopier{conn: conn, left: left}
 	for _, o := range objects {
-		if err != nil || o.kind != "table" || o.name == "meta" {
+		if err != nil || o.kind != "table" || o.name == "meta" || !isOwn(o.name) {
 			continue
 		}
 		if err = c.copyTable(ctx, o); isBadRow(err) {
 			return fmt.Errorf("%w: table %s cannot be salvaged: %w", ErrDamaged, o.name, err)
 		}
+	}
+
+	if err == nil {
+		err = c.copyAppTables(ctx, objects)
 	}
 
 	exec("DELETE FROM main.sqlite_sequence; INSERT INTO main.sqlite_sequence SELECT * FROM old.sqlite_sequence")
@@ -147,4 +149,30 @@ func copyReadable(ctx context.Context, old *sql.Conn, from, to string, schema Sc
 		return fmt.Errorf("%w: it was written during the salvage", ErrBusy)
 	}
 	return err
+}
+
+// createAllButTriggers starts with the virtual tables, because they create their own shadow tables.
+func createAllButTriggers(ctx context.Context, conn *sql.Conn, objects []schemaObject) error {
+	for _, o := range objects {
+		if !o.isVirtualTable() {
+			continue
+		}
+		if _, err := conn.ExecContext(ctx, o.sql); err != nil {
+			return err
+		}
+	}
+
+	created, err := Column[string](ctx, conn, "list tables", "SELECT name FROM sqlite_master")
+	if err != nil {
+		return err
+	}
+	for _, o := range objects {
+		if o.kind == "trigger" || slices.Contains(created, o.name) {
+			continue
+		}
+		if _, err := conn.ExecContext(ctx, o.sql); err != nil {
+			return err
+		}
+	}
+	return nil
 }

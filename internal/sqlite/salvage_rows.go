@@ -120,9 +120,13 @@ func (c rowCopier) copyByKey(ctx context.Context, table, key string, scans ...st
 	commas := strings.Count(key, ",")
 	insert := fmt.Sprintf("INSERT OR IGNORE INTO main.%[1]s SELECT * FROM old.%[1]s WHERE (%s) = (?%s)",
 		table, key, strings.Repeat(", ?", commas))
+	return c.copyScanned(ctx, insert, "SELECT "+key+" FROM "+table, commas+1, scans)
+}
 
+// copyScanned is copyByKey with its statements. query selects the columns of the key, which are the parameters of insert.
+func (c rowCopier) copyScanned(ctx context.Context, insert, query string, columns int, scans []string) (lost [][]any, err error) {
 	copyRow := func(rows *sql.Rows) error {
-		values, dest := make([]any, commas+1), make([]any, commas+1)
+		values, dest := make([]any, columns), make([]any, columns)
 		for i := range values {
 			dest[i] = &values[i]
 		}
@@ -139,7 +143,7 @@ func (c rowCopier) copyByKey(ctx context.Context, table, key string, scans ...st
 	}
 
 	for _, scan := range scans {
-		err := EachRow(ctx, c.left.Old, "copy table "+table, "SELECT "+key+" FROM "+table+" "+scan, nil, copyRow)
+		err := EachRow(ctx, c.left.Old, "copy rows", query+" "+scan, nil, copyRow)
 		if !IsDamage(err) {
 			return lost, err
 		}

@@ -367,7 +367,7 @@ func TestUpgradeKeepsForeignTables(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	oldFile(t, path, "node", 1, true)
-	withSQL("CREATE TABLE notes (x)", "INSERT INTO notes VALUES (7)", "CREATE INDEX mine ON inbox (type)", "CREATE VIEW sight AS SELECT type FROM inbox")(t, path)
+	withSQL("CREATE TABLE notes (x)", "INSERT INTO notes VALUES (7)", "CREATE INDEX mine ON inbox (type)", "CREATE VIEW postrider_sight AS SELECT type FROM inbox")(t, path)
 	s, err := openNode(t, path, Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -376,7 +376,7 @@ func TestUpgradeKeepsForeignTables(t *testing.T) {
 	if n := queryInt(t, s, "SELECT x FROM notes"); n != 7 {
 		t.Errorf("got %d from the notes table, want 7", n)
 	}
-	if n := queryInt(t, s, "SELECT count(*) FROM sqlite_master WHERE name IN ('mine', 'sight') OR name LIKE 'old%'"); n != 0 {
+	if n := queryInt(t, s, "SELECT count(*) FROM sqlite_master WHERE name IN ('mine', 'postrider_sight') OR name LIKE 'postrider_old%'"); n != 0 {
 		t.Errorf("%d objects are left", n)
 	}
 }

@@ -34,7 +34,7 @@ func rememberIDs(ctx context.Context, tx *sqlite.Tx, keys [][]any) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	if err := execAll(ctx, tx, "CREATE INDEX salvage_id ON inbox (input_id, run_name)"); err != nil {
+	if err := execAll(ctx, tx, "CREATE INDEX postrider_salvage_id ON inbox (input_id, run_name)"); err != nil {
 		return err
 	}
 
@@ -44,7 +44,7 @@ func rememberIDs(ctx context.Context, tx *sqlite.Tx, keys [][]any) error {
 		var outcome string
 		err := tx.Get(ctx, `SELECT
 				id, tenant, run_name, input_id, agent, type, data, hops, iif(outcome IS 'handed-over', outcome, '')
-			FROM inbox INDEXED BY salvage_id
+			FROM inbox INDEXED BY postrider_salvage_id
 			WHERE tenant = ? AND run_name = ? AND input_id = ? AND cancelled_branch IS NULL
 			ORDER BY outcome IS 'dead', id DESC LIMIT 1`,
 			key, &row, &a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data, &a.Hops, &outcome)
@@ -56,5 +56,5 @@ func rememberIDs(ctx context.Context, tx *sqlite.Tx, keys [][]any) error {
 		}
 	}
 
-	return execAll(ctx, tx, "DROP INDEX salvage_id")
+	return execAll(ctx, tx, "DROP INDEX postrider_salvage_id")
 }

@@ -98,11 +98,11 @@ func repairHistory(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) (lo
 	}
 
 	err = execAll(ctx, tx,
-		"CREATE INDEX salvage_record ON outbox (branch, lsn)",
-		"CREATE INDEX salvage_record_step ON outbox (branch, step, lsn)",
-		"CREATE INDEX salvage_step ON checkpoint (branch, step)",
-		"CREATE INDEX salvage_step_lsn ON checkpoint (branch, lsn, step)",
-		"CREATE INDEX salvage_input ON inbox (consumed_branch, consumed_step)",
+		"CREATE INDEX postrider_salvage_record ON outbox (branch, lsn)",
+		"CREATE INDEX postrider_salvage_record_step ON outbox (branch, step, lsn)",
+		"CREATE INDEX postrider_salvage_step ON checkpoint (branch, step)",
+		"CREATE INDEX postrider_salvage_step_lsn ON checkpoint (branch, lsn, step)",
+		"CREATE INDEX postrider_salvage_input ON inbox (consumed_branch, consumed_step)",
 		// Placeholders reuse free IDs, so no reference to a missing row may remain.
 		`DELETE FROM remains
 			WHERE what IN (3, 4) AND row NOT IN (SELECT id FROM outbox)
@@ -127,11 +127,11 @@ func repairHistory(ctx context.Context, tx *sqlite.Tx, left *sqlite.LeftOut) (lo
 		lost = append(lost, g.Loss)
 	}
 	return lost, execAll(ctx, tx,
-		"DROP INDEX salvage_record",
-		"DROP INDEX salvage_record_step",
-		"DROP INDEX salvage_step",
-		"DROP INDEX salvage_step_lsn",
-		"DROP INDEX salvage_input")
+		"DROP INDEX postrider_salvage_record",
+		"DROP INDEX postrider_salvage_record_step",
+		"DROP INDEX postrider_salvage_step",
+		"DROP INDEX postrider_salvage_step_lsn",
+		"DROP INDEX postrider_salvage_input")
 }
 
 // audit adds the losses to the audit log.
