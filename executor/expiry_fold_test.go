@@ -24,6 +24,7 @@ import (
 type expiryFold struct {
 	*fold.Fold
 	t       *testing.T
+	tenant  string
 	n       *expiringNode
 	clock   testkit.Clock
 	taken   int // of n.arrived
@@ -33,7 +34,7 @@ type expiryFold struct {
 }
 
 func newExpiryFold(t *testing.T, n *expiringNode) *expiryFold {
-	f := &expiryFold{t: t, n: n}
+	f := &expiryFold{t: t, n: n, tenant: "d"}
 	var err error
 	f.Fold, err = fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Store: sqlite.Options{Create: true, Clocks: f.clock.Clocks()}})
 	testkit.Must(f.t, err)
@@ -65,13 +66,13 @@ func (f *expiryFold) syncHeads() {
 	}
 	for part := range f.cursors {
 		for more := true; more; {
-			h, again, err := f.box.Heads(f.t.Context(), "d", part, f.cursors[part])
+			h, again, err := f.box.Heads(f.t.Context(), f.tenant, part, f.cursors[part])
 			if testkit.Must(f.t, err); h == nil {
 				break
 			}
 			more, h.Partial, f.cursors[part] = again, again, control.Cursor{Node: "n1", Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
 			for _, m := range h.Split() {
-				f.tell(fmt.Sprintf("postrider/v1/d/heads/%d/n1", part), m.Append(nil))
+				f.tell(fmt.Sprintf("postrider/v1/%s/heads/%d/n1", f.tenant, part), m.Append(nil))
 			}
 		}
 	}

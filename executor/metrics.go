@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,7 @@ type metrics struct {
 	refused  prometheus.Gauge
 	expired  prometheus.Counter
 
+	transactions      *prometheus.CounterVec
 	tokens            *prometheus.CounterVec
 	discarded         prometheus.Counter
 	duplicateCommands prometheus.CounterFunc
@@ -51,6 +53,10 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 			Name: "postrider_runs_expired_total",
 			Help: "Finished and idle runs that retention has deleted.",
 		}),
+		transactions: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "postrider_app_transactions_total",
+			Help: "Transactions on an app's own tables, by outcome.",
+		}, []string{"outcome"}),
 		tokens: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "postrider_llm_tokens_total",
 			Help: "Tokens that models have read and written. An LLM agent estimates them if its server reports none.",
@@ -73,10 +79,13 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 			m.countTokens(name, agent.Usage{})
 		}
 	}
+	for _, outcome := range []string{"committed", "rolled_back", "too_slow", "refused"} {
+		m.transactions.WithLabelValues(outcome)
+	}
 	if reg != nil {
 		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.discarded, m.duplicateCommands, unchecked{m.tokens},
 			skipCounter(store, "max_age", inbox.SkippedOld), skipCounter(store, "latest", inbox.SkippedSuperseded),
-			skipCounter(store, "overlap", inbox.SkippedStart))
+			skipCounter(store, "overlap", inbox.SkippedStart), m.transactions)
 	}
 
 	return m
@@ -85,6 +94,20 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 func (m *metrics) countTokens(name string, u agent.Usage) {
 	m.tokens.WithLabelValues(name, "input").Add(float64(u.InputTokens))
 	m.tokens.WithLabelValues(name, "output").Add(float64(u.OutputTokens))
+}
+
+// countTransaction counts an app's transaction that has ended. cause is the error of its commit or rollback.
+func (m *metrics) countTransaction(isCommit bool, cause error) {
+	outcome := "rolled_back"
+	switch {
+	case isCommit && cause == nil:
+		outcome = "committed"
+	case errors.Is(cause, sqlite.ErrTooSlow):
+		outcome = "too_slow"
+	case errors.Is(cause, ErrRefused):
+		outcome = "refused"
+	}
+	m.transactions.WithLabelValues(outcome).Inc()
 }
 
 // unchecked hides a collector's descriptions from the registry. Each LLM agent registers its own series of

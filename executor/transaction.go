@@ -163,6 +163,7 @@ func (t *Tx) Commit(ctx context.Context, outcome sqlite.Unit) (err error) {
 	if !t.end() {
 		return sql.ErrTxDone
 	}
+	defer func() { t.e.m.countTransaction(true, err) }()
 
 	if len(t.streams) > 0 {
 		_ = t.Do(ctx, t.appendStreams) // within the turn's limits of time and space; its commit returns an error
@@ -215,6 +216,10 @@ func (t *Tx) asRefusal(err error) error {
 
 // Rollback is that of sqlite.Turn.
 func (t *Tx) Rollback() error {
-	t.end()
-	return t.asRefusal(t.Turn.Rollback())
+	isFirst := t.end()
+	err := t.asRefusal(t.Turn.Rollback())
+	if isFirst {
+		t.e.m.countTransaction(false, err)
+	}
+	return err
 }

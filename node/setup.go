@@ -180,7 +180,7 @@ func newMonitor(db *database, o *Options) *setup.Monitor {
 	report := setup.Relay{Brokers: []setup.Broker{
 		{Role: setup.Uplink, Address: o.Broker.redactedURL(), Embedded: o.Dev != nil, BatchUS: o.Batch.Microseconds()},
 	}}
-	report.Separate = len(o.Agents) == 0
+	report.Separate = o.onlyRelay
 	if o.DeviceBroker.URL != "" {
 		report.Brokers = append(report.Brokers, setup.Broker{Role: setup.Device, Address: o.DeviceBroker.redactedURL()})
 	}

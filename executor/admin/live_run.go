@@ -38,6 +38,7 @@ type liveRun struct {
 }
 
 // readLiveRun reads a run by its name. It returns ErrNotFound if there is none, and for the reserved run ~node.
+// It returns ErrConflict for the run of a transaction's key, because an action could only withhold its records or end it.
 func readLiveRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (*liveRun, error) {
 	run := liveRun{tenant: tenant, name: name}
 	err := tx.Get(ctx, `
@@ -57,6 +58,9 @@ func readLiveRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (*live
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look up run %s: %w", name, err)
+	}
+	if run.agent == record.TxAgent {
+		return nil, run.conflict("holds the messages and events of the app's transactions, and has no steps to rewind, stop or resume")
 	}
 	return &run, nil
 }

@@ -9,6 +9,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/inputstate"
 	"postrider/executor/internal/retention"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/setup"
@@ -50,6 +51,7 @@ func (k *Kept) Unwrap() error { return validate.ErrConflict }
 //
 // If the node no longer hosts the run's agent, the dead letters for other agents are kept. The run of a declared
 // device has ended only after a salvage, or under 0.6.0. If the node is running, that device gets a new run.
+// The run of a key of an app's transactions can be removed although it never ends.
 func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason string) (out RemovedRun, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return RemovedRun{}, err
@@ -113,10 +115,11 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 	out = RemovedRun{Tenant: tenant, Run: name}
 
 	var live, oldest, pending, dead, unreceipted int64
-	var unfinishedCall, formerAgent string
+	var agent, unfinishedCall, formerAgent string
 	err = tx.Get(ctx, `
 		SELECT
 			r.id,
+			r.agent,
 			r.status,
 			r.live,
 			r.oldest,
@@ -139,6 +142,7 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
 		[]any{tenant, name, record.NodeRun},
 		&run,
+		&agent,
 		&out.Status,
 		&live,
 		&oldest,
@@ -157,7 +161,7 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		return out, 0, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)
 	case err != nil:
 		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
-	case out.Status != "done" && out.Status != "failed":
+	case !runstate.Ended(out.Status) && agent != record.TxAgent:
 		err = fmt.Errorf("%w: run %s is %s, not done or failed", validate.ErrConflict, name, out.Status)
 		if formerAgent != "" {
 			err = fmt.Errorf("%w, and its agent %s is no longer hosted; %s", err, formerAgent,

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/record"
 	"postrider/internal/record/journal"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
@@ -142,6 +143,8 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 
 	code, given := p.o.Code[r.agent]
 	switch {
+	case r.agent == record.TxAgent: // it was requested by name, and no code belongs to it
+		p.report.Unstarted++
 	case !given && p.o.Expected != nil && p.o.Expected(r.agent, r.kind):
 		p.report.addError(Missing, r.agent, r.at(0), "", "the new code does not have this agent", "")
 	case !given:

@@ -100,8 +100,9 @@ func (r *Runs) eachID(ctx context.Context, tenant string, last int64, visit func
 		ids, err := sqlite.RowIDs(ctx, r.store, "list unfinished runs", `SELECT id
 			FROM run
 			WHERE id > ?1 AND id <= ?2 AND status NOT IN ('done', 'failed') AND name <> ?3 AND (?4 = '' OR tenant = ?4)
+				AND agent <> ?5
 			ORDER BY id`,
-			after, min(after+runWindow, last), record.NodeRun, tenant)
+			after, min(after+runWindow, last), record.NodeRun, tenant, record.TxAgent)
 		if err != nil {
 			return err
 		}

@@ -191,10 +191,11 @@ func intake(ctx context.Context, store *sqlite.Store, tenant string, refuseFrom 
 }
 
 // Registered returns an error until an executor has registered its agents or routes in the database. Before that, every
-// received input would become a dead letter.
+// received input would become a dead letter. An app may have neither, and then the node's report shows that it has run.
 func Registered(ctx context.Context, store *sqlite.Store) error {
 	var known bool
-	err := store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM agent) OR EXISTS (SELECT 1 FROM route)", nil, &known)
+	err := store.Get(ctx, `SELECT EXISTS (SELECT 1 FROM agent) OR EXISTS (SELECT 1 FROM route)
+		OR EXISTS (SELECT 1 FROM setup WHERE process = 'node')`, nil, &known)
 	if err != nil {
 		return fmt.Errorf("check for registered agents: %w", err)
 	}

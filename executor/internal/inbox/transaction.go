@@ -1,7 +1,10 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 
 	"postrider/executor/internal/history"
@@ -57,25 +60,53 @@ func SubmitWithin(
 
 // AppendToKey appends the records of an app's transaction to the run of a key. That run takes no steps.
 func AppendToKey(ctx context.Context, tx *sqlite.Tx, key string, records []record.Record) error {
-	text := record.TxRunPrefix + key
-	name := record.RunName(text)
-	run, err := OpenRun(ctx, tx, Arrival{
-		Tenant: record.DefaultTenant, Run: name, Agent: record.TxAgent, OriginalName: record.OriginalName(name, text),
-	})
+	head, err := openKey(ctx, tx, key)
 	if err != nil {
 		return fmt.Errorf("the key %s: %w", key, err)
 	}
 
-	var head outbox.Head
-	err = tx.Get(ctx, `SELECT b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
-		FROM run r
-		JOIN branch b ON b.id = r.live
-		WHERE r.id = ?`,
-		[]any{run}, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
-	if err != nil {
-		return fmt.Errorf("read the head of run %s: %w", name, err)
-	}
-
 	_, err = history.Append(ctx, tx, head, 0, records)
 	return err
+}
+
+// openKey returns the head of a key's run, which it starts if necessary. Any sender can give the run's name to a run of
+// another agent. That must not block the key, so it has a second name. It has one run at a time, which keeps its order.
+func openKey(ctx context.Context, tx *sqlite.Tx, key string) (outbox.Head, error) {
+	var free string
+	for _, text := range []string{record.TxRunPrefix + key, record.TxRunPrefix + key + "~"} {
+		head, agent, err := readHead(ctx, tx, record.RunName(text))
+		switch {
+		case errors.Is(err, sql.ErrNoRows):
+			free = cmp.Or(free, text)
+		case err != nil:
+			return outbox.Head{}, err
+		case agent == record.TxAgent:
+			return head, nil
+		}
+	}
+
+	text := cmp.Or(free, record.TxRunPrefix+key) // if both are taken, OpenRun reports the conflict
+	name := record.RunName(text)
+	_, err := OpenRun(ctx, tx, Arrival{
+		Tenant: record.DefaultTenant, Run: name, Agent: record.TxAgent, OriginalName: record.OriginalName(name, text),
+	})
+	if err != nil {
+		return outbox.Head{}, err
+	}
+
+	head, _, err := readHead(ctx, tx, name)
+	return head, err
+}
+
+// readHead reads the head and the agent of a run of the default tenant.
+func readHead(ctx context.Context, tx *sqlite.Tx, name string) (head outbox.Head, agent string, err error) {
+	err = tx.Get(ctx, `SELECT r.agent, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.tenant = ? AND r.name = ?`,
+		[]any{record.DefaultTenant, name}, &agent, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
+	if err != nil {
+		return outbox.Head{}, "", fmt.Errorf("read the head of run %s: %w", name, err)
+	}
+	return head, agent, nil
 }

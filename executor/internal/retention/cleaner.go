@@ -34,6 +34,9 @@ type Policy struct {
 
 // Cleaner applies a Policy to a node database. It is not safe for concurrent use.
 type Cleaner struct {
+	// App must be run by the Cleaner's owner.
+	App *AppSize
+
 	store  *sqlite.Store
 	policy Policy
 	log    *slog.Logger
@@ -93,7 +96,7 @@ type passState struct {
 
 // NewCleaner returns a Cleaner whose first pass is due at once. It counts the runs that expire in expired.
 func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger, expired prometheus.Counter) *Cleaner {
-	return &Cleaner{store: store, policy: policy, log: log, m: newMetrics(expired)}
+	return &Cleaner{App: newAppSize(store, log), store: store, policy: policy, log: log, m: newMetrics(expired)}
 }
 
 // stages are the parts of a pass. Those that are marked forBudget run only for the disk budget or a low disk.

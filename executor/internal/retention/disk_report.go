@@ -101,6 +101,7 @@ func (c *Cleaner) report(ctx context.Context) (warning string) {
 		}
 	}
 
+	c.App.observe(s.used, over || s.free < 2*s.reserve)
 	c.m.budget.Set(float64(s.budget))
 	c.m.exceeded.Set(exceeded)
 	c.warning.Store(warning)

@@ -14,7 +14,7 @@
 //
 // disk.go applies the disk budget, and disk_report.go reports on it. pressure.go turns a low disk into such a budget.
 // horizon.go finds the oldest history. dead_letters.go and outcomes.go delete what only a budget may. recovery.go decides
-// about the records that others may still need.
+// about the records that others may still need. app_size.go measures an app's own tables, from which nothing is deleted.
 //
 // Most of its tests are in package executor.
 package retention

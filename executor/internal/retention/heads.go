@@ -69,11 +69,18 @@ type keptHead struct{ tenant, run, branch string }
 
 // expireRemoved deletes a batch of old tombstones, or else of released heads.
 func (c *Cleaner) expireRemoved(ctx context.Context) (more bool, err error) {
-	if c.policy.expiryPeriod() == 0 && !c.pass.budgetExceeded {
-		return false, nil
+	if c.policy.expiryPeriod() > 0 || c.pass.budgetExceeded {
+		if more, err := c.expireTombstones(ctx); more || err != nil {
+			return more, err
+		}
 	}
-	if more, err := c.expireTombstones(ctx); more || err != nil {
-		return more, err
+
+	var hasExpired bool // the runs of keys expire under any policy
+	if err := c.store.Get(ctx, "SELECT expired_gen > 0 FROM meta WHERE id = 1", nil, &hasExpired); err != nil {
+		return false, fmt.Errorf("read whether a run has expired: %w", err)
+	}
+	if !hasExpired {
+		return false, nil
 	}
 	return c.releaseHeads(ctx)
 }

@@ -27,15 +27,21 @@ const expiryScanRuns = 1024
 // expirableSQL is true if run r has been inactive long enough, and nothing about it is pending. ?1 and ?2 are the
 // checkpoint and shipment watermarks for finished runs, ?3 and ?4 those for idle runs, and ?5 and ?6 those for empty
 // ones. Shipments count as activity, because a rewind, a reopening or a restore appends records without taking a step.
-const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = 'idle' AND max(?3, ?5) > 0)
+// The run of a transaction's key has nothing but records, so it expires with them, at the shipment watermark ?7.
+const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = 'idle' AND max(?3, ?5) > 0
+			OR ` + keySQL + ` AND ?7 > 0)
 		AND r.name <> '` + record.NodeRun + `'
 		AND NOT EXISTS (
 			SELECT 1
 			FROM branch b
 			WHERE b.run = r.id
 				AND (
-					b.head_id > iif(r.status = 'idle', max(?3, ?5 * ` + emptySQL + `), ?1)
-					OR b.ship_seq > iif(r.status = 'idle', max(?4, ?6 * ` + emptySQL + `), ?2)
+					iif(
+						` + keySQL + `,
+						b.ship_seq > ?7,
+						b.head_id > iif(r.status = 'idle', max(?3, ?5 * ` + emptySQL + `), ?1)
+							OR b.ship_seq > iif(r.status = 'idle', max(?4, ?6 * ` + emptySQL + `), ?2)
+					)
 					OR b.shipped < b.exportable
 					OR EXISTS (SELECT 1 FROM device_queue q WHERE q.id = b.id AND q.shipped < q.exportable)
 					OR EXISTS (` + awaitedRecordSQL + `)
@@ -61,6 +67,14 @@ const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = '
 			FROM schedule s
 			WHERE s.run_name = r.name AND r.tenant = '` + record.DefaultTenant + `'
 		)`
+
+// keySQL is true if run r has the records of a key of an app's transactions.
+const keySQL = "r.agent = '" + record.TxAgent + "'"
+
+// hasKeysQuery is false if no run is that of a key. Unlike keySQL, it can use an index.
+const hasKeysQuery = `SELECT EXISTS (
+		SELECT 1 FROM run WHERE tenant = '` + record.DefaultTenant + `' AND name GLOB '` + record.TxRunPrefix + `*'
+	)`
 
 // emptySQL is true for the branch b of a run that has never had a state, as one whose only input became a dead letter.
 const emptySQL = "(b.head_step = 0 AND b.parent IS NULL)"
@@ -116,7 +130,10 @@ func (c *Cleaner) WarnOfDelayedExpiry() {
 // table run instead, eight times in a period and at least hourly, and in each pass for the disk budget.
 func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 	if c.pass.expiryRun == 0 {
-		period := c.policy.expiryPeriod()
+		period, err := c.searchPeriod(ctx)
+		if err != nil {
+			return false, err
+		}
 		now := c.store.SteadyUS()
 		due := period != 0 && now >= c.nextExpiryUS
 		if !due && !c.pass.overBudget {
@@ -145,8 +162,8 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 	runs, err := sqlite.RowIDs(ctx, c.store, "list expired runs",
 		`SELECT r.id
 		FROM run r
-		WHERE r.id > ?7 AND r.id <= ?8 AND `+expirableSQL+`
-		ORDER BY r.id LIMIT ?9`,
+		WHERE r.id > ?8 AND r.id <= ?9 AND `+expirableSQL+`
+		ORDER BY r.id LIMIT ?10`,
 		append(limits, c.pass.expiryRun, last.Int64, rows)...)
 	if len(runs) == rows {
 		last.Int64 = runs[rows-1]
@@ -164,6 +181,22 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 
 	c.pass.expiryRun = last.Int64
 	return err == nil, err
+}
+
+// searchPeriod is expiryPeriod, unless only the runs of keys can expire.
+func (c *Cleaner) searchPeriod(ctx context.Context) (time.Duration, error) {
+	if period := c.policy.expiryPeriod(); period > 0 {
+		return period, nil
+	}
+
+	var hasKeys bool
+	if err := c.store.Get(ctx, hasKeysQuery, nil, &hasKeys); err != nil {
+		return 0, fmt.Errorf("look for the runs of keys: %w", err)
+	}
+	if !hasKeys {
+		return 0, nil
+	}
+	return c.policy.KeepShipped, nil
 }
 
 // expiryLimits returns the parameters of expirableSQL. A run stays until its records have been kept for KeepShipped.
@@ -186,7 +219,14 @@ func (c *Cleaner) expiryLimits(ctx context.Context) (limits []any, err error) {
 		limits = append(limits, max(steps.checkpoint, least.checkpoint), max(records.ship, least.ship))
 		least = watermarks{} // the state of an idle run is current
 	}
-	return slices.Clip(append(limits, empty.checkpoint, empty.ship)), nil
+
+	var keys watermarks
+	if c.policy.KeepShipped > 0 {
+		if keys, err = c.watermarksAt(ctx, c.policy.KeepShipped); err != nil {
+			return nil, err
+		}
+	}
+	return slices.Clip(append(limits, empty.checkpoint, empty.ship, max(keys.ship, empty.ship))), nil
 }
 
 // runHorizons returns the watermarks up to which the disk budget removes runs. A run stays until its records are deleted,
@@ -284,7 +324,7 @@ func expireRun(ctx context.Context, tx *sqlite.Tx, run int64, limits []any, fold
 			(SELECT max(+ulid) FROM branch WHERE run = r.id),
 			(SELECT max(+ship_seq) FROM branch WHERE run = r.id)
 		FROM run r
-		WHERE r.id = ?7 AND `+expirableSQL,
+		WHERE r.id = ?8 AND `+expirableSQL,
 		append(limits, run), &tenant, &name, &live, &oldest, &gens, &branch, &shipSeq)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil

@@ -89,7 +89,7 @@ func (ch *checker) checkStore(ctx context.Context) storeChecks {
 	}
 
 	c.findings = slices.Concat([]Finding{checkFile(ch.db, c.node, x), checkSchema(x), checkPragmas(x),
-		checkInputs(ctx, store)},
+		checkInputs(ctx, store)}, c.growth.checkAppSize(checkCtx, store),
 		checkStuck(ctx, store), checkDamage(ctx, store), checkReports(ch.db), checkFolds(ctx, store))
 	if c.setup, err = setup.ReadNode(ctx, store); err != nil {
 		c.findings = append(c.findings, Finding{"setup", StateWarn, err.Error(), ""})

@@ -90,6 +90,23 @@ func checkNodeGrowth(ctx context.Context, store *sqlite.Store) growthCheck {
 	return g
 }
 
+// checkAppSize names the size of an app's tables if space is short and they are a cause.
+func (g growthCheck) checkAppSize(ctx context.Context, store *sqlite.Store) []Finding {
+	isOverBudget := g.set.MaxDisk > 0 && (g.set.OverBudget != "" || g.set.Used > g.set.MaxDisk)
+	if !isOverBudget && g.diskFree >= 2*g.reserve {
+		return nil
+	}
+
+	size, err := sqlite.DescribeAppSize(ctx, store)
+	switch {
+	case err != nil:
+		return []Finding{{"tables", StateSkip, err.Error(), ""}}
+	case size == "":
+		return nil
+	}
+	return []Finding{{"tables", StateWarn, size, "have the app delete rows, or provide more space"}}
+}
+
 // daysLeft returns the days until the disk is full or the reserve is reached. ok is false if there is no estimate.
 func (g growthCheck) daysLeft() (days float64, ok bool) {
 	bounded := g.set.MaxDisk > 0 && g.set.OverBudget == ""

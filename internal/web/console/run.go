@@ -42,7 +42,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	timeline, steps, err := c.timeline(ctx, d, branch, before, here, !dev.refusesRewind())
+	timeline, steps, err := c.timeline(ctx, d, branch, before, here, !dev.refusesRewind() && !isKey(d))
 	if err != nil {
 		return view{}, err
 	}
@@ -73,7 +73,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		return view{}, err
 	}
 
-	controls := g.If(!hasEnded(d), stopForms(&d.RunInfo, here))
+	controls := g.If(!hasEnded(d) && !isKey(d), stopForms(&d.RunInfo, here))
 	if dev != nil && dev.ownsRun() {
 		summary, err := c.deviceCard(ctx, dev, here)
 		if err != nil {
@@ -95,6 +95,9 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 }
 
 func hasEnded(d *query.RunDetail) bool { return d.Status == "done" || d.Status == "failed" }
+
+// isKey reports whether the run only holds the records of an app's transactions, so that no action applies to it.
+func isKey(d *query.RunDetail) bool { return d.Agent == record.TxAgent }
 
 func runHeader(d *query.RunDetail, hasInputForm bool, controls g.Node) g.Node {
 	return pageHeader(g.Group{runLabel(d.Tenant, d.Run), g.Text(" "), badge(d.Status)},
@@ -126,7 +129,7 @@ func (c *Console) stateCards(ctx context.Context, r *http.Request, d *query.RunD
 		return cards, nil
 	}
 
-	if !hasEnded(d) {
+	if !hasEnded(d) && !isKey(d) {
 		cards.send = actionOnly(card("send", "Send an input", sendForm(g.Group{runFields(&d.RunInfo), hidden("id", newInputID())}, "")))
 	}
 

@@ -22,6 +22,8 @@ func runNotice(d *query.RunDetail, pausedAt int64, back string) g.Node {
 	cause := g.Group{codeBlock(text(record.Shorten(ops.Cause(r.LastError), 2*previewBytes))), detailBlock(d.ErrorDetail)}
 	var content g.Node
 	switch {
+	case isKey(d):
+		content = notice("", h.P(g.Text("This run holds the messages and events of the app's transactions for one key. It takes no steps.")))
 	case r.Status == "paused":
 		advice := cmp.Or(when(r.Held, "An operator holds it and its calls until it is resumed."), "Fix the cause, and resume it.")
 		afterDrop := cmp.Or(when(r.Held, "The run stays paused."), "The run continues with its next input.")
