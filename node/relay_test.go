@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"postrider/executor"
 	"postrider/internal/mqtt"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -43,5 +45,28 @@ func TestRelayStoresNoInputsBeforeItsNodeHasRun(t *testing.T) {
 	testkit.Eventually(t, "the input is consumed", func() bool { return count("SELECT count(*) FROM inbox WHERE consumed_step = 1") == 1 })
 	if n := count("SELECT count(*) FROM inbox"); n != 1 {
 		t.Errorf("%d inputs are stored, want 1", n)
+	}
+}
+
+func TestNodeWithOnlyTablesHasRunAndIsNoSeparateRelay(t *testing.T) {
+	t.Parallel()
+	store := testkit.NewStore(t, sqlite.Options{})
+	o := echoOptions(t)
+	o.Agents = nil
+	o.apps.Migrations = []sqlite.Migration{{Number: 1, Name: "1_shop.sql", SQL: "CREATE TABLE item (name)"}}
+	n := open(t, store.Path(), o)
+
+	must(t, executor.Registered(t.Context(), store))
+	if newMonitor(n.db, &n.o).Report().Separate {
+		t.Error("the node's own relay is reported as a separate one")
+	}
+}
+
+func TestAgentOfTheKeysCannotBeHosted(t *testing.T) {
+	t.Parallel()
+	o := echoOptions(t)
+	o.Agents[record.TxAgent] = o.Agents["a"]
+	if err := o.validateAgents(); err == nil || !strings.Contains(err.Error(), "reserved") {
+		t.Errorf("got %v", err)
 	}
 }
