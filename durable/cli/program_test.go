@@ -41,6 +41,9 @@ func shopMain(version string) {
 	if behavior, isService := strings.CutPrefix(version, "serve "); isService {
 		serviceMain(behavior)
 	}
+	if scripts, hasTables := strings.CutPrefix(version, "tables "); hasTables {
+		tablesMain(scripts)
+	}
 
 	flags := flag.NewFlagSet("", flag.ContinueOnError)
 	bankURL := flags.String("bank-url", "none", "`URL` of the bank")

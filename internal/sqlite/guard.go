@@ -31,9 +31,15 @@ func isOwn(name string) bool {
 	return ownNames()[name] || strings.HasPrefix(name, ownPrefix)
 }
 
+// hidesFunction reports whether a table of that name would hide one of SQLite's table-valued functions from the node's queries.
+func hidesFunction(name string) bool {
+	name = strings.ToLower(name)
+	return name == "json_each" || name == "json_tree" || name == "dbstat" || strings.HasPrefix(name, "pragma_")
+}
+
 func checkNames(names ...string) error {
 	for _, name := range names {
-		if isOwn(name) {
+		if isOwn(name) || hidesFunction(name) {
 			return fmt.Errorf("the name %s belongs to Postrider; give the app's table, index, view or trigger another one", name)
 		}
 	}
@@ -66,11 +72,11 @@ func (g *guard) during(f func() error) error {
 	return err
 }
 
-func (g *guard) authorize(action sqlite.AuthorizerActionCode, first, second, database, _ string) sqlite.AuthorizerReturnCode {
+func (g *guard) authorize(action sqlite.AuthorizerActionCode, first, second, _, _ string) sqlite.AuthorizerReturnCode {
 	if !g.active {
 		return sqlite.AuthorizerOK
 	}
-	if err := g.check(action, first, second, database); err != nil {
+	if err := g.check(action, first, second); err != nil {
 		g.refusal = err
 		return sqlite.AuthorizerDeny
 	}
@@ -83,19 +89,22 @@ func (g *guard) authorize(action sqlite.AuthorizerActionCode, first, second, dat
 }
 
 // check returns the reason to refuse an action. sqlite.org/c3ref/c_alter_table.html describes first and second.
-func (g *guard) check(action sqlite.AuthorizerActionCode, first, second, database string) error {
+func (g *guard) check(action sqlite.AuthorizerActionCode, first, second string) error {
+	if g.migrating {
+		return checkMigrationAction(action, first, second)
+	}
+
 	switch action {
 	case sqlite.AuthSelect, sqlite.AuthRead, sqlite.AuthFunction, sqlite.AuthRecursive:
 		return nil
 
 	case sqlite.AuthPragma:
-		isNeededBySQLite := first == "data_version" || first == "quick_check" && g.migrating // for FTS5 and ALTER TABLE
-		if isNeededBySQLite {
+		if first == "data_version" { // FTS5 needs it
 			return nil
 		}
 
 	case sqlite.AuthInsert, sqlite.AuthUpdate, sqlite.AuthDelete:
-		if first == "sqlite_sequence" && !g.migrating { // the node would use its IDs again
+		if first == "sqlite_sequence" { // the node would use its IDs again
 			return errors.New("an app must not write to sqlite_sequence")
 		}
 		return checkNames(first)
@@ -103,14 +112,41 @@ func (g *guard) check(action sqlite.AuthorizerActionCode, first, second, databas
 	case sqlite.AuthCreateTable, sqlite.AuthCreateIndex, sqlite.AuthCreateTrigger, sqlite.AuthCreateView,
 		sqlite.AuthCreateVTable, sqlite.AuthAlterTable, sqlite.AuthReindex,
 		sqlite.AuthDropTable, sqlite.AuthDropIndex, sqlite.AuthDropTrigger, sqlite.AuthDropView, sqlite.AuthDropVTable:
-		if g.migrating && database != "temp" {
-			return checkNames(first, second)
-		}
-		return errors.New("only a migration can change the schema, and it cannot create temporary objects")
+		return errors.New("only a migration can change the schema")
 	}
 
 	return errors.New("the node owns the connection, so an app cannot use BEGIN, COMMIT, ROLLBACK, SAVEPOINT, PRAGMA, " +
 		"ATTACH, ANALYZE or temporary objects")
+}
+
+// checkMigrationAction is check for a migration, which has a connection of its own.
+func checkMigrationAction(action sqlite.AuthorizerActionCode, first, second string) error {
+	switch action {
+	case sqlite.AuthSelect, sqlite.AuthFunction, sqlite.AuthRecursive:
+		return nil
+
+	case sqlite.AuthRead:
+		if isOwn(first) { // a view or a trigger would break with the node's next schema
+			return checkNames(first)
+		}
+		return nil
+
+	case sqlite.AuthInsert, sqlite.AuthUpdate, sqlite.AuthDelete:
+		return checkNames(first)
+
+	case sqlite.AuthPragma:
+		name := strings.ToLower(first)
+		isNeededBySQLite := name == "data_version" || name == "quick_check" || name == "page_size" && second == ""
+		if isNeededBySQLite || name == "legacy_alter_table" { // FTS5, ALTER TABLE and R*Tree use the first three
+			return nil
+		}
+		return fmt.Errorf("the node owns the database's settings; remove PRAGMA %s", name)
+
+	case sqlite.AuthTransaction, sqlite.AuthSavepoint, sqlite.AuthAttach, sqlite.AuthDetach, sqlite.AuthAnalyze:
+		return errors.New("a migration cannot use ROLLBACK, SAVEPOINT, ATTACH or ANALYZE")
+	}
+
+	return checkNames(first, second) // the other actions create, alter or drop an object
 }
 
 // installGuard waits for the first turn of a connection, because it makes SQLite prepare every statement again.

@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 		"write": writeRows, "group": writeGroups, "open": openOnly, "create": createNode, "die": createUntil,
 		"upgrade": upgradeUntil, "hold": holdWriteLock, "lock": holdLock, "pass": checkSharedLock, "restore": restoreUntil,
 		"embed": embed, "embed-posix": embedWithPOSIXLocks, "upgrade-limited": upgradeWithLimitedFiles,
+		"migrate": migrateUntilKilled, "import": importUntilKilled,
 	}[program], os.Getenv("POSTRIDER_TEST_PATH")
 	if err := run(arg); err != nil {
 		fmt.Println("error", err)

@@ -72,6 +72,7 @@ var exitStatuses = []struct {
 	{sqlite.ErrLocked, ExitConflict, "stop that process first, or select another database with --db FILE"},
 	{fold.ErrOtherName, ExitConflict, "omit --name, or select another database with --db FILE"},
 	{sqlite.ErrOtherNode, ExitConflict, "omit --node, or select another database with --db FILE"},
+	{sqlite.ErrHasTables, ExitConflict, ""},
 	{executor.ErrConflict, ExitConflict, ""},
 	{syscall.EADDRINUSE, ExitConflict,
 		"check whether a broker such as Mosquitto or another postrider dev is running, " +

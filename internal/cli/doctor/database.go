@@ -95,6 +95,7 @@ func (ch *checker) checkStore(ctx context.Context) storeChecks {
 		c.findings = append(c.findings, Finding{"setup", StateWarn, err.Error(), ""})
 	}
 	c.findings = append(c.findings, checkDevices(ctx, store, c.setup.Report.Agents)...)
+	c.findings = append(c.findings, checkMigrations(ctx, store, ch.migrations)...)
 
 	c.wallUS = x.WallUS
 	return c

@@ -67,12 +67,13 @@ func (r Report) JSON(f *Finding) []byte {
 type checker struct {
 	db          string
 	missingHint string
+	migrations  []sqlite.Migration
 	log         *slog.Logger
 }
 
 // Run runs all checks. It returns an error only if ctx ends first; a check that fails is a finding.
 func Run(ctx context.Context, d Options) (Report, error) {
-	ch := &checker{db: d.DB, missingHint: d.MissingHint, log: d.Logger}
+	ch := &checker{db: d.DB, missingHint: d.MissingHint, migrations: d.Builtin.Migrations, log: d.Logger}
 	store := ch.checkStore(ctx)
 	node := store.node
 	store.growth.assume(&d.Retention)
