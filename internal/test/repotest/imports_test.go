@@ -76,6 +76,7 @@ var arrows = map[string][]string{
 	"examples/go/assistant": {"agent", "durable", "durable/cli"},
 	"examples/go/light":     {"durable", "durable/cli"},
 	"examples/go/order":     {"durable", "durable/cli"},
+	"examples/go/service":   {"durable", "durable/cli", "node"},
 	"durable": { // never internal/cli, which a program that embeds a node must not link
 		"executor", "executor/runner", "internal/embedded", "internal/sqlite",
 		"agent", "internal/device", "durable/internal/value", "executor/query", "internal/builtin", "internal/delta",
@@ -365,6 +366,7 @@ var onlyImporters = map[string][]string{
 		"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint",
 		"internal/host/agenthost", "internal/host/llm", "internal/test/llmtest", "internal/mqtt",
 		"internal/test/testkit", "internal/test/benchtest", "internal/host/tool", "examples/go/assistant",
+		"examples/go/service",
 	},
 	"github.com/cloudevents/sdk-go": nil, // an independent reader, for tests
 }
