@@ -31,7 +31,7 @@ func TestTutorialCommands(t *testing.T) {
 // The guides assume an installed program.
 func TestGuideCommands(t *testing.T) {
 	t.Parallel()
-	for _, guide := range []string{"install", "agents", "workflows", "testing", "devices", "go", "operating/rewind"} {
+	for _, guide := range []string{"install", "agents", "workflows", "testing", "devices", "go", "outbox", "operating/rewind"} {
 		t.Run(guide, func(t *testing.T) {
 			t.Parallel()
 			followPage(t, "docs/"+guide+".md", pathWith(filepath.Dir(binary(t))))
@@ -95,20 +95,30 @@ var (
 // followPage does what a page tells its reader to do, in one shell and in a copy of the repository. It changes only the ports,
 // because the defaults may be in use. The shell also gets the variables in env.
 func followPage(t *testing.T, page string, env ...string) {
-	env = append(env, goSettings(t)...)
-	dir := copyRepository(t)
-	text, err := os.ReadFile(filepath.Join(dir, page))
+	followText(t, page, readPage(t, page), env...)
+}
+
+func readPage(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repositoryRoot(t), page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	mqttAddr, httpAddr := mqtttest.Port(t), mqtttest.Port(t)
+	return string(text)
+}
+
+// followText is followPage for a part of a page.
+func followText(t *testing.T, page, text string, env ...string) {
+	env = append(env, goSettings(t)...)
+	dir := copyRepository(t)
+	mqttAddr, httpAddr, webAddr := mqtttest.Port(t), mqtttest.Port(t), mqtttest.Port(t)
 	_, mqttPort, _ := net.SplitHostPort(mqttAddr)
 	_, secondPort, _ := net.SplitHostPort(mqtttest.Port(t))
-	ports := strings.NewReplacer("1883", mqttPort, "1884", secondPort, "127.0.0.1:8420", httpAddr)
+	ports := strings.NewReplacer("1883", mqttPort, "1884", secondPort, "127.0.0.1:8420", httpAddr, "127.0.0.1:8080", webAddr)
 	sh := startShell(t, dir, append(env, "POSTRIDER_MQTT="+mqttAddr, "POSTRIDER_LISTEN="+httpAddr, "TMPDIR="+t.TempDir())...)
 
 	checked := 0
-	for _, block := range codeBlock.FindAllStringSubmatch(string(text), -1) {
+	for _, block := range codeBlock.FindAllStringSubmatch(text, -1) {
 		file, language, code, want := block[1], block[2], ports.Replace(block[3]), block[4]
 		if want != "" {
 			checked++
@@ -120,6 +130,9 @@ func followPage(t *testing.T, page string, env ...string) {
 		case foreground.MatchString(code):
 			sh.expect(strings.TrimRight(code, " &\n")+" &\n", "")
 			awaitReady(t, httpAddr)
+			if strings.Contains(code, webAddr) { // a program's own server starts after its node
+				sh.poll("curl -s "+webAddr, "")
+			}
 		case readOnly.MatchString(code):
 			code = pause.ReplaceAllString(code, "")
 			start, last := throughDev.FindString(code), readOnly.FindString(code)
@@ -134,7 +147,7 @@ func followPage(t *testing.T, page string, env ...string) {
 			sh.expect(regexp.MustCompile(`(?m)^make test\b.*`).ReplaceAllString(code, "make -n test"), want)
 		}
 	}
-	if blocks := strings.Count(string(text), "```text\n"); checked == 0 || checked != blocks {
+	if blocks := strings.Count(text, "```text\n"); checked == 0 || checked != blocks {
 		t.Errorf("%s shows %d outputs, of which %d were checked", page, blocks, checked)
 	}
 }

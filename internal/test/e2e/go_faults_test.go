@@ -13,9 +13,18 @@ import (
 	"postrider/internal/test/mqtttest"
 )
 
+// Each section of the page starts its own node.
 func TestGoExampleCommands(t *testing.T) {
 	t.Parallel()
-	followPage(t, "examples/go/README.md")
+	const page = "examples/go/README.md"
+	for section := range strings.SplitSeq(readPage(t, page), "\n## ") {
+		if heading, text, _ := strings.Cut(section, "\n"); strings.Contains(text, "```sh\n") {
+			t.Run(heading, func(t *testing.T) {
+				t.Parallel()
+				followText(t, page, text)
+			})
+		}
+	}
 }
 
 // The node is killed while the call awaits approval. The server refuses any request that a real one would.
