@@ -104,6 +104,35 @@ func TestRestoreRetractsTheLaterEventsOfKeys(t *testing.T) {
 	}
 }
 
+func TestKeyContinuesAfterASalvageAndInACopy(t *testing.T) {
+	t.Parallel()
+	n, f := newKeyNode(t)
+	n.emitOnKey("a", 1)
+	n.Exec("CREATE TABLE salvage_record (x)")
+	if s := n.salvage(t); len(s.Lost)+len(s.Ended)+len(s.DamagedTables) > 0 {
+		t.Errorf("the salvage gives %+v", s)
+	}
+	n.session()
+	f.sync()
+	f.mustShow("tx-a:1")
+
+	n.emitOnKey("a", 2)
+	copied := filepath.Join(t.TempDir(), "copy.db")
+	n.Must(sqlite.Backup(t.Context(), n.path, copied, nil))
+	n.emitOnKey("a", 3)
+	f.sync()
+
+	testkit.Must(t, n.store.Close())
+	n.path = copied
+	n.open(t, singleAgent(scripted), noBackoff)
+	n.session()
+	n.emitOnKey("a", 4)
+	f.sync()
+	if got := f.value("SELECT group_concat(data, ' ' ORDER BY data) FROM events WHERE type = 'e'"); got != "1 2 4" {
+		t.Errorf("the fold has the events %s", got)
+	}
+}
+
 func TestNoOperationBlocksAKey(t *testing.T) {
 	t.Parallel()
 	n, f := newKeyNode(t)

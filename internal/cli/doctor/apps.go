@@ -34,7 +34,8 @@ func checkApps(ctx context.Context, d Options) (set *app.Set, found []Finding) {
 func describeApp(d Options, name string, declared *app.Declaration, allTools []string) []Finding {
 	found := []Finding{{"app " + name, StateOK, fmt.Sprintf("agents: %d, tools: %d, subscriptions: %d, schedules: %d",
 		len(declared.Agents), len(declared.Tools), len(declared.Subscriptions), len(declared.Schedules)), ""}}
-	if len(declared.Agents)+len(declared.Tools) == 0 {
+	hasTables := name == d.Program && len(d.Builtin.Migrations) > 0
+	if len(declared.Agents)+len(declared.Tools) == 0 && !hasTables {
 		found[0].State, found[0].Hint = StateWarn, "declare agents and tools before app.main() is called"
 	} else if declared.Strict != nil && !*declared.Strict {
 		found[0].Hint = "the app's SDK is older than 0.7.0, and guesses what validators and a failed gather mean; " +

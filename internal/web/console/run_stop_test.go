@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"postrider/agent"
+	"postrider/durable"
 	"postrider/internal/trait"
 	"postrider/node"
 )
@@ -83,4 +84,14 @@ func TestSkipIsRefusedForAnOldSDK(t *testing.T) {
 	s.send("r", "t", "1")
 
 	s.await("/runs/default/r", "The undo void").submit("Skip the undo").wantStatus(409).wantText("too old to skip an undo")
+}
+
+func TestRunOfAKeyOffersNoAction(t *testing.T) {
+	s := newSite(t, nil)
+	must(t, durable.Transact(t.Context(), s.Node, func(_ context.Context, tx *durable.Tx) error {
+		tx.Emit("orders", "order.placed", 1)
+		return nil
+	}))
+	s.get("/runs/default/tx-orders").wantText("It takes no steps.").
+		wantNoText("Cancel by force").wantNoText("Send an input").wantNoText("Rewind")
 }
