@@ -296,6 +296,31 @@ func TestTransactionSurvivesANeighbourThatEndsTheirCommit(t *testing.T) {
 	})
 }
 
+func TestRecordsOfOneCommitKeepTheirOrderAroundARefusedTransaction(t *testing.T) {
+	t.Parallel()
+	durabletest.Test(t, durable.App{shopTables}, func(t *testing.T, n *durabletest.Node) {
+		emit := func(key string, number int) func(context.Context, *durable.Tx) error {
+			return func(_ context.Context, tx *durable.Tx) (err error) {
+				tx.Emit(key, "counted", number)
+				if number == 0 { // it fails after its record has been appended
+					_, err = tx.Exec("INSERT INTO part VALUES (9)")
+				}
+				return err
+			}
+		}
+
+		errs := inOneGroup(t, n.Embedded(), emit("a", 1), emit("a", 2), emit("a", 0), emit("a", 3), emit("b", 4), emit("a", 5))
+		if want := []error{nil, nil, durable.ErrConstraint, nil, nil, nil}; !slices.EqualFunc(errs, want, errors.Is) {
+			t.Errorf("the results are %q", errs)
+		}
+
+		got := selectText(t, n.Embedded(), `SELECT group_concat(lsn || ':' || data, ' ' ORDER BY id) FROM outbox WHERE type = 'counted'`)
+		if got != "2:1 3:2 4:3 2:4 5:5" {
+			t.Errorf("the records are %s", got)
+		}
+	})
+}
+
 func TestStuckTransactionsDelayATimerByOneLimit(t *testing.T) {
 	t.Parallel()
 	water := durable.NewWorkflow("water", func(w *durable.Workflow, _ struct{}) (struct{}, error) {

@@ -43,7 +43,8 @@ type stream struct {
 
 // Begin starts a transaction of the program's own code, to which the Limits apply as to an outside input.
 func (e *Executor) Begin(ctx context.Context) (*Tx, error) {
-	_, refusal := Intake(ctx, e.store, record.DefaultTenant) // in advance, because no other write can run meanwhile
+	// This is checked in advance, because no other write can run during the transaction.
+	refusal := inbox.IntakeUnder(ctx, e.store, e.o.Limits, record.DefaultTenant)
 
 	t, err := e.begin(ctx, 1)
 	if err != nil {
@@ -53,8 +54,7 @@ func (e *Executor) Begin(ctx context.Context) (*Tx, error) {
 		if tenant == record.DefaultTenant {
 			return refusal
 		}
-		_, err := Intake(ctx, e.store, tenant)
-		return err
+		return inbox.IntakeUnder(ctx, e.store, e.o.Limits, tenant)
 	}
 	return t, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	lib "modernc.org/sqlite/lib"
@@ -36,6 +37,7 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 	}
 
 	unitErrs := map[*request]error{}
+	timed := start // the transaction's times are at least this late
 	for i := 0; i < len(group); i++ {
 		r := group[i]
 		savepoints = savepoints || r.turn
@@ -47,7 +49,9 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 			w.capacity = 0
 		}
 		if i == len(group)-1 {
-			if group = w.extendGroup(group, start); i < len(group)-1 {
+			group = w.extendGroup(group, start)
+			if slices.ContainsFunc(group[i+1:], func(r *request) bool { return r.mayBeNewerThan(timed) }) {
+				timed = time.Now()
 				if _, serr := w.updateMeta(0); serr != nil { // a unit's times must not predate its submission
 					err = &abortedError{serr}
 				}
@@ -171,6 +175,7 @@ func (w *writer) begin() (seq int64, err error) {
 	}
 
 	w.tx.abortErr, w.tx.stmtFailed = nil, false
+	w.tx.Memo = nil
 	unrevisable := w.unrevisable
 	if seq, err = w.updateMeta(1); err != nil {
 		w.rollback()
@@ -265,6 +270,9 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 	w.tx.endUnit()
 	if aborted := w.tx.abortErr; aborted != nil && err == nil { // the unit ignored the error
 		err = aborted
+	}
+	if err != nil || !r.turn {
+		w.tx.Memo = nil
 	}
 
 	// After it has met a malformed page, SQLite fails every write of the transaction, including those of other units.

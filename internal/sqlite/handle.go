@@ -29,13 +29,18 @@ func (h *handle) setLastRowID(id int64) { lib.Xsqlite3_set_last_insert_rowid(h.t
 // changes counts the rows that the connection has ever inserted, updated or deleted.
 func (h *handle) changes() int64 { return lib.Xsqlite3_total_changes64(h.tls, h.db) }
 
-func (h *handle) violatesDeferredKey() bool {
+func (h *handle) violatesDeferredKey() bool { return h.status(lib.SQLITE_DBSTATUS_DEFERRED_FKS) != 0 }
+
+// spills counts the pages that the connection has written before their commit, because its cache was full.
+func (h *handle) spills() int32 { return h.status(lib.SQLITE_DBSTATUS_CACHE_SPILL) }
+
+func (h *handle) status(op int32) int32 {
 	const size = 2 * 4 // the current and the highest value
 	values := h.tls.Alloc(size)
 	defer h.tls.Free(size)
 
-	lib.Xsqlite3_db_status(h.tls, h.db, lib.SQLITE_DBSTATUS_DEFERRED_FKS, values, values+4, 0)
-	return *pointerAt[int32](values) != 0
+	lib.Xsqlite3_db_status(h.tls, h.db, op, values, values+4, 0)
+	return *pointerAt[int32](values)
 }
 
 // interruptAfter makes every statement fail from d on, until stop is called. It then also calls notify, and closes

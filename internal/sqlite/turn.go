@@ -109,7 +109,7 @@ func (t *Turn) awaitConnection(ctx context.Context) error {
 }
 
 func (t *Turn) newRequest() *request {
-	return &request{unit: t.serve, turn: true, done: make(chan error, 1)}
+	return &request{unit: t.serve, turn: true, queued: time.Now(), done: make(chan error, 1)}
 }
 
 // Context returns the context for the app's code, which ends with the turn. A write of the store with that context fails
@@ -251,7 +251,7 @@ func (t *Turn) serve(ctx context.Context, tx *Tx) error {
 	if err := tx.installGuard(); err != nil {
 		return err
 	}
-	before, err := tx.measure(ctx)
+	room, err := t.store.writer.beginRoomCheck(ctx, t.reserve)
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func (t *Turn) serve(ctx context.Context, tx *Tx) error {
 	if err := checkDeferredKeys(tx); err != nil {
 		return err
 	}
-	if err := t.store.writer.checkRoom(ctx, t.reserve, before); err != nil {
+	if err := t.store.writer.endRoomCheck(ctx, room); err != nil {
 		return err
 	}
 	return t.last(ctx, tx)

@@ -19,6 +19,7 @@ const (
 type turnQueue struct {
 	requests chan *request
 
+	disk      *diskSample      // nil until the first turn of the current group
 	slowSince time.Time        // the start of a slow turn of the current group, if it has one
 	rest      <-chan time.Time // not nil while turns must wait
 }
@@ -33,6 +34,7 @@ func (q *turnQueue) ready() <-chan *request {
 
 // endGroup begins the rest after a slow turn. That turn's time includes the commit, which may have had much to write.
 func (q *turnQueue) endGroup() {
+	q.disk = nil
 	if !q.slowSince.IsZero() {
 		q.rest = time.After(time.Since(q.slowSince) / restShare)
 		q.slowSince = time.Time{}

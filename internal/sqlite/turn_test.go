@@ -127,6 +127,16 @@ func TestTurnMustNotGrowIntoTheReserve(t *testing.T) {
 	})
 }
 
+func TestLargeTurnIsCheckedAlthoughTheRoomWasAmple(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newAppStore(t, Options{Disk: func(string) (left, size float64, err error) { return ampleRoom, 1 << 30, nil }})
+		if err := transact(t, s, noReserve, "INSERT INTO item (data) VALUES (zeroblob(?))", ampleRoom); !errors.Is(err, ErrReserve) {
+			t.Errorf("the turn returned %v", err)
+		}
+	})
+}
+
 func TestTurnCanDeleteAgainOnceAReaderHasReleasedTheWAL(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -39,6 +39,10 @@ type Tx struct {
 	abortErr        error // the error that aborted the whole transaction
 	stmtFailed      bool  // a statement failed in this transaction
 
+	// Memo lets a turn's unit leave a value for the next turn. The writer resets it at the start of a transaction, after a
+	// rollback, and after any other unit.
+	Memo any
+
 	// These are for the statements of apps.
 	handle   *handle
 	guard    guard

@@ -65,11 +65,15 @@ type request struct {
 	state atomic.Int32
 	done  chan error // buffered, so that the writer never waits for the caller
 
-	turn        bool     // the unit is that of a Turn
+	turn   bool      // the unit is that of a Turn
+	queued time.Time // set only for a turn
+
 	deferred    bool     // the unit waits for a transaction that another write starts; see Store.Defer
 	madeRoom    bool     // the unit has failed on a full disk, and is being retried
 	afterCommit []func() // the callbacks from the unit's latest run
 }
+
+func (r *request) mayBeNewerThan(t time.Time) bool { return !r.turn || r.queued.After(t) }
 
 // writer holds the state of the goroutine that owns the store's write connection.
 type writer struct {

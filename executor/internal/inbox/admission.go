@@ -132,7 +132,16 @@ func intake(ctx context.Context, store *sqlite.Store, tenant string, refuseFrom 
 	if err != nil {
 		return "", fmt.Errorf("read limits: %w", err)
 	}
+	return l.check(ctx, store, tenant, refuseFrom)
+}
 
+// IntakeUnder is Intake for the node itself, which knows its limits.
+func IntakeUnder(ctx context.Context, store *sqlite.Store, l Limits, tenant string) error {
+	_, err := l.check(ctx, store, tenant, DiskReserve)
+	return err
+}
+
+func (l Limits) check(ctx context.Context, store *sqlite.Store, tenant string, refuseFrom DiskLevel) (near string, err error) {
 	var warnings, reached []string
 	report := func(refuses bool, format string, args ...any) {
 		text := fmt.Sprintf(format, args...)

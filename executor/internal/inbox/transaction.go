@@ -58,15 +58,27 @@ func SubmitWithin(
 	return s, nil
 }
 
+// keyHead is the sqlite.Tx.Memo that saves consecutive transactions with the same key a query.
+type keyHead struct {
+	key  string
+	head outbox.Head
+}
+
 // AppendToKey appends the records of an app's transaction to the run of a key. That run takes no steps.
-func AppendToKey(ctx context.Context, tx *sqlite.Tx, key string, records []record.Record) error {
-	head, err := openKey(ctx, tx, key)
-	if err != nil {
-		return fmt.Errorf("the key %s: %w", key, err)
+func AppendToKey(ctx context.Context, tx *sqlite.Tx, key string, records []record.Record) (err error) {
+	last, known := tx.Memo.(keyHead)
+	head := last.head
+	if !known || last.key != key {
+		if head, err = openKey(ctx, tx, key); err != nil {
+			return fmt.Errorf("the key %s: %w", key, err)
+		}
 	}
 
-	_, err = history.Append(ctx, tx, head, 0, records)
-	return err
+	if head, err = history.Append(ctx, tx, head, 0, records); err != nil {
+		return err
+	}
+	tx.Memo = keyHead{key, head}
+	return nil
 }
 
 // openKey returns the head of a key's run, which it starts if necessary. Any sender can give the run's name to a run of
