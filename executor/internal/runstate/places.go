@@ -145,7 +145,7 @@ func fillPlaces(ctx context.Context, tx *sqlite.Tx, agent string) error {
 
 // ApplyLimits follows when the limits in table agent have been stored. The runs of an agent without a limit stop waiting.
 func ApplyLimits(ctx context.Context, tx *sqlite.Tx) error {
-	const unlimited = "agent NOT IN (SELECT name FROM agent WHERE concurrency IS NOT NULL)"
+	const unlimited = "agent IN (SELECT name FROM agent WHERE concurrency IS NULL)"
 	released, err := sqlite.RowIDs(ctx, tx, "list the runs that need no place",
 		"SELECT run FROM postrider_place WHERE held_us IS NULL AND "+unlimited)
 	if err != nil {
