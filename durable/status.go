@@ -23,6 +23,7 @@ type Status[P any] struct {
 	Progress P `json:"progress"`
 
 	// Reason says why the run needs an operator, has failed or was cancelled. It never has the text of a plain error.
+	// A running run has one only while it waits for a place under [WorkflowDef.Concurrency].
 	Reason string `json:"reason,omitempty"`
 }
 
@@ -89,6 +90,9 @@ func parseStatus[P any](description []byte) (s Status[P], err error) {
 	r.update(description)
 
 	s = Status[P]{State: r.Status, Reason: r.Reason}
+	if r.WaitsFor != "" {
+		s.Reason = "the run waits for a " + r.WaitsFor
+	}
 	if string(r.Progress) == "null" {
 		return s, nil
 	}

@@ -200,3 +200,23 @@ func TestWatchEndsWithAnError(t *testing.T) {
 		want("end")
 	})
 }
+
+func TestWatchSaysWhileARunWaitsForAPlace(t *testing.T) {
+	t.Parallel()
+	durabletest.Test(t, durable.App{waitsForever.Concurrency(1)}, func(t *testing.T, n *durabletest.Node) {
+		n.Send("waits", "a", "start", "")
+		n.Send("waits", "b", "start", "")
+
+		var reasons []string
+		for s, err := range waitsForever.Watch[struct{}](t.Context(), n.Embedded(), "b") {
+			testkit.Must(t, err)
+			if reasons = append(reasons, s.Reason); len(reasons) == 2 {
+				break
+			}
+			n.Send("waits", "a", "stop", nil)
+		}
+		if got := fmt.Sprintf("%q", reasons); got != `["the run waits for a free place" ""]` {
+			t.Errorf("the reasons are %s", got)
+		}
+	})
+}

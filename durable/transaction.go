@@ -49,7 +49,7 @@ func Transact(ctx context.Context, n *node.Node, f func(context.Context, *Tx) er
 		err = ctx.Err()
 	}
 	if err == nil {
-		return embedded.NodeOf(n).EndWrite(tx.Commit(ctx, nil))
+		return tx.Commit(ctx, nil)
 	}
 
 	cause := tx.Rollback()

@@ -14,6 +14,7 @@ import (
 	"postrider/durable"
 	"postrider/durable/durabletest"
 	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/test/testkit"
 	"postrider/node"
 )
@@ -130,6 +131,10 @@ func TestFailingTxToolDegradesHealthUntilItsCallEnds(t *testing.T) {
 
 	testkit.Must(t, flow.Start(t.Context(), n, "a", "lamp"))
 	testkit.Eventually(t, "the call is reported", isReported)
+
+	if stuck, err := query.CountStuck(t.Context(), n.Store()); stuck.FailingTransactions != 1 {
+		t.Errorf("the stuck work is %+v, %v", stuck, err)
+	}
 
 	_, err := admin.FailCall(t.Context(), n.Store(), selectText(t, n, "SELECT ulid FROM call"), "given up", "")
 	testkit.Must(t, err)

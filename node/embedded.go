@@ -38,21 +38,14 @@ func (n internals) Submit(ctx context.Context, in executor.Input) error {
 	}
 
 	_, err := n.executor.Submit(ctx, in)
-	return n.EndWrite(err)
+	return stoppedIfClosed(err)
 }
 
 func (n internals) Cancel(ctx context.Context, workflow, run, reason string) error {
 	if n.lifetime.Err() != nil {
 		return ErrStopped
 	}
-	return n.EndWrite(n.executor.Cancel(ctx, workflow, run, reason))
-}
-
-func (n internals) EndWrite(err error) error {
-	if err == nil && n.afterWrite != nil {
-		n.afterWrite()
-	}
-	return stoppedIfClosed(err)
+	return stoppedIfClosed(n.executor.Cancel(ctx, workflow, run, reason))
 }
 
 func (internals) Fail(err error) error { return err }

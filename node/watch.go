@@ -124,7 +124,13 @@ func (w *watch) readStored(ctx context.Context) (ops.Result, error) {
 
 	// The read does not tell another agent's run from none, or a pending start from a run that has only early inputs.
 	if errors.Is(err, ErrNotFound) || err == nil && result.AwaitsStart {
-		err = cmp.Or(w.n.executor.CheckKnown(ctx, w.q.Agent, w.q.Run), err)
+		unknown := w.n.executor.CheckKnown(ctx, w.q.Agent, w.q.Run)
+		if errors.Is(unknown, ErrNotFound) && err == nil { // the run may have refused its start since the read
+			if result, err = w.q.Read(ctx, w.n.Store()); !result.AwaitsStart {
+				unknown = nil
+			}
+		}
+		err = cmp.Or(unknown, err)
 	}
 	if err != nil {
 		return ops.Result{}, err

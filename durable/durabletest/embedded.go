@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"testing/synctest"
 	"time"
 
 	"postrider/executor/query"
@@ -21,7 +20,7 @@ import (
 // Virtual time passes while the program's code waits, as for the result of a workflow. A wait that does not end fails the test.
 func (n *Node) Embedded() *node.Node {
 	n.T.Helper()
-	if n.onTestGoroutine() {
+	if currentGoroutine().id == n.watchdog.test.Load().id { // two goroutines must not be in synctest.Wait
 		n.settle()
 	}
 	if n.node == nil {
@@ -30,16 +29,6 @@ func (n *Node) Embedded() *node.Node {
 
 	n.embedding.lend(n.node)
 	return n.node
-}
-
-// onTestGoroutine reports whether the caller may use synctest.Wait, which two goroutines must not do at once.
-func (n *Node) onTestGoroutine() bool { return currentGoroutine().id == n.watchdog.test.Load().id }
-
-// afterWrite lets the node finish what a write has caused, so that a handler's next request does not race with that.
-func (n *Node) afterWrite() {
-	if n.onTestGoroutine() {
-		synctest.Wait()
-	}
 }
 
 // The program's own code may wait for maxWait. Schedules and polls make virtual time slow, so the wait also ends after

@@ -74,16 +74,6 @@ func TestMethodsSeeTheWorkOfAHandler(t *testing.T) {
 	}
 }
 
-func TestHandlerThatIsBuiltOnceSeesTheWorkOfItsWrite(t *testing.T) {
-	Test(t, shop, func(t *testing.T, n *Node) {
-		live := n.Embedded()
-		serve(routes(live), "PUT", "/unpaid")
-
-		r, _ := query.Show(t.Context(), live.Store(), "default", "r")
-		mustEqual(t, []string{r.WaitsFor}, "input paid")
-	})
-}
-
 func TestShowExpectsThePauseThatAHandlerHasCaused(t *testing.T) {
 	Test(t, shop, func(t *testing.T, n *Node) {
 		serve(routes(n.Embedded()), "PUT", "/buggy")

@@ -255,6 +255,7 @@ type Stuck struct {
 	Held       int64 // branches held up by a record whose delivery has failed repeatedly
 
 	UncertainCalls, AwaitingApproval int64
+	FailingTransactions              int64 // calls of durable.NewTxTool that wait for a retry
 
 	PendingFailures int64 // runs that have a RunInfo.PendingFailure
 }
@@ -267,12 +268,13 @@ const stuckSQL = `SELECT
 			+ (SELECT count(*) FROM device_queue WHERE hold_us IS NOT NULL AND shipped < exportable),
 		(SELECT count(*) FROM call WHERE finished = 0 AND status = 'uncertain'),
 		(SELECT count(*) FROM call WHERE finished = 0 AND status = 'awaiting_approval'),
+		(SELECT count(*) FROM call WHERE finished = 0 AND transactional AND failures > 0),
 		(SELECT count(*) FROM ` + waits.FailingRunsSQL + `)`
 
 // CountStuck counts paused runs, dead inputs, held branches, pending failures and the calls that wait for an operator.
 func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
 	err = store.Get(ctx, stuckSQL, nil,
-		&s.Paused, &s.DeadInputs, &s.Held, &s.UncertainCalls, &s.AwaitingApproval, &s.PendingFailures)
+		&s.Paused, &s.DeadInputs, &s.Held, &s.UncertainCalls, &s.AwaitingApproval, &s.FailingTransactions, &s.PendingFailures)
 	if err != nil {
 		return Stuck{}, fmt.Errorf("count stuck work: %w", err)
 	}

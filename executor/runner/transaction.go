@@ -11,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/validate"
+	"postrider/internal/secret"
 	"postrider/internal/sqlite"
 )
 
@@ -135,7 +136,7 @@ func (r *Runner) endTransaction(ctx context.Context, s *slot, a attempt) {
 		a.outcome = outcomeUnreachable
 		if r.throttle.Allow("transaction of " + name) {
 			r.log.Error("transaction of a tool was rolled back; its call waits for a retry", "tool", name,
-				"hint", "postrider calls ls shows the error")
+				"err", secret.Private{Summary: "see calls ls", Text: a.text})
 		}
 	}
 	r.m.attempts.WithLabelValues(name, a.outcome).Inc()

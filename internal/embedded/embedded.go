@@ -17,9 +17,6 @@ import (
 type Node interface {
 	Begin(context.Context) (*executor.Tx, error)
 
-	// EndWrite takes the result of a commit, and returns the error for the program.
-	EndWrite(err error) error
-
 	// AwaitResult passes the result of an agent's run in the default tenant to settled after each change that matters,
 	// until settled returns true, which it must for a run that is done. The result has the form of the HTTP route
 	// for results.

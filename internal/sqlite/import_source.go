@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"golang.org/x/sys/unix"
 	"modernc.org/sqlite"
@@ -111,11 +112,16 @@ func (s *importSource) begin(ctx context.Context) (err error) {
 		return errors.New("the file has no tables")
 	}
 
-	var collisions []error
+	var collisions []string
 	for _, o := range s.objects {
-		collisions = append(collisions, checkNames(o.name))
+		if checkNames(o.name) != nil {
+			collisions = append(collisions, o.name)
+		}
 	}
-	return errors.Join(collisions...)
+	if len(collisions) > 1 {
+		return fmt.Errorf("%w; the same applies to %s", checkNames(collisions[0]), strings.Join(collisions[1:], ", "))
+	}
+	return checkNames(collisions...)
 }
 
 // describeFiles returns a text that changes when a program writes to the database.

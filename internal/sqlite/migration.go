@@ -101,6 +101,9 @@ func Migrate(ctx context.Context, s *Store, migrations []Migration, reserve Rese
 	started := time.Now()
 	change := schemaChange{path: s.path, params: "&_dqs=0", disk: s.disk, reserve: reserve}
 	err = change.run(ctx, func() error { return change.migrate(ctx, plan, log) })
+	if err != nil && plan.wasImported {
+		err = fmt.Errorf("%w; check that --migration of the import has named the last one that its file had", err)
+	}
 	if err != nil {
 		return fmt.Errorf("no migration was applied: %w", err)
 	}

@@ -15,7 +15,8 @@ const TurnLimit = time.Second
 
 var (
 	// ErrTooSlow means that an app's transaction has reached TurnLimit. Nothing was changed.
-	ErrTooSlow = fmt.Errorf("the transaction was rolled back, because it took longer than %s", TurnLimit)
+	ErrTooSlow = fmt.Errorf("the transaction was rolled back, because it took longer than %s; "+
+		"it must not wait for the network, or write through the node", TurnLimit)
 	// ErrRolledBack means that an app's transaction was lost with its group, and could not be repeated. Nothing was changed.
 	ErrRolledBack = errors.New("the transaction was rolled back, because a commit that it shared has failed")
 

@@ -152,6 +152,11 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []Finding {
 			strings.TrimPrefix(runs.Hint+
 				"; run postrider calls ls --tenant '' --status uncertain,awaiting_approval to list the calls", "; ")
 	}
+	if stuck.FailingTransactions > 0 {
+		runs.Detail += fmt.Sprintf(", calls whose transaction fails: %d", stuck.FailingTransactions)
+		runs.State = StateWarn
+		runs.Hint = strings.TrimPrefix(runs.Hint+"; run postrider calls ls --tenant '' --status pending to see their errors", "; ")
+	}
 	if stuck.PendingFailures > 0 {
 		runs.Detail += fmt.Sprintf(", pending failures: %d", stuck.PendingFailures)
 		runs.State = StateWarn

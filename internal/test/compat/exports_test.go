@@ -80,6 +80,8 @@ var newExports = map[string]string{
 	"node: ErrTooSlow ErrRolledBack":   "A service tells its client that it may try again.",
 	"node.Node.DB":                     "A service reads its own tables.",
 
+	"query.Stuck.FailingTransactions": "A program that counts the work that needs a person must include these calls.",
+
 	"durable.Failure.Is": "A workflow tests for a declared Failure with errors.Is.",
 
 	"durable.Devices.Confirmed": "A workflow waits until a device has the value that it holds.",
