@@ -264,11 +264,12 @@ func TestRunThatWaitsForAPlaceIsKnown(t *testing.T) {
 			n.Send("session", run, "start", run)
 		}
 		want := watchSession(ctx, t, n.Embedded(), "c")
-		want("running 0")
+		want("running 0 the run waits for a free place")
 
 		testkit.Must(t, chargingSession.Send(ctx, n.Embedded(), "c", metered, meterReading{3}))
 		testkit.Must(t, chargingSession.Cancel(ctx, n.Embedded(), "b", ""))
 		testkit.Must(t, chargingSession.Send(ctx, n.Embedded(), "a", unplugged, ""))
+		n.Advance(0) // the watcher could otherwise see the run between its start and the signal
 		want("running 3")
 		if run := n.Show("b"); run.Error != "cancelled" || len(n.Calls()) > 0 {
 			t.Errorf("the cancelled run is %s, after the calls %s", run.Status, n.Calls())
