@@ -89,6 +89,9 @@ linters:
         text: os\.Exit
       - path: ^examples/|^internal/cli/starter/templates/ # small programs that print and exit
         linters: [forbidigo]
+      - path: ^examples/go/service/ # its main sets the default logger
+        linters: [sloglint]
+        text: default logger
       - path: _test\.go$ # test binaries that act as other programs
         linters: [forbidigo]
         text: os\.Exit|fmt\.Print

@@ -68,7 +68,7 @@ func (g garden) inLoops(ctx context.Context, f func(context.Context, *durable.Tx
 func repeating(query string, args ...any) func(context.Context, *testing.T, garden) {
 	return func(ctx context.Context, _ *testing.T, g garden) {
 		g.inLoops(ctx, func(_ context.Context, tx *durable.Tx) error {
-			rows, err := tx.Query(query, args...) //nolint:rowserrcheck // the rows are read at once
+			rows, err := tx.Query(query, args...)
 			if err != nil {
 				return err
 			}
@@ -97,7 +97,7 @@ func TestHeldValveClosesWhateverTransactionsDo(t *testing.T) {
 			g.inLoops(ctx, func(context.Context, *durable.Tx) error { <-ctx.Done(); return nil })
 		},
 		"slow": func(ctx context.Context, _ *testing.T, g garden) {
-			g.inLoops(ctx, func(context.Context, *durable.Tx) error { time.Sleep(900 * time.Millisecond); return nil })
+			g.inLoops(ctx, func(context.Context, *durable.Tx) error { <-time.After(900 * time.Millisecond); return nil })
 		},
 		"panicking": func(ctx context.Context, _ *testing.T, g garden) {
 			g.inLoops(ctx, func(context.Context, *durable.Tx) error { panic("a bug") })
@@ -142,7 +142,7 @@ func TestHeldValveClosesWhateverTransactionsDo(t *testing.T) {
 		},
 		"leaks a reader": func(ctx context.Context, t *testing.T, g garden) {
 			testkit.Must(t, execSQL(g.Node, insertBlob, 200<<10))
-			rows, err := g.DB().Query("SELECT id FROM item") //nolint:rowserrcheck // it only holds a snapshot
+			rows, err := g.DB().Query("SELECT id FROM item")
 			testkit.Must(t, err)
 			defer rows.Close()
 

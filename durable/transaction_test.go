@@ -174,7 +174,7 @@ func TestMistakeInATransactionCommitsNothing(t *testing.T) {
 			"the key is empty":   func(_ context.Context, tx *durable.Tx) { tx.Emit("", "e", 1) },
 			"typo":               func(ctx context.Context, tx *durable.Tx) { _, _ = tx.Send(ctx, node.Input{Agent: "typo"}) },
 			"and not the node":   func(ctx context.Context, _ *durable.Tx) { _ = waitsForever.Start(ctx, live, "a", "") },
-			"longer than 1s":     func(context.Context, *durable.Tx) { time.Sleep(2 * time.Second) },
+			"longer than 1s":     func(context.Context, *durable.Tx) { <-time.After(2 * time.Second) },
 			"UNIQUE": func(_ context.Context, tx *durable.Tx) {
 				_, _ = tx.Exec("INSERT OR ROLLBACK INTO item (name) VALUES ('first')")
 			},

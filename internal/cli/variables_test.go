@@ -21,6 +21,7 @@ var operatorVariables = map[string]string{
 	"fold show":      "branches history",
 	"fold verify":    "against postgres",
 	"health":         "listen allow-degraded timeout",
+	"import":         "node",
 	"inbox dead":     "run after detail limit",
 	"inbox drop":     "reason",
 	"inbox ls":       "state run after detail limit",

@@ -168,7 +168,7 @@ func (c *schemaChange) apply(ctx context.Context, m Migration) error {
 	return c.exec(ctx, "PRAGMA legacy_alter_table = OFF") // a file must work alike whether or not an earlier one is pending
 }
 
-var errOwnCounters = errors.New("it changes Postrider's rows of sqlite_sequence; select the app's rows with WHERE name = ...")
+var errOwnCounters = errors.New("it changes Postrider's rows of sqlite_sequence; select the app's rows by their name")
 
 type counter struct{ table, value string }
 

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 func noReserve(float64) float64 { return 0 }
@@ -143,7 +142,7 @@ func TestTurnCanDeleteAgainOnceAReaderHasReleasedTheWAL(t *testing.T) {
 		s := newAppStore(t, Options{})
 		limit := s.LimitWAL(0)
 		remove := func() error {
-			time.Sleep(truncateBackoff.Max)
+			synctest.Sleep(truncateBackoff.Max)
 			mustWrite(t, s, nothing)
 			return transact(t, s, func(float64) float64 { return math.MaxFloat64 }, "DELETE FROM item")
 		}

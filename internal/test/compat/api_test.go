@@ -161,6 +161,10 @@ func (a *api) describe(t types.Type) string {
 	case *types.Interface: // one line, because adding a method breaks implementations
 		var methods []string
 		for m := range t.Methods() {
+			if !m.Exported() && strings.Contains(m.Pkg().Path(), "/internal/") { // it seals the interface
+				methods = append(methods, m.Name())
+				continue
+			}
 			methods = append(methods, m.Name()+" "+a.describe(m.Type()))
 		}
 		return "interface{" + strings.Join(methods, "; ") + "}"

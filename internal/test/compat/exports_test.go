@@ -71,11 +71,13 @@ var newExports = map[string]string{
 
 	"durablevet: Test Analyzer": "An app checks its workflows in a test, or in its own set of analyzers.",
 
+	"durable.Tx: Exec ExecContext Query QueryContext QueryRow QueryRowContext": "A Tx embeds the *sql.Tx that sqlc's code takes.",
+	"durable.Tx: Prepare PrepareContext Stmt StmtContext Commit Rollback":      "These belong to *sql.Tx too.",
+
 	"durable: Transact Tx Migrations":  "A service commits its own rows with its messages.",
 	"durable.Tx: Tx Publish Emit Send": "See durable.Transact.",
 	"durable.NewTxTool":                "A workflow changes the app's rows exactly once.",
-	"durable: Sender":                  "A program starts a workflow in a transaction.",
-	"durable.Sender.Send":              "See durable.Sender.",
+	"durable.Sender":                   "A program starts a workflow in a transaction.",
 	"durable.ErrConstraint":            "A service tells a duplicate or an invalid row from an outage.",
 	"node: ErrTooSlow ErrRolledBack":   "A service tells its client that it may try again.",
 	"node.Node.DB":                     "A service reads its own tables.",
