@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	paho "github.com/eclipse/paho.mqtt.golang"
+	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // the peers and the subscriber use it as their users would
 	"golang.org/x/sync/errgroup"
 
 	"postrider/internal/test/benchtest"

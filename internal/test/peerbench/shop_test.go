@@ -12,7 +12,7 @@ import (
 	"testing/fstest"
 	"time"
 
-	paho "github.com/eclipse/paho.mqtt.golang"
+	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // the peers and the subscriber use it as their users would
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/riverdriver/riversqlite"
 	"github.com/riverqueue/river/rivermigrate"
@@ -101,7 +101,7 @@ func newPeerShop(b *testing.B, db *sql.DB, enqueue func(ctx context.Context, tx 
 		if err != nil {
 			return err
 		}
-		defer tx.Rollback() //nolint:errcheck // it is needed only after another error
+		defer tx.Rollback()
 
 		if _, err := tx.StmtContext(ctx, insert).ExecContext(ctx, body); err != nil {
 			return err

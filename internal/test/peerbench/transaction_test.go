@@ -162,7 +162,7 @@ func (e orderEngine) waitUntilIdle(b *testing.B) {
 
 	testkit.Eventually(b, e.name+" is idle", func() bool {
 		cpu, commits := benchtest.CPUSeconds(b, e.pids), e.commits(b)
-		time.Sleep(window)
+		time.Sleep(window) //nolint:forbidigo // the interval between two samples
 
 		share := (benchtest.CPUSeconds(b, e.pids) - cpu) / window.Seconds()
 		return share < idleShare && e.commits(b) == commits
