@@ -243,12 +243,16 @@ func (p *AppProcess) CheckAlive(ctx context.Context) error {
 	return p.session.checkAlive(ctx)
 }
 
-// CallDeferred performs a call in a process that the caller has acquired.
+// CallDeferred performs a call in a process that the caller has acquired. If another call has exhausted the process since
+// then, the error is an outage.
 func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
 	s, c := p.server, p.session
 	args, err := objectArgs(r.Args)
 	if err != nil {
 		return 0, nil, failedf("the arguments of %s must be a JSON object", r.Tool)
+	}
+	if c.retireIfExhausted() {
+		return 0, nil, s.outage(errRetired, 0)
 	}
 	if err := s.recordFunction(ctx, r.Key, c.child.Group(s.serverMarker)); err != nil {
 		return 0, nil, err

@@ -1,6 +1,7 @@
 package tool
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -9,26 +10,63 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-func TestUnreadableReplyEndsItsFunction(t *testing.T) {
-	t.Parallel()
+// startShellApp starts an app that answers every call with the same result.
+func startShellApp(t *testing.T, result string) *AppProcess {
+	t.Helper()
 	const script = `while read -r line; do
 		id=${line#*'"id":'}; reply='{"jsonrpc":"2.0","id":'${id%%,*}',"result":'
 		case $line in
 		*'"initialize"'*) echo "$reply"'{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"_meta":{"postrider/app":{}}}}' ;;
 		*tools/list*) echo "$reply"'{"tools":[]}}' ;;
-		*tools/call*) echo "$reply"'{"structuredContent":'"$deep}}" ;;
+		*tools/call*) echo "$reply$result}" ;;
 		esac
 	done`
-	command := "deep='" + strings.Repeat("[", 1500) + strings.Repeat("]", 1500) + "'; " + script
-	p, err := StartApp(bounded(t), "app", command, Options{Dir: t.TempDir()}.Share(), func(int) {})
+	p, err := StartApp(bounded(t), "app", "result='"+result+"'; "+script, Options{Dir: t.TempDir()}.Share(), func(int) {})
 	testkit.Must(t, err)
-	defer p.Close(bounded(t))
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
+		defer cancel()
+		p.Close(ctx)
+	})
+	return p
+}
 
-	_, err = loadNow(p.CallDeferred(bounded(t), agent.ToolRequest{Tool: "f", Key: "k"}))
+func TestUnreadableReplyEndsItsFunction(t *testing.T) {
+	t.Parallel()
+	p := startShellApp(t, `{"structuredContent":`+strings.Repeat("[", 1500)+strings.Repeat("]", 1500)+"}")
+
+	_, err := loadNow(p.CallDeferred(bounded(t), agent.ToolRequest{Tool: "f", Key: "k"}))
 	if _, uncertain := errors.AsType[*agent.UncertainError](err); !uncertain || !strings.Contains(err.Error(), "nested") {
 		t.Errorf("the call has ended with %v", err)
 	}
 	if p.Functions() != 0 || !p.Usable() {
+		t.Errorf("%d functions are running; usable: %v", p.Functions(), p.Usable())
+	}
+}
+
+// A call acquires its process before its start is committed, so the previous call may end in between.
+func TestAcquiredProcessGetsNoCallOnceItIsExhausted(t *testing.T) {
+	t.Parallel()
+	p := startShellApp(t, `{"isError":true,"content":[{"type":"text","text":"no memory"}],"_meta":{"postrider/exhausted":true}}`)
+	for range 3 {
+		if !p.Acquire() {
+			t.Fatal("the new process is not usable")
+		}
+		defer p.Release()
+	}
+
+	_, err := loadNow(p.CallDeferred(bounded(t), agent.ToolRequest{Tool: "f", Key: "first"}))
+	if err == nil || !strings.Contains(err.Error(), "no memory") {
+		t.Fatalf("the first call has ended with %v", err)
+	}
+
+	for _, key := range []string{"second", "third"} {
+		_, err := loadNow(p.CallDeferred(bounded(t), agent.ToolRequest{Tool: "f", Key: key}))
+		if _, isOutage := errors.AsType[*agent.OutageError](err); !isOutage {
+			t.Errorf("the %s call has ended with %v, want an outage", key, err)
+		}
+	}
+	if p.Functions() != 0 || p.Usable() {
 		t.Errorf("%d functions are running; usable: %v", p.Functions(), p.Usable())
 	}
 }

@@ -20,17 +20,18 @@ func (c *session) noteFailure(result json.RawMessage) {
 	c.child.NoteFailure(hasField && r.Meta[metaExhausted] == true)
 }
 
-// retireIfExhausted ends the session of a process that has run out of descriptors or memory, and reports whether it did.
-// The calls in flight may finish.
+// retireIfExhausted ends the session of a process that has run out of descriptors or memory, and reports whether the
+// session has ended for that reason. The calls in flight may finish.
 func (c *session) retireIfExhausted() bool {
 	if c.child == nil || retry.Closed(c.ended) {
-		return false
+		return c.exhausted.Load()
 	}
 
 	s := c.server
 	reason := c.child.NeedsReplacing(s.throttle, s.title())
 	if reason != "" {
 		s.log.Warn("replacing a tool process", "pid", c.child.PID, "reason", reason)
+		c.exhausted.Store(true)
 		s.end(c, errRetired)
 	}
 	return reason != ""

@@ -163,7 +163,11 @@ func (s *server) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, lo
 
 	var c *session
 	var list toolList
-	err = s.withSession(ctx, func(current *session, _ bool) (err error) {
+	err = s.withSession(ctx, func(current *session, fresh bool) (err error) {
+		if !fresh && current.retireIfExhausted() { // another call may have failed since Ready
+			return errRetired
+		}
+
 		c = current
 		list, err = c.findTool(ctx, r.Tool)
 		return err

@@ -65,6 +65,9 @@ type session struct {
 	// answered means that the server has answered a call.
 	answered atomic.Bool
 
+	// exhausted means that the process has run out of descriptors or memory, and is being replaced.
+	exhausted atomic.Bool
+
 	// noPing means that liveness is checked with tools/list.
 	noPing atomic.Bool
 
