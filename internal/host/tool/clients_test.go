@@ -106,7 +106,8 @@ func clientCommand(client string, f fault) string {
 
 var loopbackPort = regexp.MustCompile(`(?i)(127\.0\.0\.1(?::|', )|port(?:=|: '?| ))\d{5}`)
 
-// run performs a call of a program with the fault, and returns the program's output without paths and ports.
+// run performs a call of a program with the fault, and returns the program's output without paths and ports. The program
+// is idempotent, because the failure of any other is uncertain whatever it prints.
 func (e clientEnv) run(t *testing.T, client string, f fault) clientOutput {
 	ca, dir := e.dir+"/ca.pem", t.TempDir()
 	if f.has("untrusted") {
@@ -116,7 +117,7 @@ func (e clientEnv) run(t *testing.T, client string, f fault) clientOutput {
 	o := clientOutput{Version: installedVersion, Client: client, Fault: f.name}
 	command := fmt.Sprintf(`%s %s >'%s/out' 2>'%[3]s/err'; s=$?; echo $s >'%[3]s/exit'; cat '%[3]s/err' >&2; exit $s`,
 		clientCommand(client, f), f.serve(t, e.certificates), dir)
-	got := call(t, load(t, Options{Specs: []string{"t=exec:" + e.shell(command, ca)}}), "t", "")
+	got := callIdempotent(t, load(t, Options{Specs: []string{"t=exec:" + e.shell(command, ca)}}), "t", "")
 
 	// The libraries are links into the user's cache, which a stack trace may show.
 	venv, _ := os.Readlink(e.libraries() + "/venv")
