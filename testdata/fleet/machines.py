@@ -7,6 +7,7 @@ no systemd. Service runs the commands of a unit instead, without the unit's sand
 import re
 import shlex
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -16,12 +17,17 @@ TIMEOUT = 120  # seconds
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin"
 INTERNET = "192.0.2.1"  # the address of the test's own process
 
+# Debian's Python is too old for the SDK, so a machine gets that of the test. It must be relocatable, as those of uv and
+# conda-forge are.
 BOOT = """
+mount -t tmpfs -o mode=755 tmpfs /run
+mkdir /run/python
+mount --bind "$1" /run/python
 for dir in etc home opt root usr var; do
     mkdir -p "$0/$dir/upper" "$0/$dir/work"
     mount -t overlay -o "lowerdir=/$dir,upperdir=$0/$dir/upper,workdir=$0/$dir/work" overlay "/$dir"
 done
-mount -t tmpfs -o mode=755 tmpfs /run
+ln -sf /run/python/bin/python3 /usr/local/bin/python3
 mount -t tmpfs -o mode=700 tmpfs /root
 mount -t tmpfs tmpfs /tmp
 echo booted
@@ -56,7 +62,7 @@ class Machine:
         self.services: dict[str, Service] = {}
         self.dir.mkdir()
 
-        command = ["unshare", "--mount", "--net", "--uts", "sh", "-ec", BOOT, str(self.dir)]
+        command = ["unshare", "--mount", "--net", "--uts", "sh", "-ec", BOOT, str(self.dir), sys.base_prefix]
         self.init = subprocess.Popen(command, cwd="/", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert self.init.stdout and self.init.stdout.readline() == b"booted\n"
 
