@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from fleet import FOLD_DB, NODE_DB, REFERENCE, SERVER, Fleet, blocks, follow, names_of
+from fleet import FOLD_DB, REFERENCE, SERVER, Fleet, blocks, follow, names_of
 from machines import Machine, eventually
 
 SSH = "runuser -u tunnel -- ssh -o BatchMode=yes -o ExitOnForwardFailure=yes tunnel@fleet.example.com"
@@ -59,14 +59,23 @@ def test_input_needs_the_token_of_its_gateway(fleet: Fleet) -> None:
     assert fleet.request(VALVE.replace("?type=hold", "/a%2Fb"), f"-u :{own}")[0] == 200
 
 
-def test_doctor_warns_without_the_input_token(fleet: Fleet) -> None:
-    doctor = f"set -a; . /etc/postrider/node.env; %s; runuser -u postrider -- postrider doctor {NODE_DB}"
-    warning = re.compile(r"(?m)^.*\bwarn\b.*--token-file")
-    assert not warning.search(fleet.gateways[0].attempt(doctor % "cd /").stdout)
-    assert warning.search(fleet.gateways[0].attempt(doctor % "cd /; unset POSTRIDER_TOKEN_FILE").stdout)
+def test_input_is_refused_if_the_gateway_has_no_input_token(fleet: Fleet) -> None:
+    gateway, file = fleet.gateways[0], "/etc/postrider/node.env"
 
+    def restart(settings: str) -> None:
+        gateway.write(file, settings, mode=gateway.path(file).stat().st_mode)
+        gateway.run("systemctl restart postrider")
+        fleet.await_tunnels()
 
-# What a gateway's key allows
+    original = gateway.read(file)
+    changed, removed = re.subn(r"(?m)^POSTRIDER_TOKEN_FILE=.*\n", "", original)
+    assert removed == 1
+
+    restart(changed)
+    try:
+        assert fleet.request(VALVE, HOLD)[0] == 401
+    finally:
+        restart(original)
 
 
 def test_key_listens_only_on_its_own_ports(fleet: Fleet) -> None:
