@@ -137,9 +137,7 @@ func (e *Executor) readResting(ctx context.Context, condition string, args ...an
 		return nil, 0, errNotResting
 	}
 
-	if cached := e.states.resting(c.run); cached != nil {
-		c.takeState(cached)
-	}
+	e.states.peek(c)
 	return c, due, nil
 }
 

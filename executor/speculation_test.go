@@ -647,6 +647,20 @@ func TestChainsSurviveRandomRollbacks(t *testing.T) {
 	}
 }
 
+// Each step yields while more runs are ready than fit, so its run does not count as waiting for inputs.
+func TestSpeculationAfterAYieldReadsNoState(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 0)
+		c, _, err := n.readResting(t.Context(), "r.name = ?2", "first")
+		n.Must(c, err)
+		n.states.store(n.states.forget(c.run).next, false)
+
+		if c, _, err = n.readResting(t.Context(), "r.name = ?2", "first"); err != nil || !c.cached {
+			t.Errorf("the claim lacks the cached state; error: %v", err)
+		}
+	})
+}
+
 func TestStateCacheIsBoundedAndExact(t *testing.T) {
 	t.Parallel()
 	var cache stateCache
