@@ -27,6 +27,9 @@ type plant struct {
 	node *node.Node
 	log  testkit.Log
 
+	// virtual is for a test in a bubble, whose time the system's uptime does not follow.
+	virtual bool
+
 	stop    context.CancelFunc
 	stopped chan struct{}
 	paid    chan struct{} // ends the payment
@@ -64,10 +67,34 @@ func newPlant(t *testing.T, concurrency int) *plant {
 	return p
 }
 
+// startVirtualPlant starts a plant in a bubble, and lets its pumps come to rest.
+func startVirtualPlant(t *testing.T, concurrency int) *plant {
+	p := newPlant(t, concurrency)
+	p.virtual = true
+	p.start(node.Options{})
+	p.after(time.Second, "1 OFF", "2 OFF", "3 OFF")
+	return p
+}
+
+func (p *plant) open(o node.Options) *node.Node {
+	if !p.virtual {
+		n, err := p.app.Open(p.Context(), p.path, o)
+		testkit.Must(p, err)
+		return n
+	}
+
+	declared, err := p.app.Build(o.Logger)
+	testkit.Must(p, err)
+	o, err = declared.AddTo(o)
+	testkit.Must(p, err)
+	n, err := node.OpenVirtual(p.Context(), p.path, o)
+	testkit.Must(p, err)
+	return n.Node
+}
+
 func (p *plant) start(o node.Options) {
 	o.Name, o.Logger = "edge", p.log.Logger()
-	n, err := p.app.Open(p.Context(), p.path, o)
-	testkit.Must(p, err)
+	n := p.open(o)
 
 	ctx, stop := context.WithCancel(p.Context())
 	stopped := make(chan struct{})
@@ -144,9 +171,7 @@ func (p *plant) restart() {
 
 func TestHoldsEndButNothingStartsWhileTheNodeStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlant(t, 0)
-		p.start(node.Options{})
-		p.after(time.Second, "1 OFF", "2 OFF", "3 OFF")
+		p := startVirtualPlant(t, 0)
 		p.hold("pump-1", "ON", "10s")
 		p.send("order-1", "start", `"1"`)
 		p.after(time.Second, "1 ON", "pay 1")
@@ -181,11 +206,25 @@ func TestHoldsEndButNothingStartsWhileTheNodeStops(t *testing.T) {
 	})
 }
 
+func TestPostponedHoldDoesNotDelayTheEndOfTheCurrentOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startVirtualPlant(t, 0)
+		p.hold("pump-1", "ON", "3s")
+		p.send("order-1", "start", `"1"`)
+		p.after(time.Second, "1 ON", "pay 1")
+
+		p.stop()
+		p.after(900 * time.Millisecond)
+		p.hold("pump-1", "ON", "1h") // is due again every second, so also just before the first hold ends
+		p.after(time.Second)
+		p.after(400*time.Millisecond, "1 OFF") // the command waits for a poll of 200 ms
+		p.finish()
+	})
+}
+
 func TestOnlyCommandsForRestGetTheirTurnWhileTheNodeStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlant(t, 1)
-		p.start(node.Options{})
-		p.after(time.Second, "1 OFF", "2 OFF", "3 OFF")
+		p := startVirtualPlant(t, 1)
 		p.hold("pump-1", "ON", "10s")
 		p.hold("pump-3", "ON", "10s")
 		p.after(time.Second, "1 ON", "3 ON")

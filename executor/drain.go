@@ -51,7 +51,7 @@ func nextInputBehindHold(ctx context.Context, tx *sqlite.Tx, c *claim) (*claimed
 	in := claimedInput{}
 	err := tx.Get(ctx, `SELECT `+inputColumns+`
 		FROM inbox i
-		WHERE run = ?1 AND due_us <= ?2 AND `+inbox.PendingSQL+` AND COALESCE(expires_us > ?2, 1) AND type <> 'hold'
+		WHERE run = ?1 AND `+inbox.PendingSQL+` AND COALESCE(expires_us > ?2, 1) AND type <> 'hold'
 			AND (type <> 'release' OR NOT EXISTS (
 				SELECT 1 FROM inbox h
 				WHERE h.run = ?1 AND h.consumed_branch IS NULL AND h.cancelled_branch IS NULL AND h.ended_us IS NULL
@@ -59,11 +59,15 @@ func nextInputBehindHold(ctx context.Context, tx *sqlite.Tx, c *claim) (*claimed
 			))
 		ORDER BY due_us, id LIMIT 1`,
 		[]any{c.run, tx.SteadyUS}, in.dest()...)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, tx.SteadyUS + holdRecheck.Microseconds(), nil
-	}
-	if err != nil {
+
+	recheckUS := tx.SteadyUS + holdRecheck.Microseconds()
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return nil, recheckUS, nil
+	case err != nil:
 		return nil, 0, fmt.Errorf("find the input behind a hold: %w", err)
+	case in.dueUS > tx.SteadyUS: // such as the timer that ends the current hold
+		return nil, min(in.dueUS, recheckUS), nil
 	}
 	return &in, 0, nil
 }
