@@ -46,7 +46,11 @@ TOOLS = -toolexec 'env GOGC=1600 GOMEMLIMIT=1280MiB'
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores. make lint runs go vet.
 PACKAGES = ./fold ./executor ./relay . ./internal/sqlite ./node ./outbox ./...
-SUITE = $(TOOLS) -vet=off -p 4 -parallel 8 -timeout 20m $(PACKAGES)
+SUITE = $(TOOLS) -vet=off -p 4 -parallel 8 -timeout $(SUITE_TIMEOUT) $(PACKAGES)
+
+# At the full size or with the race detector, a package may need ten minutes of a core that it shares with others.
+SUITE_TIMEOUT = $(if $(TEST_SIZE),1h,20m)
+race: SUITE_TIMEOUT = 1h
 
 # A file system in memory saves the cost of fsync. It must allow programs to run, and have 4 GiB to spare.
 MEMORY_DIR := $(shell test -w /dev/shm && findmnt -bnro AVAIL,OPTIONS /dev/shm 2>/dev/null | \
