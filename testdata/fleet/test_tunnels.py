@@ -78,6 +78,9 @@ def test_input_is_refused_if_the_gateway_has_no_input_token(fleet: Fleet) -> Non
         restart(original)
 
 
+# What a gateway's key allows
+
+
 def test_key_listens_only_on_its_own_ports(fleet: Fleet) -> None:
     fleet.gateways[1].systemctl("stop tunnel")
     eventually(lambda: "127.0.0.1:20002" not in fleet.server.listeners())
